@@ -76,18 +76,19 @@ let package = Package(
         .target(name: "GPU", dependencies: ["CNVML", "LinuxSystem", "ResourceSamples", "ClusterModel"]),
 
         // MARK: Agent
+        .target(name: "Methods", dependencies: ["TLS", "ControlMessages", "Transport", nio, protobuf]),
         .target(
             name: "Agent",
             dependencies: [
                 "ClusterModel", "QoS", "Checkpointing", "ClusterState", "Placement", "ResourceSamples",
                 "AgentConfiguration", "LinuxSystem", "TLS", "ControlMessages", "Transport", "Storage",
-                "Containers", "ImageStore", "GPU", "Raft", "SWIM", "WireFormat",
+                "Containers", "ImageStore", "GPU", "Raft", "SWIM", "WireFormat", "Methods",
                 http, lifecycle, logging, metrics, nio, protobuf, unixSignals, yams,
             ]
         ),
         .target(
             name: "ControlAPI",
-            dependencies: ["TLS", "ControlMessages", "Transport", nio]
+            dependencies: ["Methods", "TLS", "ControlMessages", "Transport", nio, protobuf]
         ),
 
         // MARK: Programs
@@ -98,7 +99,8 @@ let package = Package(
         .executableTarget(
             name: "godwit",
             dependencies: [
-                "ControlAPI", "ControlMessages", "ClusterModel", "TLS", "Transport", protobuf, argumentParser,
+                "ControlAPI", "ControlMessages", "Methods", "ClusterModel", "TLS", "Transport", protobuf,
+                argumentParser,
             ]
         ),
         .executableTarget(name: "godwit-shim", dependencies: ["CLinux"]),
@@ -129,7 +131,8 @@ let package = Package(
         .executableTarget(
             name: "integration",
             dependencies: [
-                "ControlAPI", "ControlMessages", "ClusterModel", "Transport", "TLS", "LinuxSystem", "ResourceSamples",
+                "ControlAPI", "ControlMessages", "Methods", "ClusterModel", "Transport", "TLS", "LinuxSystem",
+                "ResourceSamples",
                 nio,
             ],
             path: "integration",
@@ -165,7 +168,8 @@ let package = Package(
         .testTarget(
             name: "TransportTests",
             dependencies: [
-                "Transport", "ControlAPI", "ControlMessages", "TLS", "WireFormat", "ClusterModel", nio, protobuf,
+                "Transport", "ControlAPI", "ControlMessages", "Methods", "TLS", "WireFormat", "ClusterModel", nio,
+                protobuf,
             ]
         ),
         .testTarget(name: "StorageTests", dependencies: ["Storage", "ClusterModel", grdb, sqlite]),
@@ -184,7 +188,8 @@ let package = Package(
             name: "AgentTests",
             dependencies: [
                 "Agent", "AgentConfiguration", "Checkpointing", "ClusterModel", "ClusterState", "Containers",
-                "ControlAPI", "ControlMessages", "GPU", "ImageStore", "LinuxSystem", "Placement", "QoS", "Raft",
+                "ControlAPI", "ControlMessages", "Methods", "GPU", "ImageStore", "LinuxSystem", "Placement", "QoS",
+                "Raft",
                 "ResourceSamples",
                 "Storage", "SWIM", "TLS", "Transport", logging, metrics, nio, protobuf,
             ]
@@ -192,7 +197,8 @@ let package = Package(
         .testTarget(
             name: "GodwitTests",
             dependencies: [
-                "godwit", "godwitd", "AgentConfiguration", "ClusterModel", "ControlMessages", protobuf, argumentParser,
+                "godwit", "godwitd", "Methods", "AgentConfiguration", "ClusterModel", "ControlMessages", protobuf,
+                argumentParser,
             ],
             exclude: ["Golden"]
         ),
@@ -214,6 +220,7 @@ if Context.environment["GODWIT_BENCHMARKS"] != nil {
             name: "godwit-bench",
             dependencies: [
                 "CLZ4", "Checkpointing", "ClusterModel", "ClusterSim", "Containers", "ControlAPI", "ControlMessages",
+                "Methods",
                 "ImageStore", "LinuxSystem", "QoS", "ResourceSamples", "TLS", "Transport",
                 argumentParser, nio, protobuf, .product(name: "NIOTLS", package: "swift-nio"),
                 .product(name: "NIOSSL", package: "swift-nio-ssl"),

@@ -15,7 +15,7 @@ import TLS
 import Transport
 import UnixSignals
 
-// `godwitd run`: puts the parts together, in the order in which they need each other.
+// `godwitd run`: opens what the machine has, and runs the assembled agent on it.
 extension AgentProgram {
     /// Runs the agent until it is told to stop.
     ///
@@ -61,316 +61,32 @@ extension AgentProgram {
             capabilities: reports,
             startedAt: .now
         )
-        let agentMetrics = AgentMetrics(registry: registry)
-        let copyMetrics = CopyMetrics(registry: registry)
-        let (store, _) = try await StateStore.open(folder: configuration.folders.state + "/state")
-        let raftLink = LateRaftLink()
-        let replica = try await Replica(
-            store: store,
-            link: raftLink,
-            founds: configuration.cluster.join.isEmpty,
-            metrics: agentMetrics,
-            logger: logger,
-            snapshotInterval: configuration.limits.snapshotEntries
-        )
-        let hub = ChangeHub()
-        await replica.listen { jobs in hub.publish(jobs) }
-        let isAlone = await replica.isAlone
-        if isAlone {
-            try await configureLimits(configuration, replica)
-            try await CopyLeader.tendKeys(replica, logger: logger, at: WallClock.now())
-        }
-        let fencing = FencingConfiguration(partitionTimeout: configuration.cluster.partitionTimeout)
-        // After a recovery others may go on for a while with what this log says is ours.
-        let isSettling = await replica.state.isSettling
-        let fence = LeaderFence(
-            fencing,
-            lease: LeaseFile(configuration),
-            isAlone: isAlone && !isSettling,
-            logger: logger
-        )
-
         let inventory = GPUInventory()
         let monitor = await ResourceMonitor(inventory: inventory)
-        let hasBridge = reports.contains { $0.name == "network.bridge" && $0.isPresent }
-        let settings = try nodeSettings(
-            configuration,
-            facts,
-            devices: await monitor.reading.devices.filter { $0.problem == nil }.map(\.index),
-            network: hasBridge ? configuration.network.offered : nil
+        let devices = await monitor.reading.devices.filter { $0.problem == nil }.map(\.index)
+        let settings = try assemblySettings(configuration, facts, devices: devices, platform: probed.facts.platform)
+        let (store, _) = try await StateStore.open(folder: configuration.folders.state + "/state")
+        let base = try await AgentBase(
+            settings,
+            store: store,
+            registry: registry,
+            logger: logger,
+            now: { WallClock.now() }
         )
         let host = try SystemContainerHost(
             configuration,
             criu: probed.facts.criu,
-            capacity: settings.capacity,
+            capacity: settings.controller.capacity,
             inventory: inventory,
             logger: logger
         )
-        let images = try checkpointStore(configuration, replica)
-        let tls = try ReloadableTLSContext(path: configuration.identity.bundle)
         let group = MultiThreadedEventLoopGroup(numberOfThreads: min(4, Machine.processorCount))
-        let directory = PeerDirectory()
-        directory.lineage = await replica.lineage
-        let refusals = PeerRefusals()
-        let peers = PeerConnections(
-            node: node,
-            member: replica.member,
-            address: nil,
-            directory: directory,
-            software: "godwitd \(version)",
-            group: group,
-            generator: SeededGenerator(seed: .random(in: .min ... .max)),
-            tls: { tls.client },
-            observe: { event in
-                refusals.note(event)
-                log(event, logger)
-            }
-        )
-        let now: @Sendable () -> Timestamp = { WallClock.now() }
-        let copies = CopyKeeper(
-            node: node,
-            replica: replica,
-            images: images,
-            link: peers,
-            hub: hub,
-            settings: copySettings(configuration),
-            metrics: copyMetrics,
-            logger: logger,
-            now: now
-        )
-        let desk = MigrationDesk(bytesPerSecond: configuration.checkpoints.migrationRate.rawValue) { job in
-            host.migrationFacts(of: job)
-        }
-        let controller = NodeController(
-            node: node,
-            replica: replica,
-            host: host,
-            images: images,
-            qos: policyConfiguration(configuration),
-            hub: hub,
-            metrics: agentMetrics,
-            settings: settings,
-            copies: copies,
-            link: peers,
-            desk: desk,
-            fence: fence,
-            logger: logger,
-            now: now
-        )
-        if isAlone { try await controller.open() }
-
-        raftLink.connect(PeerRaftLink(peers: peers, node: { directory.node(of: $0) }))
-        let startedAt = now()
-        let gossip = GossipService(
-            facts: facts,
-            replica: replica,
-            peers: peers,
-            group: group,
-            profile: configuration.gossip.profile,
-            registry: registry,
-            logger: logger,
-            now: now,
-            summary: { await summary(facts, controller, monitor, startedAt: startedAt) }
-        )
-        let issuer: CertificateIssuer? =
-            configuration.identity.issuer.isEmpty
-            ? nil
-            : CertificateIssuer(
-                node: node,
-                folder: configuration.identity.issuer,
-                replica: replica,
-                revocations: tls.revocations,
-                logger: logger,
-                now: now
-            )
-        let renewal = RenewalService(
-            node: node,
-            replica: replica,
-            tls: tls,
-            peers: peers,
-            issuer: issuer,
-            metrics: agentMetrics,
-            logger: logger,
-            now: now
-        )
-        let departure = DepartureService(
-            node: node,
-            replica: replica,
-            directory: directory,
-            peers: peers,
-            forget: { node in
-                await peers.forget(node)
-                refusals.forget(node)
-            },
-            logger: logger,
-            now: now
-        )
-        let lateServer = LateServer()
-        let leaderService = LeaderService(
-            cluster: cluster,
-            node: node,
-            replica: replica,
-            hub: hub,
-            fencing: fencing,
-            voterPlan: VoterPlan(settle: configuration.cluster.voterAfter),
-            suspects: { await gossip.suspects() },
-            logger: logger,
-            now: now
-        )
-        let control = ControlService(
-            node: facts,
-            replica: replica,
-            controller: controller,
-            store: store,
-            hub: hub,
-            containerLogs: host,
-            resources: monitor,
-            metrics: agentMetrics,
-            leader: leaderService,
-            fencing: fencing,
-            gossip: gossip,
-            refusals: refusals,
-            certificateProblem: { renewal.problem },
-            trust: TrustView(tls: tls, connected: { lateServer.certificates }),
-            departure: departure,
-            checkpoints: CheckpointAccess(images: images, link: peers, keeper: copies),
-            others: OtherNodes(facts, link: peers),
-            logger: logger,
-            now: now
-        )
-        let clusterNode = ClusterNode(
-            facts: facts,
-            seeds: configuration.cluster.join,
-            replica: replica,
-            leaderService: leaderService,
-            fence: fence,
-            directory: directory,
-            peers: peers,
-            gossip: gossip,
-            offer: NodeOffer(
-                vcpus: settings.capacity,
-                memory: settings.memory,
-                deviceCount: settings.devices.count,
-                takesJobs: settings.startsContainers,
-                network: settings.network,
-                platform: probed.facts.platform,
-                hasRoom: { settings.diskProblem() == nil && images.disk.absence() == nil },
-                mayVote: configuration.cluster.voter == .auto,
-                isIssuer: issuer != nil,
-                passingLabels: { copies.labels }
-            ),
-            issuer: issuer,
-            copies: CopySender(
-                images: images,
-                bytesPerSecond: configuration.checkpoints.copyRate.rawValue,
-                metrics: copyMetrics
-            ),
-            keeper: copies,
-            desk: desk,
-            logger: logger,
-            now: now
-        )
-        let gate = StartingGate(control, problems: { refusals.problems })
-        if isAlone { gate.open() }
-        let server = RPCServer(
-            configuration: serverConfiguration(configuration, logger: logger),
-            tls: tls.server,
-            group: group,
-            handler: RoutingHandler(
-                node: node,
-                local: gate,
-                peers: PeerService(delegate: clusterNode, directory: directory, heard: { peers.heard(from: $0) }),
-                link: peers,
-                routing: clusterNode
-            )
-        )
-        lateServer.connect(server)
-        let address = try await server.start(host: configuration.listen.address, port: configuration.listen.port)
-        let reachable = try advertisedAddress(configuration, port: address.port ?? configuration.listen.port)
-        clusterNode.isReached(at: reachable)
-        let intake = Task(name: "cluster.intake") { await clusterNode.takeIn() }
-        defer { intake.cancel() }
-        let seeds = configuration.cluster.join
-        let notifier = NotifierService(ServiceNotifier(), logger: logger) {
-            let place = "node \(node) of cluster \(cluster) answers on \(reachable.text())"
-            return await replica.status.awaited(from: seeds).map { "waits for \($0); \(place)" } ?? place
-        }
-        let trust = TrustService(replica: replica, tls: tls, server: server, peers: peers, logger: logger, now: now)
-        var isMember = true
-        if !isAlone {
-            let waiting = Task(name: "service.notify") { await notifier.tellWaiting() }
-            // One whose certificate has expired is let in as soon as it has the next.
-            let trusting = Task(name: "cluster.trust") { await trust.watch() }
-            defer {
-                waiting.cancel()
-                trusting.cancel()
-            }
-            isMember = try await departure.begin {
-                try await clusterNode.enter(within: configuration.cluster.partitionTimeout)
-                try await controller.open()
-            }
-            if isMember { gate.open() }
-        }
-        var services: [any Service] = [
-            ControllerService(controller: controller),
-            leaderService,
-            CopyLeader(
-                replica: replica,
-                hub: hub,
-                suspects: { await gossip.suspects() },
-                logger: logger,
-                now: now
-            ),
-            RescueService(replica: replica, suspects: { await gossip.suspects() }, logger: logger, now: now),
-            copies,
-            clusterNode,
-            gossip,
-            MaintenanceService(replica: replica, store: store, host: host, logger: logger, now: now),
-            monitor,
-            trust,
-            renewal,
-            departure,
-            ControlServerService(server: server, grace: configuration.shutdown.grace),
-            // The last of these is the first to stop.
-            LeadershipService(replica: replica),
-        ]
-        if configuration.metrics.isEnabled {
-            services.append(
-                MetricsService(
-                    host: configuration.metrics.address,
-                    port: configuration.metrics.port,
-                    group: group,
-                    registry: registry,
-                    problems: { await control.problems() }
-                )
-            )
-        }
-        services.append(notifier)
-        let running = ServiceGroup(
-            configuration: .init(
-                services: services.map { .init(service: $0) },
-                gracefulShutdownSignals: [.sigterm, .sigint],
-                logger: logger
-            )
-        )
-        if isMember {
-            logger.notice(
-                "agent.ready",
-                metadata: [
-                    "node": "\(node)", "cluster": "\(cluster)", "address": "\(address)", "version": "\(version)",
-                ]
-            )
-            departure.onEnd { Task(name: "agent.end") { await running.triggerGracefulShutdown() } }
-            try await running.run()
-        } else {
-            await server.shutdown(grace: .zero)
-        }
-        await replica.close()
-        await peers.shutdown()
+        let agent = try await SystemAgent(configuration, base, host: host, monitor: monitor, group: group)
+        let departure = try await agent.run()
         try await store.close()
-        if let reason = departure.reason {
-            try mark.leave(reason, now: now())
-            logger.notice("node.left", metadata: ["reason": "\(reason)"])
+        if let departure {
+            try mark.leave(departure, now: base.now())
+            logger.notice("node.left", metadata: ["reason": "\(departure)"])
         }
         try await group.shutdownGracefully()
         logger.notice("agent.stopped")

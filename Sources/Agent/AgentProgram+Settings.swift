@@ -4,18 +4,40 @@ import ClusterState
 import ImageStore
 import LinuxSystem
 import Logging
+import Placement
 import QoS
 import ResourceSamples
 import Transport
 
 // What the configuration means to each part of the agent.
 extension AgentProgram {
-    static func configureLimits(_ configuration: AgentConfiguration, _ replica: Replica) async throws {
-        var limits = StateLimits()
-        limits.liveJobs = configuration.limits.jobs
-        limits.endedJobs = configuration.limits.endedJobs
-        limits.endedRetention = configuration.limits.endedRetention
-        if await replica.state.limits != limits { try await replica.propose(.configure(limits)) }
+    static func assemblySettings(
+        _ configuration: AgentConfiguration,
+        _ facts: NodeFacts,
+        devices: [Int],
+        platform: NodePlatform?
+    ) throws -> AssemblySettings {
+        let hasBridge = facts.capabilities.contains { $0.name == "network.bridge" && $0.isPresent }
+        let network = hasBridge ? configuration.network.offered : nil
+        var settings = AssemblySettings(
+            facts: facts,
+            seeds: configuration.cluster.join,
+            controller: try nodeSettings(configuration, facts, devices: devices, network: network)
+        )
+        settings.snapshotInterval = configuration.limits.snapshotEntries
+        settings.limits.liveJobs = configuration.limits.jobs
+        settings.limits.endedJobs = configuration.limits.endedJobs
+        settings.limits.endedRetention = configuration.limits.endedRetention
+        settings.fencing = FencingConfiguration(partitionTimeout: configuration.cluster.partitionTimeout)
+        settings.voters = VoterPlan(settle: configuration.cluster.voterAfter)
+        settings.mayVote = configuration.cluster.voter == .auto
+        settings.policy = policyConfiguration(configuration)
+        settings.copies = copySettings(configuration)
+        settings.rates = (configuration.checkpoints.copyRate, configuration.checkpoints.migrationRate)
+        settings.gossip = configuration.gossip.profile
+        settings.platform = platform
+        settings.issuerFolder = configuration.identity.issuer.isEmpty ? nil : configuration.identity.issuer
+        return settings
     }
 
     static func nodeSettings(
@@ -101,12 +123,13 @@ extension AgentProgram {
 
     static func serverConfiguration(
         _ configuration: AgentConfiguration,
+        handler: RoutingHandler,
         logger: Logger
     ) -> RPCServerConfiguration {
         var limits = RPCLimits.agent
         limits.maximumConnections = configuration.limits.connections
         return RPCServerConfiguration(
-            software: "godwitd \(version)",
+            software: "godwitd \(productVersion)",
             limits: limits,
             observe: { event in
                 switch event {
@@ -116,7 +139,7 @@ extension AgentProgram {
                     logger.info("connection.refused", metadata: ["address": "\(address)", "reason": "\(reason)"])
                 }
             },
-            isEndless: { $0.isEndless }
+            isEndless: handler.isEndless
         )
     }
 
@@ -131,43 +154,5 @@ extension AgentProgram {
             )
         case .connected, .unreachable: logger.debug("peer", metadata: ["event": "\(event)"])
         }
-    }
-
-    /// What this node tells the others about itself.
-    static func summary(
-        _ facts: NodeFacts,
-        _ controller: NodeController,
-        _ monitor: ResourceMonitor,
-        startedAt: Timestamp
-    ) async -> NodeFactsSummary {
-        let use = await controller.use
-        let reading = await monitor.reading
-        var summary = NodeFactsSummary()
-        summary.site = facts.site
-        summary.role = facts.role
-        summary.version = productVersion
-        summary.capabilities = Set(facts.capabilities.filter(\.isPresent).map(\.name))
-        summary.load.capacity = controller.settings.capacity
-        summary.load.used = use.vcpus
-        summary.load.memoryTotal = reading.memoryTotal
-        summary.load.memoryUsed = reading.memoryUsed
-        let running = await controller.running
-        (summary.load.containerCount, summary.load.allocated) = (running.count, running.allocated)
-        summary.kernel = facts.kernel
-        summary.startedAt = UInt32(clamping: Int64(startedAt.seconds))
-        if let cgroup = facts.capabilities.first(where: { $0.name == "cgroup" }), cgroup.isPresent {
-            summary.cgroupVersion = cgroup.detail.hasSuffix("v2") ? 2 : 1
-        }
-        summary.deviceModel = reading.devices.first?.name ?? ""
-        summary.devices = reading.devices.map { device in
-            NodeFactsSummary.Device(
-                vendor: device.vendor,
-                utilization: device.utilization,
-                memoryTotal: device.memoryTotal,
-                memoryUsed: device.memoryUsed,
-                hasProblem: device.problem != nil
-            )
-        }
-        return summary
     }
 }

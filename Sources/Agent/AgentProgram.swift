@@ -18,9 +18,6 @@ import Transport
 
 /// The commands of `godwitd`.
 package enum AgentProgram {
-    /// The version of the agent; follows semver.org, and differs from the protocol's.
-    package static let version = "0.1.0"
-
     /// Something that ends the program: one line for people, and the exit code (sysexits.h where it fits).
     package struct Failure: Error, CustomStringConvertible {
         /// What failed, why, and what to do next, without the program's name.

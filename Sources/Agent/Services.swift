@@ -8,25 +8,6 @@ import ServiceLifecycle
 import Storage
 import Transport
 
-/// Runs the node controller until the agent stops; containers go on.
-struct ControllerService: Service {
-    let controller: NodeController
-
-    func run() async throws {
-        await cancelWhenGracefulShutdown { await controller.run() }
-    }
-}
-
-/// Does something again and again until the agent stops, with a pause after each time.
-func repeatUntilShutdown(every period: Duration, _ body: @escaping @Sendable () async -> Void) async {
-    await cancelWhenGracefulShutdown {
-        while !Task.isCancelled {
-            await body()
-            try? await Task.sleep(for: period)
-        }
-    }
-}
-
 /// Hands the cluster over to another agent before this one stops, so that nobody has to wait for an election.
 ///
 /// It stops before all others that need the network: who is to lead next answers through the server that is about to close.
@@ -43,10 +24,13 @@ struct LeadershipService: Service {
 struct ControlServerService: Service {
     let server: RPCServer
     let grace: Duration
+    let replica: Replica
 
     func run() async throws {
         try? await gracefulShutdown()
         await server.shutdown(grace: grace)
+        // No answer of another member arrives any more, so what stops next must not wait long for one.
+        await replica.hurry()
     }
 }
 

@@ -1,6 +1,6 @@
 import ControlMessages
-import NIO
-import SwiftProtobuf
+package import NIO
+package import SwiftProtobuf
 import WireFormat
 
 extension ByteBuffer {
@@ -52,7 +52,7 @@ extension ByteBuffer {
     /// A message in its binary form.
     ///
     /// Only a proto2 message with missing required fields cannot be written, and there are none in `proto/`.
-    init(message: some Message) {
+    package init(message: some Message) {
         guard let bytes = try? message.serializedBytes() as [UInt8] else {
             preconditionFailure("a proto3 message cannot be written: \(type(of: message).protoMessageName)")
         }

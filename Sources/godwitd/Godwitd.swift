@@ -18,7 +18,7 @@ struct Godwitd: AsyncParsableCommand {
             First steps: `godwitd doctor` says what this machine can do, `godwitd config default --role worker` prints a
             configuration to start from, `godwit ca init` and `godwit ca issue` make the certificates.
             """,
-        version: AgentProgram.version,
+        version: productVersion,
         subcommands: [RunCommand.self, ConfigCommand.self, DoctorCommand.self, RecoverCommand.self]
     )
 }

@@ -3,6 +3,7 @@ import ClusterModel
 import ClusterState
 import ControlMessages
 import LinuxSystem
+import Methods
 import SwiftProtobuf
 import Testing
 import Transport
@@ -42,7 +43,7 @@ struct CheckpointControlTests {
 
     private static func export(_ job: JobRecord, from agent: ClusterAgent) async throws -> [UInt8] {
         let request = WireCheckpointExportRequest.with { $0.job = reference(job) }
-        let pieces = try await agent.listen(.checkpointExport, request, WireCheckpointExportReply.self)
+        let pieces = try await agent.listen(.checkpointExport, request)
         return pieces.flatMap { [UInt8]($0.data) }
     }
 
@@ -61,7 +62,7 @@ struct CheckpointControlTests {
             change(&request)
             let question = request
             reply = try await ClusterBench.oncePossible {
-                try await agent.ask(.checkpointImport, question, WireCheckpointImportReply.self)
+                try await agent.ask(.checkpointImport, question)
             }
         }
         return reply
@@ -132,7 +133,7 @@ struct CheckpointControlTests {
             bad.images.rot(job.id, entry.generation)
             let request = WireCheckpointVerifyRequest.with { $0.job = Self.reference(job) }
             let last = try #require(
-                try await stranger.listen(.checkpointVerify, request, WireCheckpointVerifyReply.self).last
+                try await stranger.listen(.checkpointVerify, request).last
             )
             #expect(last.holders.map(\.node) == entry.holders.map(\.rawValue).sorted())
             let found = try #require(last.holders.first { $0.node == bad.node.rawValue })
@@ -153,12 +154,12 @@ struct CheckpointControlTests {
             }
             let careful = request
             await #expect(throws: RPCFailure.self) {
-                _ = try await agents[1].ask(.checkpointRemove, careful, WireCheckpointRemoveReply.self)
+                _ = try await agents[1].ask(.checkpointRemove, careful)
             }
             request.force = true
             let forced = request
             let reply = try await ClusterBench.oncePossible {
-                try await agents[1].ask(.checkpointRemove, forced, WireCheckpointRemoveReply.self)
+                try await agents[1].ask(.checkpointRemove, forced)
             }
             #expect(reply.nodes.sorted() == entry.holders.map(\.rawValue).sorted())
             try await ClusterBench.until {
@@ -167,8 +168,7 @@ struct CheckpointControlTests {
             }
             let list = try await agents[1].ask(
                 .checkpointList,
-                WireCheckpointListRequest(),
-                WireCheckpointListReply.self
+                WireCheckpointListRequest()
             )
             #expect(list.checkpoints.isEmpty)
         }

@@ -6,10 +6,12 @@ import ControlMessages
 import GPU
 import LinuxSystem
 import Logging
+import Methods
 import NIO
 import Placement
 import QoS
 import Raft
+import ServiceLifecycle
 import Storage
 import SwiftProtobuf
 import Synchronization
@@ -140,28 +142,25 @@ final class ClusterBench: Sendable {
 /// One agent of a bench.
 final class ClusterAgent: Sendable {
     let node: NodeID
-    let replica: Replica
-    let hub = ChangeHub()
+    let base: AgentBase
+    let assembly: Assembly
     let host: SimulatedContainerHost
     let images: InMemoryCheckpointStore
-    let copies: CopyKeeper
-    let copyLeader: CopyLeader
-    let store: any StateStoring
-    let directory = PeerDirectory()
-    let leader: LeaderService
-    let fence: LeaderFence
-    let controller: NodeController
-    let gossip: GossipService
-    let control: ControlService
     let output = RecordedLogs()
-    let cluster: ClusterNode
-    let handler: RoutingHandler
     let lease: LeaseFile
     let disk = DiskTrouble()
     let log = CapturedLog()
-    private let link: any PeerLink
     private let network: PeersInMemoryNetwork
     private let tasks = Mutex<[Task<Void, Never>]>([])
+
+    var replica: Replica { base.replica }
+    var store: any StateStoring { base.store }
+    var directory: PeerDirectory { base.directory }
+    var copies: CopyKeeper { assembly.keeper }
+    var leader: LeaderLoop { assembly.leader }
+    var fence: LeaderFence { assembly.fence }
+    var controller: NodeController { assembly.controller }
+    var handler: RoutingHandler { assembly.handler }
 
     /// Slower than an agent's own, which is for disks and networks; the tests wait for none.
     static var calm: RaftConfiguration {
@@ -181,75 +180,38 @@ final class ClusterAgent: Sendable {
         host: SimulatedContainerHost,
         leaseFile: String
     ) async throws {
-        self.node = node
-        (self.store, self.host) = (store, host)
-        network = bench.network
-        let log = log
-        let logger = Logger(label: node.rawValue) { _ in log }
-        let registry = MetricsRegistry()
-        let metrics = AgentMetrics(registry: registry)
-        let raftLink = LateRaftLink()
-        let clock: @Sendable () -> ContinuousClock.Instant = { [clock = bench.clock] in clock.now }
-        let replica = try await Replica(
+        (self.node, self.host, network) = (node, host, bench.network)
+        base = try await AgentBase(
+            Self.settings(node, bench, seeds, disk),
             store: store,
-            link: raftLink,
-            founds: seeds.isEmpty,
-            raft: Self.calm,
-            metrics: metrics,
-            logger: logger,
-            patience: .seconds(60),
-            clock: clock
+            registry: MetricsRegistry(),
+            logger: Logger(label: node.rawValue) { [log] _ in log },
+            clock: { [clock = bench.clock] in clock.now },
+            now: { WallClock.now() }
         )
-        self.replica = replica
+        let replica = base.replica
         images = InMemoryCheckpointStore { await replica.state.checkpointKeys.last?.number }
-        let hub = hub
-        await replica.listen { jobs in hub.publish(jobs) }
-        let (isAlone, isSettling) = await (replica.isAlone, replica.state.isSettling)
         try FileSystem.createFolder(FileSystem.parent(of: leaseFile), mode: 0o700)
         lease = LeaseFile(path: leaseFile)
-        fence = LeaderFence(bench.fencing, lease: lease, isAlone: isAlone && !isSettling, logger: logger, clock: clock)
-        let now: @Sendable () -> Timestamp = { WallClock.now() }
-        var settings = NodeControllerSettings(capacity: 2, memory: .gibibytes(4))
-        settings.period = .milliseconds(100)
-        settings.writeRetry = (.milliseconds(10), .milliseconds(100))
-        let disk = disk
-        settings.diskProblem = { disk.problem }
-        let directory = directory
-        directory.lineage = await replica.lineage
-        link = bench.network.link(of: node, member: replica.member, directory: directory)
-        var copySettings = CopySettings()
-        copySettings.sweepPeriod = .seconds(1)
-        copySettings.retry = .milliseconds(100)
-        copySettings.retryPatience = .milliseconds(500)
-        copySettings.earlyPatience = .seconds(2)
-        copySettings.limits.pause = .milliseconds(20)
-        copySettings.scrubPeriod = .milliseconds(500)
-        copies = CopyKeeper(
-            node: node,
-            replica: replica,
-            images: images,
-            link: link,
-            hub: hub,
-            settings: copySettings,
-            logger: logger,
-            now: now
-        )
-        copyLeader = CopyLeader(replica: replica, hub: hub, logger: logger, now: now)
-        controller = NodeController(
-            node: node,
-            replica: replica,
+        let boundaries = Boundaries(
             host: host,
+            output: output,
             images: images,
-            qos: QoSConfiguration(),
-            hub: hub,
-            metrics: metrics,
-            settings: settings,
-            copies: copies,
-            fence: fence,
-            logger: logger,
-            now: now
+            link: network.link(of: node, member: replica.member, directory: base.directory),
+            lease: lease,
+            monitor: await ResourceMonitor(inventory: GPUInventory()),
+            group: MultiThreadedEventLoopGroup.singleton
         )
-        raftLink.connect(PeerRaftLink(peers: link, node: { directory.node(of: $0) }))
+        assembly = try await Assembly(base, boundaries)
+        try await start()
+    }
+
+    private static func settings(
+        _ node: NodeID,
+        _ bench: ClusterBench,
+        _ seeds: [PeerAddress],
+        _ disk: DiskTrouble
+    ) -> AssemblySettings {
         let facts = NodeFacts(
             cluster: ClusterID(rawValue: "flock"),
             site: SiteID(rawValue: "coast"),
@@ -257,89 +219,41 @@ final class ClusterAgent: Sendable {
             role: .worker,
             kernel: "6.1.0",
             capabilities: [],
-            startedAt: clock()
+            startedAt: bench.clock.now
         )
-        gossip = GossipService(
-            facts: facts,
-            replica: replica,
-            peers: link,
-            group: MultiThreadedEventLoopGroup.singleton,
-            profile: .lan,
-            registry: registry,
-            logger: logger,
-            now: now,
-            summary: { NodeFactsSummary() }
-        )
-        leader = LeaderService(
-            cluster: ClusterID(rawValue: "flock"),
-            node: node,
-            replica: replica,
-            hub: hub,
-            fencing: bench.fencing,
-            voterPlan: bench.voterPlan,
-            logger: logger,
-            now: now
-        )
-        control = ControlService(
-            node: facts,
-            replica: replica,
-            controller: controller,
-            store: store,
-            hub: hub,
-            containerLogs: output,
-            resources: await ResourceMonitor(inventory: GPUInventory()),
-            metrics: metrics,
-            leader: leader,
-            fencing: bench.fencing,
-            gossip: gossip,
-            checkpoints: CheckpointAccess(images: images, link: link, keeper: copies),
-            others: OtherNodes(facts, link: link),
-            logger: logger,
-            now: now
-        )
-        cluster = ClusterNode(
+        var settings = AssemblySettings(
             facts: facts,
             seeds: seeds,
-            replica: replica,
-            leaderService: leader,
-            fence: fence,
-            directory: directory,
-            peers: link,
-            gossip: gossip,
-            offer: NodeOffer(vcpus: 2, memory: .gibibytes(4), deviceCount: 0, takesJobs: true, mayVote: true),
-            copies: CopySender(images: images, bytesPerSecond: 0),
-            keeper: copies,
-            logger: logger,
-            now: now
+            controller: .init(capacity: 2, memory: .gibibytes(4))
         )
-        handler = RoutingHandler(
-            node: node,
-            local: control,
-            peers: PeerService(delegate: cluster, directory: directory),
-            link: link,
-            routing: cluster,
-            leaderPatience: .seconds(60)
-        )
-        if isAlone { try await CopyLeader.tendKeys(replica, logger: logger, at: now()) }
-        try await start(isAlone: isAlone)
+        (settings.raft, settings.fencing, settings.voters) = (calm, bench.fencing, bench.voterPlan)
+        (settings.proposalPatience, settings.leaderPatience) = (.seconds(60), .seconds(60))
+        settings.controller.period = .milliseconds(100)
+        settings.controller.writeRetry = (.milliseconds(10), .milliseconds(100))
+        settings.controller.diskProblem = { disk.problem }
+        settings.copies.sweepPeriod = .seconds(1)
+        settings.copies.retry = .milliseconds(100)
+        settings.copies.retryPatience = .milliseconds(500)
+        settings.copies.earlyPatience = .seconds(2)
+        settings.copies.limits.pause = .milliseconds(20)
+        settings.copies.scrubPeriod = .milliseconds(500)
+        return settings
     }
 
-    /// As the agent's program does it, without its services for sockets.
-    private func start(isAlone: Bool) async throws {
-        if isAlone { try await controller.open() }
+    /// As the agent's program does it, but it returns without a leader too: a test may want to see that.
+    private func start() async throws {
         network.attach(handler, as: node, member: replica.member)
-        cluster.isReached(at: try PeerAddress("\(node):7420"))
-        run("intake") { [cluster] in await cluster.takeIn() }
-        if !isAlone { try await cluster.enter(within: .seconds(1)) }
-        run("controller") { [controller] in
-            // Without a leader this waits for one; a test may want to see that.
-            if !isAlone { try? await controller.open() }
-            await controller.run()
+        assembly.cluster.isReached(at: try PeerAddress("\(node):7420"))
+        run("intake") { [assembly] in await assembly.cluster.takeIn() }
+        if !base.isAlone { try await assembly.cluster.enter(within: .seconds(1)) }
+        assembly.gate.open()
+        // Gossip needs sockets, and an agent that is killed writes no last snapshot.
+        for service in assembly.services where !(service is GossipService || service is MaintenanceService) {
+            run("\(type(of: service))") { [base, controller] in
+                if service is ControllerService, !base.isAlone { try? await controller.open() }
+                try? await service.run()
+            }
         }
-        run("leader") { [leader] in try? await leader.run() }
-        run("copies") { [copies] in try? await copies.run() }
-        run("copies.plan") { [copyLeader] in try? await copyLeader.run() }
-        run("cluster") { [cluster] in try? await cluster.run() }
     }
 
     private func run(_ name: String, _ body: @escaping @Sendable () async -> Void) {
@@ -367,36 +281,27 @@ final class ClusterAgent: Sendable {
     )
 
     /// Asks as a user of this agent does.
-    func ask<Reply: SwiftProtobuf.Message>(
-        _ method: WireMethod,
-        _ message: some SwiftProtobuf.Message,
-        _: Reply.Type = Reply.self
+    func ask<Request, Reply>(
+        _ method: Method<Request, Reply>,
+        _ request: Request,
+        as peer: PeerIdentity = user
     ) async throws -> Reply {
-        let answer = OneAnswer()
-        let payload = ByteBuffer(bytes: try message.serializedBytes() as [UInt8])
-        try await handler.handle(
-            RPCCall(request: RPCRequest(method: method, payload: payload, peer: Self.user), deadline: nil, sink: answer)
-        )
-        guard let bytes = answer.bytes else { throw RPCFailure(.internal, "no answer") }
-        return try Reply(serializedBytes: bytes.readableBytesSpan)
+        guard let reply = try await listen(method, request, as: peer).last else {
+            throw RPCFailure(.internal, "no answer")
+        }
+        return reply
     }
 
     /// Asks as a user does, and gives every message of the answer.
-    func listen<Reply: SwiftProtobuf.Message>(
-        _ method: WireMethod,
-        _ message: some SwiftProtobuf.Message,
-        _: Reply.Type = Reply.self
+    func listen<Request, Reply>(
+        _ method: Method<Request, Reply>,
+        _ request: Request,
+        as peer: PeerIdentity = user
     ) async throws -> [Reply] {
         let answers = Answers()
-        let payload = ByteBuffer(bytes: try message.serializedBytes() as [UInt8])
-        try await handler.handle(
-            RPCCall(
-                request: RPCRequest(method: method, payload: payload, peer: Self.user),
-                deadline: nil,
-                sink: answers
-            )
-        )
-        return try answers.all.map { try Reply(serializedBytes: $0.readableBytesSpan) }
+        let request = RPCRequest(method: method.facts.number, payload: ByteBuffer(message: request), peer: peer)
+        try await handler.handle(RPCCall(request: request, deadline: nil, sink: answers))
+        return try answers.all.map(method.reply)
     }
 
     /// Submits a job that runs for ever, on one node alone if it is named.
@@ -412,7 +317,7 @@ final class ClusterAgent: Sendable {
             request.document.content = .init(document.utf8)
             request.idempotencyKey = name
         }
-        let reply = try await ClusterBench.oncePossible { try await ask(.jobSubmit, request, WireJobSubmitReply.self) }
+        let reply = try await ClusterBench.oncePossible { try await ask(.jobSubmit, request) }
         return JobID(rawValue: reply.id)
     }
 }

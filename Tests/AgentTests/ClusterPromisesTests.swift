@@ -1,6 +1,7 @@
 import ClusterModel
 import ClusterState
 import ControlMessages
+import Methods
 import Placement
 import Raft
 import Storage
@@ -174,7 +175,7 @@ struct ClusterPromisesTests {
                     request.reason = "stolen"
                     request.force = isForced
                 }
-                return try await leader.ask(.certificateRevoke, request, WireCertificateRevokeReply.self).revocation
+                return try await leader.ask(.certificateRevoke, request).revocation
             }
             let first = try #require(await voters().first)
             #expect(try await revoke(first, isForced: false).reason == "stolen")
@@ -260,7 +261,7 @@ struct ClusterPromisesTests {
                 for _ in 0..<100 {
                     _ = try await Self.list(leader)
                     _ = try await Self.list(follower)
-                    let status = try await follower.ask(.status, WireStatusRequest(), WireStatusReply.self)
+                    let status = try await follower.ask(.status, WireStatusRequest())
                     #expect(status.health.voterCount == 3)
                 }
                 let written = try await leader.store.statistics().batchCount - writes
@@ -275,8 +276,7 @@ struct ClusterPromisesTests {
                 try await ClusterBench.until {
                     let reply = try await agent.ask(
                         .clusterMembers,
-                        WireClusterMembersRequest(),
-                        WireClusterMembersReply.self
+                        WireClusterMembersRequest()
                     )
                     // Nobody but the leader hears from all; the others hear from it.
                     let leads = await agent.replica.status.isLeader

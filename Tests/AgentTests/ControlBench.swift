@@ -4,6 +4,7 @@ import ControlAPI
 import ControlMessages
 import Foundation
 import GPU
+import Methods
 import NIO
 import SwiftProtobuf
 import Synchronization
@@ -58,7 +59,7 @@ final class ControlBench: Sendable {
             configuration: .patient,
             tls: try TLSContext(.server, identity),
             group: MultiThreadedEventLoopGroup.singleton,
-            handler: service
+            handler: RouteTable(Capability.control(service).routes, directory: PeerDirectory(), metrics: bench.metrics)
         )
         port = try await server.start(host: "127.0.0.1", port: 0).port ?? 0
     }
@@ -123,7 +124,7 @@ final class ControlBench: Sendable {
     /// Submits a document and waits until its job runs.
     @discardableResult
     func running(_ text: String = job(), user: String = "ada") async throws -> JobID {
-        let reply = try await ask(user, .submit) { try await $0.jobSubmit(.document(text)) }
+        let reply = try await ask(user, .submit) { try await $0.call(.jobSubmit, .document(text)) }
         let id = JobID(rawValue: reply.id)
         try await bench.until(id, "it runs") { $0.state == .running }
         await bench.quiet()

@@ -3,6 +3,7 @@ import ClusterState
 import ControlAPI
 import ControlMessages
 import Foundation
+import Methods
 import SwiftProtobuf
 import TLS
 import Testing
@@ -32,24 +33,26 @@ struct ControlIdentityTests {
             for (number, name) in ["ruff", "stint"].enumerated() {
                 try await Self.register(name, UInt64(number + 5), on: bench)
             }
-            let reply = try await control.ask { try await $0.nodeRemove(.with { $0.node = "ruff" }) }
+            let reply = try await control.ask { try await $0.call(.nodeRemove, .with { $0.node = "ruff" }) }
             #expect(reply.node.state == "left" && !reply.revoked)
             #expect(await bench.replica.state.revocations.isEmpty)
             #expect(await bench.replica.state.node(NodeID(rawValue: "ruff"))?.reason == "Removed by ada.")
             let other = try await control.ask {
-                try await $0.nodeRemove(.with { ($0.node, $0.revoke) = ("stint", true) })
+                try await $0.call(.nodeRemove, .with { ($0.node, $0.revoke) = ("stint", true) })
             }
             #expect(other.revoked)
             let subjects = await bench.replica.state.revocations.map(\.subject)
             #expect(subjects == [.identity("spiffe://flock/site/coast/node/stint")])
             #expect(
-                await control.failure { _ = try await $0.nodeRemove(.with { $0.node = "ruff" }) }?.code == .conflict
+                await control.failure { _ = try await $0.call(.nodeRemove, .with { $0.node = "ruff" }) }?.code
+                    == .conflict
             )
             #expect(
-                await control.failure { _ = try await $0.nodeRemove(.with { $0.node = "crane" }) }?.code == .notFound
+                await control.failure { _ = try await $0.call(.nodeRemove, .with { $0.node = "crane" }) }?.code
+                    == .notFound
             )
             let denied = await control.failure("bob", .submit) {
-                _ = try await $0.nodeRemove(.with { $0.node = "ruff" })
+                _ = try await $0.call(.nodeRemove, .with { $0.node = "ruff" })
             }
             #expect(denied?.code == .forbidden)
         }
@@ -58,7 +61,9 @@ struct ControlIdentityTests {
     @Test func `The node that answers is not removed but told to leave`() async throws {
         try await ControlBench.with { control in
             try await Self.register(Bench.node.rawValue, 1, on: control.bench)
-            let refusal = await control.failure { _ = try await $0.nodeRemove(.with { $0.node = Bench.node.rawValue }) }
+            let refusal = await control.failure {
+                _ = try await $0.call(.nodeRemove, .with { $0.node = Bench.node.rawValue })
+            }
             #expect(refusal?.code == .conflict && refusal?.message.contains("godwit node leave") == true)
         }
     }
@@ -72,17 +77,17 @@ struct ControlIdentityTests {
             let pem = try authority.certificate.pem
             let digits = authority.certificate.fingerprintDigits
             let added = try await control.ask {
-                try await $0.authorityAdd(.with { ($0.pem, $0.site) = (pem, "tundra") })
+                try await $0.call(.authorityAdd, .with { ($0.pem, $0.site) = (pem, "tundra") })
             }
             #expect(added.authority.fingerprint == digits && added.authority.site == "tundra")
-            let list = try await control.ask("bob", .read) { try await $0.authorityList() }
+            let list = try await control.ask("bob", .read) { try await $0.call(.authorityList) }
             #expect(list.authorities.map(\.fingerprint) == [digits] && list.authorities[0].by == "ada")
             #expect(
-                await control.failure { _ = try await $0.authorityRemove(.with { $0.fingerprint = "ab" }) }?.code
+                await control.failure { _ = try await $0.call(.authorityRemove, .with { $0.fingerprint = "ab" }) }?.code
                     == .invalid
             )
             let gone = try await control.ask {
-                try await $0.authorityRemove(.with { $0.fingerprint = String(digits.prefix(12)).uppercased() })
+                try await $0.call(.authorityRemove, .with { $0.fingerprint = String(digits.prefix(12)).uppercased() })
             }
             #expect(gone.authority.fingerprint == digits)
             #expect(await control.bench.replica.state.authorities.isEmpty)
@@ -107,7 +112,7 @@ struct ControlIdentityTests {
                 (try own.certificate.pem, "Not A Site"), (try own.certificate.pem + stranger.certificate.pem, ""),
             ] {
                 let refusal = await control.failure { client in
-                    _ = try await client.authorityAdd(.with { ($0.pem, $0.site) = (pem, site) })
+                    _ = try await client.call(.authorityAdd, .with { ($0.pem, $0.site) = (pem, site) })
                 }
                 #expect(refusal?.code == .invalid, "\(String(describing: refusal))")
             }

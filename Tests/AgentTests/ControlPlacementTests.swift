@@ -2,6 +2,7 @@ import ClusterModel
 import ClusterState
 import ControlAPI
 import ControlMessages
+import Methods
 import SwiftProtobuf
 import Testing
 import Transport
@@ -14,13 +15,13 @@ struct ControlPlacementTests {
     @Test func constraintsHoldForAnAgentThatIsAloneToo() async throws {
         try await ControlBench.with { control in
             let text = ControlBench.job("picky", "constraints: {labels: {partition: gpu}}\n")
-            let plan = try await control.ask { try await $0.jobPlan(.with { $0.document = .text(text) }) }
+            let plan = try await control.ask { try await $0.call(.jobPlan, .with { $0.document = .text(text) }) }
             let why = "knot has no label partition, the job wants partition: gpu."
             #expect(plan.admission.verdict == .infeasible)
             #expect(plan.admission.reason == "No node can run it: \(why)")
             #expect(plan.node.isEmpty)
             // Without a deadline it may wait for a node that is still to come.
-            let reply = try await control.ask { try await $0.jobSubmit(.document(text)) }
+            let reply = try await control.ask { try await $0.call(.jobSubmit, .document(text)) }
             let id = JobID(rawValue: reply.id)
             await control.bench.controller.reconcile([id])
             #expect(try await control.bench.job(id).state == .queued)
@@ -33,10 +34,10 @@ struct ControlPlacementTests {
         try await ControlBench.with { control in
             let more = "objective: {cpuTime: 10s, frame: 1m}\nconstraints: {node: srv21}\n"
             let text = ControlBench.job("picky", more)
-            let plan = try await control.ask { try await $0.jobPlan(.with { $0.document = .text(text) }) }
+            let plan = try await control.ask { try await $0.call(.jobPlan, .with { $0.document = .text(text) }) }
             #expect(plan.admission.verdict == .infeasible)
             #expect(plan.admission.reason == "No node can run it: knot is not among the nodes that the job names.")
-            let failure = await control.failure { _ = try await $0.jobSubmit(.document(text)) }
+            let failure = await control.failure { _ = try await $0.call(.jobSubmit, .document(text)) }
             #expect(failure?.code == .conflict)
             #expect(failure?.message.contains(plan.admission.reason) == true)
             #expect(failure?.message.contains("more time") == false, "that would not help")
@@ -51,7 +52,7 @@ struct ControlPlacementTests {
                 request.idempotencyKey = "large"
             }
             let reply = try await ClusterBench.oncePossible {
-                try await agents[0].ask(.jobSubmit, request, WireJobSubmitReply.self)
+                try await agents[0].ask(.jobSubmit, request)
             }
             let id = JobID(rawValue: reply.id)
             for agent in agents { try await ClusterBench.until { await agent.replica.state.job(id) != nil } }
@@ -72,7 +73,7 @@ struct ControlPlacementTests {
             }
             let failure = await failure {
                 _ = try await ClusterBench.oncePossible {
-                    try await agents[0].ask(.jobResize, resize, WireJobResizeReply.self)
+                    try await agents[0].ask(.jobResize, resize)
                 }
             }
             #expect(
@@ -90,7 +91,7 @@ struct ControlPlacementTests {
                 $0.job = .named("solver")
                 $0.vcpus = 64
             }
-            let failure = await control.failure { _ = try await $0.jobResize(resize) }
+            let failure = await control.failure { _ = try await $0.call(.jobResize, resize) }
             #expect(failure?.code == .invalid)
             #expect(
                 failure?.message == "'solver' cannot be held at 64.00 vCPUs: the node has 2.00 for jobs; ask for less"

@@ -3,6 +3,7 @@ import ClusterModel
 import ClusterState
 import ControlAPI
 import ControlMessages
+import Methods
 import Storage
 import SwiftProtobuf
 import TLS
@@ -22,13 +23,16 @@ struct ControlServiceTests {
             let solver = WireJobReference.named("solver")
             let failures = [
                 await control.failure("eve", .read) {
-                    _ = try await $0.jobSubmit(.document(ControlBench.job("other")))
+                    _ = try await $0.call(.jobSubmit, .document(ControlBench.job("other")))
                 },
-                await control.failure("eve", .read) { _ = try await $0.jobCancel(.with { $0.job = solver }) },
-                await control.failure("eve", .read) { _ = try await $0.jobCheckpoint(.with { $0.job = solver }) },
-                await control.failure("eve", .read) { _ = try await $0.jobRestore(.with { $0.job = solver }) },
+                await control.failure("eve", .read) { _ = try await $0.call(.jobCancel, .with { $0.job = solver }) },
                 await control.failure("eve", .read) {
-                    _ = try await $0.jobResize(
+                    _ = try await $0.call(.jobCheckpoint, .with { $0.job = solver })
+                },
+                await control.failure("eve", .read) { _ = try await $0.call(.jobRestore, .with { $0.job = solver }) },
+                await control.failure("eve", .read) {
+                    _ = try await $0.call(
+                        .jobResize,
                         .with {
                             $0.job = solver
                             $0.vcpus = 1
@@ -50,14 +54,14 @@ struct ControlServiceTests {
             try await control.running()
             let solver = WireJobReference.named("solver")
             try await control.ask("eve", .read) { client in
-                #expect(try await client.status().jobsRunning == 1)
-                #expect(try await client.nodeList().nodes.map(\.name) == ["knot"])
-                #expect(try await client.jobList(.init()).jobs.map(\.name) == ["solver"])
-                #expect(try await client.jobShow(.with { $0.job = solver }).job.state == "running")
-                #expect(try await client.jobExplain(.with { $0.job = solver }).decisions.isEmpty == false)
-                let plan = try await client.jobPlan(.with { $0.document = .text(ControlBench.job("plan")) })
+                #expect(try await client.call(.status).jobsRunning == 1)
+                #expect(try await client.call(.nodeList).nodes.map(\.name) == ["knot"])
+                #expect(try await client.call(.jobList, .init()).jobs.map(\.name) == ["solver"])
+                #expect(try await client.call(.jobShow, .with { $0.job = solver }).job.state == "running")
+                #expect(try await client.call(.jobExplain, .with { $0.job = solver }).decisions.isEmpty == false)
+                let plan = try await client.call(.jobPlan, .with { $0.document = .text(ControlBench.job("plan")) })
                 #expect(plan.admission.verdict == .bestEffort)
-                #expect(try await client.echo(.with { $0.payload = .init([1, 2]) }).payload.count == 2)
+                #expect(try await client.call(.echo, .with { $0.payload = .init([1, 2]) }).payload.count == 2)
             }
         }
     }
@@ -66,14 +70,14 @@ struct ControlServiceTests {
         try await ControlBench.with { control in
             try await control.running(user: "ada")
             let cancel = WireJobCancelRequest.with { $0.job = .named("solver") }
-            let failure = await control.failure("bob", .submit) { _ = try await $0.jobCancel(cancel) }
+            let failure = await control.failure("bob", .submit) { _ = try await $0.call(.jobCancel, cancel) }
             #expect(failure?.code == .forbidden)
             #expect(failure?.message == "job 'solver' belongs to ada; ask its owner or an administrator")
-            let own = try await control.ask("ada", .submit) { try await $0.jobCancel(cancel) }
+            let own = try await control.ask("ada", .submit) { try await $0.call(.jobCancel, cancel) }
             #expect(own.state == "cancelled")
             try await control.running(ControlBench.job("second"), user: "ada")
             let other = try await control.ask("root", .admin) {
-                try await $0.jobCancel(.with { $0.job = .named("second") })
+                try await $0.call(.jobCancel, .with { $0.job = .named("second") })
             }
             #expect(other.state == "cancelled")
         }
@@ -99,9 +103,9 @@ struct ControlServiceTests {
                 ControlBench.job("solver", "resources: {memory: 3GiB}\n"),
                 key: "once"
             )
-            let first = try await control.ask { try await $0.jobSubmit(request) }
+            let first = try await control.ask { try await $0.call(.jobSubmit, request) }
             try await control.bench.until(JobID(rawValue: first.id), "it runs") { $0.state == .running }
-            let second = try await control.ask { try await $0.jobSubmit(request) }
+            let second = try await control.ask { try await $0.call(.jobSubmit, request) }
             #expect(first.id == second.id)
             #expect(await control.bench.controller.claims.keys.map(\.rawValue) == [first.id])
             #expect(control.bench.registry.render().contains("godwit_jobs_submitted_total 1.0\n"))
@@ -111,12 +115,12 @@ struct ControlServiceTests {
     @Test func everyProblemOfADocumentComesWithItsPlace() async throws {
         try await ControlBench.with { control in
             let text = "name: Solver!\nimage: {rootfs: /r}\nresources: {memoy: 1GiB}\n"
-            let failure = await control.failure { _ = try await $0.jobSubmit(.document(text)) }
+            let failure = await control.failure { _ = try await $0.call(.jobSubmit, .document(text)) }
             #expect(failure?.code == .invalid)
             #expect(failure?.message == "job.yaml has 2 problems")
             #expect(failure?.problems.map(\.place.line) == [1, 3])
             #expect(failure?.problems.last?.message.contains("'memory'") == true)
-            let plan = await control.failure { _ = try await $0.jobPlan(.with { $0.document = .text(text) }) }
+            let plan = await control.failure { _ = try await $0.call(.jobPlan, .with { $0.document = .text(text) }) }
             #expect(plan?.problems.count == 2)
         }
     }
@@ -127,16 +131,16 @@ struct ControlServiceTests {
                 NodeControllerSamplingTests.deadline("first", cpuTime: 170, within: 100)
             )
             let text = ControlBench.job("late", "objective: {cpuTime: 100s, frame: 100s}\nresources: {cpus: 2}\n")
-            let failure = await control.failure { _ = try await $0.jobSubmit(.document(text)) }
+            let failure = await control.failure { _ = try await $0.call(.jobSubmit, .document(text)) }
             #expect(failure?.code == .conflict)
             #expect(failure?.message.hasPrefix("'late' was not submitted. The deadline cannot be kept") == true)
             #expect(failure?.message.contains("--allow-infeasible") == true)
             #expect(await control.bench.replica.state.jobCount == 1)
-            let plan = try await control.ask { try await $0.jobPlan(.with { $0.document = .text(text) }) }
+            let plan = try await control.ask { try await $0.call(.jobPlan, .with { $0.document = .text(text) }) }
             #expect(plan.admission.verdict == .infeasible)
             #expect(plan.node == "knot")
             #expect(await control.bench.replica.state.jobCount == 1, "a plan submits nothing")
-            let reply = try await control.ask { try await $0.jobSubmit(.document(text, allowInfeasible: true)) }
+            let reply = try await control.ask { try await $0.call(.jobSubmit, .document(text, allowInfeasible: true)) }
             #expect(reply.admission.verdict == .infeasible)
         }
     }
@@ -146,10 +150,14 @@ struct ControlServiceTests {
             // Each asks for 60 % of the node's two vCPUs.
             let more = "objective: {cpuTime: 120s, frame: 100s}\nresources: {cpus: 2}\n"
             let gate = control.bench.disk.hold()
-            async let first = control.failure { _ = try await $0.jobSubmit(.document(ControlBench.job("a", more))) }
+            async let first = control.failure {
+                _ = try await $0.call(.jobSubmit, .document(ControlBench.job("a", more)))
+            }
             await gate.reached()
             // The first one is not durable yet when the second one is asked about.
-            async let second = control.failure { _ = try await $0.jobSubmit(.document(ControlBench.job("b", more))) }
+            async let second = control.failure {
+                _ = try await $0.call(.jobSubmit, .document(ControlBench.job("b", more)))
+            }
             while control.bench.controller.submissions.waitingCount == 0 {
                 try Task.checkCancellation()
                 await Task.yield()
@@ -166,10 +174,10 @@ struct ControlServiceTests {
     @Test func whatCanNeverRunHereIsRefused() async throws {
         try await ControlBench.with { control in
             let text = ControlBench.job("wide", "resources: {memory: 8GiB}\n")
-            let failure = await control.failure { _ = try await $0.jobSubmit(.document(text)) }
+            let failure = await control.failure { _ = try await $0.call(.jobSubmit, .document(text)) }
             #expect(failure?.code == .invalid)
             #expect(failure?.message.contains("asks for 8 GiB of memory, and the node has 4 GiB") == true)
-            let plan = try await control.ask { try await $0.jobPlan(.with { $0.document = .text(text) }) }
+            let plan = try await control.ask { try await $0.call(.jobPlan, .with { $0.document = .text(text) }) }
             #expect(plan.admission.verdict == .infeasible)
         }
     }
@@ -179,7 +187,7 @@ struct ControlServiceTests {
             let mounts = "mounts: [{source: /data/in, target: /in}]\n"
             let text = ControlBench.job("mounted", mounts)
             func plan() async throws -> WireAdmission {
-                try await control.ask { try await $0.jobPlan(.with { $0.document = .text(text) }) }.admission
+                try await control.ask { try await $0.call(.jobPlan, .with { $0.document = .text(text) }) }.admission
             }
             #expect(try await plan().verdict == .bestEffort)
             control.bench.host.take("/data/in")
@@ -189,15 +197,15 @@ struct ControlServiceTests {
             let due = ControlBench.job("due", "objective: {cpuTime: 10s, frame: 100s}\n" + mounts)
             var request = WireJobSubmitRequest.document(due)
             request.refuseMissing = true
-            let failure = await control.failure { [request] in _ = try await $0.jobSubmit(request) }
+            let failure = await control.failure { [request] in _ = try await $0.call(.jobSubmit, request) }
             #expect(failure?.code == .conflict)
             let remedy = "Submit it with --allow-infeasible to have it tried all the same"
             #expect(failure?.message == "'due' was not submitted. \(admission.reason) \(remedy)")
             request.allowInfeasible = true
-            let reply = try await control.ask { [request] in try await $0.jobSubmit(request) }
+            let reply = try await control.ask { [request] in try await $0.call(.jobSubmit, request) }
             #expect(reply.admission.verdict == .feasible && reply.missing == "/data/in")
             // Programs of earlier releases have it taken, and see it fail.
-            let old = try await control.ask { try await $0.jobSubmit(.document(text)) }
+            let old = try await control.ask { try await $0.call(.jobSubmit, .document(text)) }
             #expect(old.missing == "/data/in")
         }
     }
@@ -206,7 +214,8 @@ struct ControlServiceTests {
         try await ControlBench.with { control in
             try await control.running(ControlBench.job("first", "resources: {memory: 3GiB}\n"))
             let plan = try await control.ask {
-                try await $0.jobPlan(
+                try await $0.call(
+                    .jobPlan,
                     .with { $0.document = .text(ControlBench.job("second", "resources: {memory: 2GiB}\n")) }
                 )
             }
@@ -217,7 +226,7 @@ struct ControlServiceTests {
     @Test func aDiskThatIsFullIsToldAndNothingIsAcknowledged() async throws {
         try await ControlBench.with { control in
             control.bench.store.fail(with: [StorageError(.full, "no space left on the disk")])
-            let failure = await control.failure { _ = try await $0.jobSubmit(.document(ControlBench.job())) }
+            let failure = await control.failure { _ = try await $0.call(.jobSubmit, .document(ControlBench.job())) }
             #expect(failure?.code == .exhausted)
             #expect(
                 failure?.message == "the change was not made, nothing is lost: no space left on the disk"
@@ -232,7 +241,7 @@ struct ControlServiceTests {
     @Test func aNameIsTakenUntilItsJobHasEnded() async throws {
         try await ControlBench.with { control in
             try await control.running()
-            let failure = await control.failure { _ = try await $0.jobSubmit(.document(ControlBench.job())) }
+            let failure = await control.failure { _ = try await $0.call(.jobSubmit, .document(ControlBench.job())) }
             #expect(failure?.code == .conflict)
             #expect(failure?.message.contains("The name 'solver' belongs to job") == true)
             #expect(await control.bench.controller.claims.count == 1)
@@ -249,14 +258,14 @@ struct ControlServiceTests {
                 $0.job = .named("solver")
                 $0.stop = true
             }
-            let taken = try await control.ask { try await $0.jobCheckpoint(stop) }
+            let taken = try await control.ask { try await $0.call(.jobCheckpoint, stop) }
             #expect(taken.checkpoint.generation == 1)
             #expect(taken.checkpoint.cpuSeconds == 10)
             #expect(taken.checkpoint.state == "complete")
-            let back = try await control.ask { try await $0.jobRestore(.with { $0.job = .named("solver") }) }
+            let back = try await control.ask { try await $0.call(.jobRestore, .with { $0.job = .named("solver") }) }
             #expect(back.generation == 1)
             #expect(back.message.hasPrefix("Restored from checkpoint 1"))
-            let shown = try await control.ask { try await $0.jobShow(.with { $0.job = .named("solver") }) }
+            let shown = try await control.ask { try await $0.call(.jobShow, .with { $0.job = .named("solver") }) }
             #expect(shown.job.state == "running" && shown.job.incarnation == 2)
             #expect(shown.checkpoints.map(\.generation) == [1])
         }
@@ -315,17 +324,20 @@ struct ControlServiceTests {
             try await control.bench.checkpoint(id, stops: true)
             await control.bench.gone(id)
             control.bench.images.failExtracting(.unavailable(reason: "No room in memory."))
-            let failure = await control.failure { _ = try await $0.jobRestore(.with { $0.job = .named("solver") }) }
+            let failure = await control.failure {
+                _ = try await $0.call(.jobRestore, .with { $0.job = .named("solver") })
+            }
             #expect(failure?.code == .conflict)
             #expect(
                 failure?.message.hasPrefix(
                     "'solver' was not restored yet. Waits to go on from checkpoint 1. No room in memory. It is tried again by itself"
                 ) == true
             )
-            let back = try await control.ask { try await $0.jobRestore(.with { $0.job = .named("solver") }) }
+            let back = try await control.ask { try await $0.call(.jobRestore, .with { $0.job = .named("solver") }) }
             #expect(back.generation == 1)
             let anew = try await control.ask {
-                try await $0.jobRestore(
+                try await $0.call(
+                    .jobRestore,
                     .with {
                         $0.job = .named("solver")
                         $0.fromBeginning = true
@@ -342,14 +354,14 @@ struct ControlServiceTests {
             try await control.running()
             control.bench.host.fail(.prepareCheckpoint, "the job uses io_uring, which CRIU cannot dump")
             let failure = await control.failure {
-                _ = try await $0.jobCheckpoint(.with { $0.job = .named("solver") })
+                _ = try await $0.call(.jobCheckpoint, .with { $0.job = .named("solver") })
             }
             #expect(failure?.code == .conflict)
             #expect(
                 failure?.message == "no checkpoint was taken of 'solver': Checkpoint 1 failed: "
                     + "the job uses io_uring, which CRIU cannot dump"
             )
-            let none = await control.failure { _ = try await $0.jobRestore(.with { $0.job = .named("solver") }) }
+            let none = await control.failure { _ = try await $0.call(.jobRestore, .with { $0.job = .named("solver") }) }
             #expect(none?.code == .conflict)
             #expect(none?.message.contains("it has no complete checkpoint") == true)
         }
@@ -359,7 +371,8 @@ struct ControlServiceTests {
         try await ControlBench.with { control in
             let id = try await control.running()
             let reply = try await control.ask {
-                try await $0.jobResize(
+                try await $0.call(
+                    .jobResize,
                     .with {
                         $0.job = .named("solver")
                         $0.vcpus = 0.5
@@ -374,7 +387,9 @@ struct ControlServiceTests {
             #expect(container.weight == 0.5)
             #expect(container.quota == 0.75)
             #expect(container.memoryLimit == .mebibytes(64))
-            let nothing = await control.failure { _ = try await $0.jobResize(.with { $0.job = .named("solver") }) }
+            let nothing = await control.failure {
+                _ = try await $0.call(.jobResize, .with { $0.job = .named("solver") })
+            }
             #expect(nothing?.code == .invalid)
         }
     }
@@ -384,7 +399,7 @@ struct ControlServiceTests {
             let id = try await control.running()
             func limit(_ bytes: Int64) async throws -> ByteCount? {
                 _ = try await control.ask {
-                    try await $0.jobResize(.with { ($0.job, $0.memoryBytes) = (.named("solver"), bytes) })
+                    try await $0.call(.jobResize, .with { ($0.job, $0.memoryBytes) = (.named("solver"), bytes) })
                 }
                 return control.bench.host.container(control.bench.key(id))?.memoryLimit
             }
@@ -405,7 +420,7 @@ struct ControlServiceTests {
                 $0.memoryBytes = 64 << 20
             }
             control.bench.host.failAlways(step, "device or resource busy")
-            let failure = await control.failure { _ = try await $0.jobResize(resize) }
+            let failure = await control.failure { _ = try await $0.call(.jobResize, resize) }
             #expect(failure?.code == .conflict)
             // Of the memory it is known that it stays as it was, and the rest is done.
             let what = step == .setMemoryLimit ? "was not resized in full" : "was not resized"
@@ -423,7 +438,7 @@ struct ControlServiceTests {
             let warnings = try await control.bench.sentences(id, .warned)
             #expect(warnings.count <= 1)
             control.bench.host.heal(step)
-            _ = try await control.ask { try await $0.jobResize(resize) }
+            _ = try await control.ask { try await $0.call(.jobResize, resize) }
             let container = try #require(control.bench.host.container(control.bench.key(id)))
             #expect(container.weight == 0.5)
             #expect(container.quota == 0.75)
@@ -436,7 +451,8 @@ struct ControlServiceTests {
         try await ControlBench.with { control in
             let id = try await control.running(ControlBench.job("solver", "resources: {memory: 1GiB}\n"))
             let failure = await control.failure {
-                _ = try await $0.jobResize(
+                _ = try await $0.call(
+                    .jobResize,
                     .with {
                         $0.job = .named("solver")
                         $0.memoryBytes = 5 << 30
@@ -457,7 +473,8 @@ struct ControlServiceTests {
         try await ControlBench.with { control in
             try await control.running(ControlBench.job("solver", "resources: {memory: 1GiB}\n"))
             _ = try await control.ask {
-                try await $0.jobCheckpoint(
+                try await $0.call(
+                    .jobCheckpoint,
                     .with {
                         $0.job = .named("solver")
                         $0.stop = true
@@ -466,7 +483,8 @@ struct ControlServiceTests {
             }
             func resize(to bytes: Int64) async -> RPCFailure? {
                 await control.failure {
-                    _ = try await $0.jobResize(
+                    _ = try await $0.call(
+                        .jobResize,
                         .with {
                             $0.job = .named("solver")
                             $0.memoryBytes = bytes
@@ -488,7 +506,8 @@ struct ControlServiceTests {
             let all = await control.bench.controller.settings.capacity.rawValue
             func hold(_ name: String, at vcpus: Double) async -> RPCFailure? {
                 await control.failure {
-                    _ = try await $0.jobResize(
+                    _ = try await $0.call(
+                        .jobResize,
                         .with {
                             $0.job = .named(name)
                             $0.vcpus = vcpus
@@ -508,13 +527,13 @@ struct ControlServiceTests {
     @Test func aJobThatIsNotThereIsNamedWithTheClosestOne() async throws {
         try await ControlBench.with { control in
             try await control.running()
-            let failure = await control.failure { _ = try await $0.jobShow(.with { $0.job = .named("sovler") }) }
+            let failure = await control.failure { _ = try await $0.call(.jobShow, .with { $0.job = .named("sovler") }) }
             #expect(failure?.code == .notFound)
             #expect(failure?.message.contains("Did you mean 'solver'?") == true)
-            let state = await control.failure { _ = try await $0.jobList(.with { $0.states = ["sleeping"] }) }
+            let state = await control.failure { _ = try await $0.call(.jobList, .with { $0.states = ["sleeping"] }) }
             #expect(state?.code == .invalid)
             #expect(state?.message.contains("queued, starting") == true)
-            let node = await control.failure { _ = try await $0.nodeShow(.with { $0.node = "dunlin" }) }
+            let node = await control.failure { _ = try await $0.call(.nodeShow, .with { $0.node = "dunlin" }) }
             #expect(node?.code == .notFound)
         }
     }
@@ -528,8 +547,9 @@ struct ControlServiceTests {
             try await control.running(ControlBench.job("alive"))
             let (alive, all, completed) = try await control.ask { client in
                 (
-                    try await client.jobList(.init()), try await client.jobList(.with { $0.includeEnded = true }),
-                    try await client.jobList(.with { $0.states = ["completed"] })
+                    try await client.call(.jobList, .init()),
+                    try await client.call(.jobList, .with { $0.includeEnded = true }),
+                    try await client.call(.jobList, .with { $0.states = ["completed"] })
                 )
             }
             #expect(alive.jobs.map(\.name) == ["alive"])
@@ -543,7 +563,8 @@ struct ControlServiceTests {
             let id = try await control.running()
             try await control.ask { client in
                 var states: [String] = []
-                let watch = client.jobWatch(
+                let watch = client.stream(
+                    .jobWatch,
                     .with {
                         $0.job = .named("solver")
                         $0.intervalMilliseconds = 100
@@ -568,7 +589,8 @@ struct ControlServiceTests {
             control.logs.write("one", "two")
             try await control.ask { client in
                 var lines: [String] = []
-                let stream = client.jobLogs(
+                let stream = client.stream(
+                    .jobLogs,
                     .with {
                         $0.job = .named("solver")
                         $0.follow = true
@@ -592,7 +614,7 @@ struct ControlServiceTests {
         try await ControlBench.with { control in
             try await control.running()
             await control.bench.advance(12)
-            let story = try await control.ask { try await $0.jobExplain(.with { $0.job = .named("solver") }) }
+            let story = try await control.ask { try await $0.call(.jobExplain, .with { $0.job = .named("solver") }) }
             #expect(story.decisions.first?.kind == "admitted")
             #expect(story.decisions.contains { $0.kind == "started" })
             #expect(story.decisions.allSatisfy { $0.sentence.hasSuffix(".") && $0.jobName == "solver" })
@@ -616,7 +638,7 @@ struct ControlServiceTests {
             try await control.running()
             control.bench.store.fail(with: [StorageError(.full, "no space left")])
             await control.bench.advance(5)
-            let status = try await control.ask { try await $0.status() }
+            let status = try await control.ask { try await $0.call(.status) }
             #expect(
                 status.problems == [
                     "State cannot be written: no space left",
@@ -634,7 +656,7 @@ struct ControlServiceTests {
         try await ControlBench.with(capabilities: [criu]) { control in
             try await control.running()
             await control.bench.advance(2)
-            let shown = try await control.ask { try await $0.nodeShow(.init()) }
+            let shown = try await control.ask { try await $0.call(.nodeShow, .init()) }
             #expect(shown.node.name == "knot" && shown.node.site == "coast" && shown.node.role == "worker")
             #expect(shown.node.kernel == "6.1.0" && shown.node.state == "alive")
             #expect(shown.node.usedVcpus == 1)
@@ -671,7 +693,8 @@ struct ControlServiceTests {
             await bench.controller.checkpoint(record, bench.key(id))
             await logged(1)
             async let reply = control.ask {
-                try await $0.jobMigrate(
+                try await $0.call(
+                    .jobMigrate,
                     .with {
                         $0.job = .named("solver")
                         $0.noWait = true

@@ -104,7 +104,7 @@ struct CopyKeeperTests {
             _ = try await Self.copied(job, entry.generation, to: 2, among: [first, second])
             // The key was made for the first gossip key, so that one brings no other.
             try await ClusterBench.until { await second.replica.state.keyring != nil }
-            await first.copyLeader.pass()
+            await first.leader.pass()
             #expect(await first.replica.state.checkpointKeys.map(\.number) == [1])
         } catch {
             await bench.end()

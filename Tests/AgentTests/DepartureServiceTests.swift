@@ -69,8 +69,7 @@ struct DepartureServiceTests {
         network.attach(
             RoutingHandler(
                 node: node,
-                local: RecordingService(),
-                peers: PeerService(delegate: delegate, directory: PeerDirectory()),
+                routes: RouteTable(RecordingService(), delegate, PeerDirectory()),
                 link: link,
                 routing: routing
             ),

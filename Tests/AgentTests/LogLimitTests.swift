@@ -1,5 +1,6 @@
 import ControlAPI
 import ControlMessages
+import Methods
 import SwiftProtobuf
 import Testing
 import Transport
@@ -13,7 +14,8 @@ import Transport
         try await ControlBench.with { control in
             try await control.running()
             let failure = await control.failure { client in
-                let stream = client.jobLogs(
+                let stream = client.stream(
+                    .jobLogs,
                     .with {
                         $0.job = .named("solver")
                         $0.tailLines = 10_001

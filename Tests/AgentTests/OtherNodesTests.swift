@@ -1,6 +1,7 @@
 import ClusterModel
 import ClusterState
 import ControlMessages
+import Methods
 import Raft
 import SwiftProtobuf
 import Testing
@@ -29,7 +30,7 @@ struct OtherNodesTests {
 
     private static func output(of job: JobID, from agent: ClusterAgent, tail: UInt32 = 0) async throws -> [String] {
         let request = WireJobLogsRequest.with { ($0.job, $0.tailLines) = (name(job), tail) }
-        return try await agent.listen(.jobLogs, request, WireJobLogsReply.self).flatMap(\.lines).map {
+        return try await agent.listen(.jobLogs, request).flatMap(\.lines).map {
             String(decoding: $0.text, as: UTF8.self)
         }
     }
@@ -42,7 +43,7 @@ struct OtherNodesTests {
             holder.output.write("hello")
             for agent in agents {
                 try await ClusterBench.until {
-                    let list = try await agent.ask(.jobList, WireJobListRequest(), WireJobListReply.self)
+                    let list = try await agent.ask(.jobList, WireJobListRequest())
                     return list.jobs.first { $0.id == job.rawValue }?.memoryBytes == 100 << 20
                 }
             }
@@ -54,7 +55,7 @@ struct OtherNodesTests {
                 #expect(try await Self.output(of: job, from: agent) == ["hello"])
                 #expect(try await Self.output(of: job, from: agent, tail: 5) == ["hello"])
                 let request = WireJobExplainRequest.with { $0.job = Self.name(job) }
-                let story = try await agent.ask(.jobExplain, request, WireJobExplainReply.self)
+                let story = try await agent.ask(.jobExplain, request)
                 #expect(story.silentNodes.isEmpty)
                 #expect(story.samples.last?.timeUnixSeconds == ended.seconds, "the lines reach to the end of the job")
             }
@@ -68,7 +69,7 @@ struct OtherNodesTests {
             try await ClusterBench.until { await agents[0].replica.state.job(job)?.state == .completed }
             await holder.kill()
             let request = WireJobExplainRequest.with { $0.job = Self.name(job) }
-            let story = try await agents[0].ask(.jobExplain, request, WireJobExplainReply.self)
+            let story = try await agents[0].ask(.jobExplain, request)
             #expect(story.silentNodes == [holder.node.rawValue])
             let name = try #require(await agents[0].replica.state.job(job)).specification.name
             let failure = await #expect(throws: RPCFailure.self) { try await Self.output(of: job, from: agents[0]) }
@@ -90,7 +91,7 @@ struct OtherNodesTests {
             let after = try await status(agents[0])
             #expect(after.health.votersAnswering == 1 && after.health.silentVoters == ["b", "c"])
             #expect(after.health.nodesAlive == 1 && after.health.suspectNodes == ["b", "c"])
-            let nodes = try await agents[0].ask(.nodeList, WireNodeListRequest(), WireNodeListReply.self).nodes
+            let nodes = try await agents[0].ask(.nodeList, WireNodeListRequest()).nodes
             #expect(nodes.map(\.state) == ["alive", "suspect", "suspect"])
         }
     }
@@ -101,9 +102,9 @@ struct OtherNodesTests {
             try await ClusterBench.until { await agents[0].replica.state.job(job)?.state == .running }
             agents[1].disk.begin("The disk is full.")
             let drain = WireNodeDrainRequest.with { $0.node = "c" }
-            _ = try await agents[0].ask(.nodeDrain, drain, WireNodeDrainReply.self)
+            _ = try await agents[0].ask(.nodeDrain, drain)
             try await ClusterBench.until {
-                let problems = try await agents[0].ask(.status, WireStatusRequest(), WireStatusReply.self).problems
+                let problems = try await agents[0].ask(.status, WireStatusRequest()).problems
                 return problems.contains("b: The disk is full.")
                     && problems.contains { $0.hasPrefix("Node c is being drained, but 'bound' cannot leave it. ") }
             }

@@ -13,6 +13,7 @@ import Testing
 import Transport
 
 @testable import Agent
+@testable import Methods
 
 /// Agents that talk to each other over TLS on the loopback: the real connections and servers around a recording inside.
 final class PeersBench: Sendable {
@@ -136,7 +137,7 @@ final class PeersAgent: Sendable {
     let routing = FixedRouting()
     let link: PeerConnections
     let events: AsyncStream<PeerEvent>
-    private let handler: RoutingHandler
+    let handler: RoutingHandler
     private let identity: IdentityBundle
     private let server = Mutex<RPCServer?>(nil)
     private let kept: KeptPort
@@ -171,8 +172,7 @@ final class PeersAgent: Sendable {
         self.link = link
         handler = RoutingHandler(
             node: node,
-            local: local,
-            peers: PeerService(delegate: delegate, directory: directory) { link.heard(from: $0) },
+            routes: RouteTable(local, delegate, directory) { link.heard(from: $0) },
             link: link,
             routing: routing,
             leaderPatience: leaderPatience
@@ -241,7 +241,6 @@ final class RecordingDelegate: PeerDelegate {
     private let received: AsyncStream<(messages: [[UInt8]], from: RaftMemberID)>
     private let continuation: AsyncStream<(messages: [[UInt8]], from: RaftMemberID)>.Continuation
     private let joined = Mutex<[(JoinRequest, PeerIdentity)]>([])
-    let objections = Mutex<[NodeID: String]>([:])
     /// Signs next certificates as a test says.
     let issuer = Mutex<CertificateIssuer?>(nil)
     let departed = Mutex<[NodeID: RaftMemberID]>([:])
@@ -265,11 +264,13 @@ final class RecordingDelegate: PeerDelegate {
 
     func receive(_ messages: [[UInt8]], from member: RaftMemberID) { continuation.yield((messages, member)) }
 
-    func propose(_ commands: [[UInt8]], for node: NodeID) async throws -> ProposeAnswer {
+    func renewRightToRun(of node: NodeID) async -> LogIndex? { node.rawValue == "a" ? 42 : nil }
+
+    func propose(_ commands: [[UInt8]]) async -> ProposeAnswer {
         if commands == [[0]] {
-            return .notLeader(leader: NodeID(rawValue: "elsewhere"), address: try PeerAddress("10.0.0.9:7420"))
+            return .notLeader(leader: NodeID(rawValue: "elsewhere"), address: try? PeerAddress("10.0.0.9:7420"))
         }
-        return .done(outcomes: commands.map { $0 + Array(node.rawValue.utf8) }, index: 42)
+        return .appended(term: 0x0102_0304, index: UInt64(commands.joined().reduce(0, +)))
     }
 
     func join(_ request: JoinRequest, from identity: PeerIdentity) async throws -> JoinAnswer {
@@ -283,8 +284,6 @@ final class RecordingDelegate: PeerDelegate {
         return JoinAnswer(members: [member], leader: NodeID(rawValue: "a"), keyring: [1, 2, 3], index: 7)
     }
 
-    func exchange(_ gossip: [UInt8], with node: NodeID) async throws -> [UInt8] { Array(gossip.reversed()) }
-
     func standing() -> PeerStanding {
         PeerStanding(
             member: member,
@@ -297,43 +296,72 @@ final class RecordingDelegate: PeerDelegate {
         )
     }
 
-    func renew(
-        _ request: [UInt8],
-        from identity: PeerIdentity,
-        _ certificate: CertificateSummary?
-    ) async throws -> [UInt8] {
-        guard let issuer = issuer.withLock({ $0 }) else { throw RPCFailure(.unavailable, "no issuer at the moment") }
-        return try await issuer.answer(request, from: identity, certificate)
+    var renewal: Route {
+        Route(.renew) { [self] request, call in
+            guard let issuer = issuer.withLock({ $0 }) else {
+                throw RPCFailure(.unavailable, "no issuer at the moment")
+            }
+            let chain = try await issuer.answer([UInt8](request.request), from: call.peer, call.request.certificate)
+            return .with { $0.certificates = Data(chain) }
+        }
     }
 
     func hasLeft(_ node: NodeID, member: RaftMemberID) -> Bool { departed.withLock { $0[node] == member } }
-
-    func objection(to node: NodeID) -> String? { objections.withLock { $0[node] } }
 }
 
 /// Answers calls of users as a test says, and writes down who asked.
-final class RecordingService: RPCHandler {
+final class RecordingService: Sendable {
     typealias Body = @Sendable (RPCCall) async throws -> Void
     private let state = Mutex<(body: Body, calls: [(method: WireMethod, peer: PeerIdentity)])>(({ _ in }, []))
 
     var calls: [(method: WireMethod, peer: PeerIdentity)] { state.withLock { $0.calls } }
     func answer(_ body: @escaping Body) { state.withLock { $0.body = body } }
 
-    func handle(_ call: RPCCall) async throws {
+    var routes: [Route] {
+        let methods = [
+            Method.echo.facts, Method.status.facts, Method.nodeShow.facts, Method.jobSubmit.facts, Method.jobList.facts,
+            Method.jobShow.facts, Method.jobWatch.facts, Method.jobLogs.facts, Method.jobResize.facts,
+            Method.jobCancel.facts, Method.jobCheckpoint.facts,
+        ]
+        return methods.map { method in
+            Route(
+                method: method,
+                answer: { call, _ in try await self.handle(call) },
+                atOnce: { _, _ in ByteBuffer(string: "at once") }
+            )
+        }
+    }
+
+    private func handle(_ call: RPCCall) async throws {
         let body = state.withLock { state in
             state.calls.append((call.method, call.peer))
             return state.body
         }
         try await body(call)
     }
+}
 
-    func answerAtOnce(_ request: RPCRequest) -> ByteBuffer? { ByteBuffer(string: "at once") }
+extension RouteTable {
+    /// The routes of an agent whose insides only record.
+    init(
+        _ local: RecordingService,
+        _ delegate: RecordingDelegate,
+        _ directory: PeerDirectory,
+        heard: @escaping @Sendable (NodeID) -> Void = { _ in }
+    ) {
+        let group = GroupRoutes(delegate: delegate, directory: directory, heard: heard).routes
+        self.init(
+            local.routes + group + [delegate.renewal],
+            directory: directory,
+            metrics: AgentMetrics(registry: MetricsRegistry())
+        )
+    }
 }
 
 /// Who leads and who holds what, as a test says.
 final class FixedRouting: CallRouting {
     private struct State {
-        var leader = LeaderView.unknown(votersAnswering: 1, voterCount: 3)
+        var leader = KnownLeader.unknown(votersAnswering: 1, voterCount: 3)
         var holders: [String: JobHolder] = [:]
         var questionCount = 0
         var isDeposed = false
@@ -342,10 +370,12 @@ final class FixedRouting: CallRouting {
 
     /// How often it was asked who leads.
     var questionCount: Int { state.withLock { $0.questionCount } }
-    func lead(_ leader: LeaderView) { state.withLock { $0.leader = leader } }
+    func lead(_ leader: KnownLeader) { state.withLock { $0.leader = leader } }
     func hold(_ job: String, _ holder: JobHolder) { state.withLock { $0.holders[job] = holder } }
 
     func isUpToDate() async -> Bool { state.withLock { $0.leader == .here && !$0.isDeposed } }
+    func require(version: Int) async throws {}
+
     /// Says that it leads and is wrong.
     func depose() { state.withLock { $0.isDeposed = true } }
 
@@ -353,7 +383,7 @@ final class FixedRouting: CallRouting {
         state.withLock { $0.holders["\(reference)/\(generation)"] ?? .unknown }
     }
 
-    func leader() async -> LeaderView {
+    func leader() async -> KnownLeader {
         state.withLock { state in
             state.questionCount += 1
             return state.leader

@@ -59,14 +59,15 @@ struct PeersConnectionTests {
             let (link, other) = (agents[0].link, agents[1].node)
             #expect(
                 try await link.propose([[1], [2, 3]], to: other, timeout: Self.wait)
-                    == .done(outcomes: [[1, 97], [2, 3, 97]], index: 42)
+                    == .appended(term: 0x0102_0304, index: 6)
             )
             let elsewhere = try PeerAddress("10.0.0.9:7420")
             #expect(
                 try await link.propose([[0]], to: other, timeout: Self.wait)
                     == .notLeader(leader: NodeID(rawValue: "elsewhere"), address: elsewhere)
             )
-            #expect(try await link.exchange([1, 2, 3], with: other, timeout: Self.wait) == [3, 2, 1])
+            #expect(try await link.renewRightToRun(from: other, timeout: Self.wait) == 42)
+            #expect(try await agents[1].link.renewRightToRun(from: agents[0].node, timeout: Self.wait) == nil)
             #expect(try await link.ping(other, timeout: Self.wait) == agents[1].delegate.standing())
             #expect(link.statistics.connections == 1)
         }
@@ -186,7 +187,7 @@ struct PeersConnectionTests {
     @Test func `Users may ask nothing that agents ask`() async throws {
         try await PeersBench.with(["a"]) { bench, agents in
             let user = try await bench.user("ada", .admin, at: agents[0])
-            for method in WireMethod.allCases where method.isBetweenPeers {
+            for method in [WireMethod.raft, .propose, .join, .peerPing, .forward, .renew] {
                 let failure = await failure {
                     _ = try await user.call(method, payload: ByteBuffer(), timeout: Self.wait)
                 }
@@ -197,22 +198,26 @@ struct PeersConnectionTests {
         }
     }
 
-    @Test func `A node that is not welcome is refused, and told so once`() async throws {
+    @Test func `A node of another history is refused, and told so once`() async throws {
         try await PeersBench.with(["a", "b"]) { _, agents in
-            agents[1].delegate.objections.withLock { $0[agents[0].node] = "the certificate of node a was revoked" }
+            agents[1].directory.lineage = 77
             for _ in 0..<10 { agents[0].link.send([[1]], to: agents[1].member) }
             var refusals = 0
             for await event in agents[0].events {
                 guard case .refused(let node, let failure) = event else { continue }
                 #expect(node == agents[1].node)
-                #expect(failure.message == "the certificate of node a was revoked")
+                #expect(failure.message.hasPrefix("the cluster was begun anew with `godwitd recover` since node a"))
                 refusals += 1
                 break
             }
             try await eventually("all are lost") { agents[0].link.statistics.messagesLost == 10 }
             #expect(refusals == 1)
-            let failure = await failure { _ = try await agents[0].link.ping(agents[1].node, timeout: Self.wait) }
-            #expect(failure == RPCFailure(.forbidden, "the certificate of node a was revoked"))
+            let failure = await failure {
+                _ = try await agents[0].link.propose([[1]], to: agents[1].node, timeout: Self.wait)
+            }
+            #expect(failure?.code == .conflict)
+            agents[0].directory.lineage = 77
+            #expect(try await agents[0].link.renewRightToRun(from: agents[1].node, timeout: Self.wait) == 42)
         }
     }
 

@@ -2,6 +2,7 @@ import AgentConfiguration
 import ClusterModel
 import ControlMessages
 import Foundation
+import Methods
 import NIO
 import Raft
 import SwiftProtobuf
@@ -13,7 +14,7 @@ import Transport
 
 /// Agents that talk to each other without sockets: the twin of `PeerConnections`.
 ///
-/// It checks who speaks and passes calls on as the real one does, because the same `PeerService` and `RoutingHandler` answer. Raft messages
+/// It checks who speaks and passes calls on as the real one does, because the same `RouteTable` and `RoutingHandler` answer. Raft messages
 /// arrive at once and in order unless the way is cut; cut ways lose them and refuse calls as not begun.
 final class PeersInMemoryNetwork: Sendable {
     private struct Agent {
@@ -95,30 +96,14 @@ final class PeersInMemoryNetwork: Sendable {
             _ = handler.answerAtOnce(request(.raft, ByteBuffer(bytes: bytes)))
         }
 
+        var lineage: UInt64 { directory.lineage ?? 0 }
+
         func prepare(_ member: RaftMemberID) {}
+        func heard(from node: NodeID) {}
+        func forget(_ node: NodeID) async {}
 
         private func request(_ method: WireMethod, _ payload: ByteBuffer) -> RPCRequest {
             RPCRequest(method: method, payload: payload, peer: PeersInMemoryNetwork.identity(node))
-        }
-
-        /// Calls a method that answers once.
-        private func call<Reply: SwiftProtobuf.Message>(
-            _ method: WireMethod,
-            _ message: some SwiftProtobuf.Message,
-            _ node: NodeID,
-            _ timeout: Duration
-        ) async throws -> Reply {
-            let answer = Answer()
-            try await perform(
-                request(method, ByteBuffer(bytes: try message.serializedBytes() as [UInt8])),
-                node,
-                deadline: .now + timeout,
-                answer
-            )
-            guard let bytes = answer.bytes else {
-                throw RPCFailure(.internal, "node \(node) ended the call without an answer")
-            }
-            return try Reply(serializedBytes: bytes.readableBytesSpan)
         }
 
         /// Has the other agent handle a call.
@@ -163,104 +148,50 @@ final class PeersInMemoryNetwork: Sendable {
             throw RPCFailure(.cancelled, "the call was cancelled")
         }
 
-        func propose(_ commands: [[UInt8]], to node: NodeID, timeout: Duration) async throws -> ProposeAnswer {
-            let request = WireProposeRequest.with { request in
-                request.commands = commands.map { .init($0) }
-                request.lineage = directory.lineage ?? 0
+        func call(
+            _ method: MethodFacts,
+            payload: ByteBuffer,
+            on node: NodeID,
+            until deadline: ContinuousClock.Instant?
+        ) async throws -> ByteBuffer {
+            let answer = OneAnswer()
+            try await perform(request(method.number, payload), node, deadline: deadline, answer)
+            guard let bytes = answer.bytes else {
+                throw RPCFailure(.internal, "node \(node) ended the call without an answer")
             }
-            let reply: WireProposeReply = try await call(.propose, request, node, timeout)
-            return try ProposeAnswer(reply, commandCount: commands.count)
+            return bytes
         }
 
         /// The host of the address is the node's name.
-        func join(_ request: JoinRequest, at address: PeerAddress, timeout: Duration) async throws -> JoinAnswer {
-            let reply: WireJoinReply = try await call(.join, request.wire, NodeID(rawValue: address.host), timeout)
-            return try JoinAnswer(reply)
+        func call(
+            _ method: MethodFacts,
+            payload: ByteBuffer,
+            at address: PeerAddress,
+            until deadline: ContinuousClock.Instant
+        ) async throws -> ByteBuffer {
+            try await call(method, payload: payload, on: NodeID(rawValue: address.host), until: deadline)
         }
 
-        func exchange(_ gossip: [UInt8], with node: NodeID, timeout: Duration) async throws -> [UInt8] {
-            let reply: WireGossipExchange = try await call(
-                .gossipExchange,
-                WireGossipExchange.with { request in
-                    request.state = .init(gossip)
-                    request.lineage = directory.lineage ?? 0
-                },
-                node,
-                timeout
-            )
-            return [UInt8](reply.state)
-        }
-
-        func ping(_ node: NodeID, timeout: Duration) async throws -> PeerStanding {
-            let question = WirePeerPing.with { $0.member = member.rawValue }
-            let reply: WirePeerPong = try await call(.peerPing, question, node, timeout)
-            return PeerStanding(reply)
-        }
-
-        func renew(_ request: [UInt8], from node: NodeID, timeout: Duration) async throws -> [UInt8] {
-            let reply: WireRenewReply = try await call(
-                .renew,
-                WireRenewRequest.with { $0.request = .init(request) },
-                node,
-                timeout
-            )
-            return [UInt8](reply.certificates)
-        }
-
-        func fetchCopy(
-            _ request: CopyRequest,
+        func stream(
+            _ method: MethodFacts,
+            payload: ByteBuffer,
             from node: NodeID,
-            receiving receive: @escaping @Sendable (CopyPiece) async throws -> Void
+            connectingWithin patience: Duration?,
+            until deadline: ContinuousClock.Instant?,
+            receive: @escaping @Sendable (ByteBuffer) async throws -> Void
         ) async throws {
-            let wire = request.wire(lineage: directory.lineage ?? 0)
-            let network = network
-            let from = self.node
             let pieces = Pieces { bytes in
                 // The line may be cut between two pieces.
-                guard network.handler(of: node, for: from) != nil,
-                    !network.state.withLock({ $0.withoutCopies.contains(from) })
-                else {
+                let isLost = method.lane == .copies && network.state.withLock { $0.withoutCopies.contains(self.node) }
+                guard network.handler(of: node, for: self.node) != nil, !isLost else {
                     throw RPCFailure(.unavailable, "node \(node) cannot be reached: the way is cut")
                 }
-                try await receive(CopyPiece(try WireCopyFetchReply(serializedBytes: bytes.readableBytesSpan)))
+                try await receive(bytes)
             }
-            let call = self.request(.copyFetch, ByteBuffer(bytes: try wire.serializedBytes() as [UInt8]))
-            do { try await perform(call, node, deadline: nil, pieces) } catch {
+            do { try await perform(request(method.number, payload), node, deadline: deadline, pieces) } catch {
                 // What went wrong here is not what the other agent says of it.
                 throw pieces.failure ?? error
             }
-        }
-
-        func offerCopy(
-            _ job: JobID,
-            _ generation: CheckpointGeneration,
-            to node: NodeID,
-            timeout: Duration
-        ) async throws {
-            let wire = WireCopyOfferRequest(job, generation, lineage: directory.lineage ?? 0)
-            let _: WireCopyOfferReply = try await call(.copyOffer, wire, node, timeout)
-        }
-
-        func checkCopy(
-            _ job: JobID,
-            _ generation: CheckpointGeneration,
-            on node: NodeID,
-            receiving receive: @escaping @Sendable (CopyCheck) async throws -> Void
-        ) async throws {
-            let wire = WireCopyCheckRequest.with {
-                ($0.job, $0.generation) = (job.rawValue, generation.rawValue)
-                $0.lineage = directory.lineage ?? 0
-            }
-            let pieces = Pieces { bytes in
-                try await receive(CopyCheck(try WireCopyCheckReply(serializedBytes: bytes.readableBytesSpan)))
-            }
-            let call = self.request(.copyCheck, ByteBuffer(bytes: try wire.serializedBytes() as [UInt8]))
-            do { try await perform(call, node, deadline: nil, pieces) } catch { throw pieces.failure ?? error }
-        }
-
-        func forward(_ call: ForwardedCall, to node: NodeID, answering sink: any RPCSink) async throws {
-            let payload = ByteBuffer(bytes: try call.wire.serializedBytes() as [UInt8])
-            try await perform(request(.forward, payload), node, deadline: call.deadline, sink)
         }
     }
 
@@ -290,13 +221,5 @@ final class PeersInMemoryNetwork: Sendable {
                 throw error
             }
         }
-    }
-
-    /// Keeps the one answer of a call.
-    private final class Answer: RPCSink {
-        private let state = Mutex<ByteBuffer?>(nil)
-        var bytes: ByteBuffer? { state.withLock { $0 } }
-        func reply(_ bytes: ByteBuffer) { state.withLock { $0 = bytes } }
-        func send(_ bytes: ByteBuffer) async throws { reply(bytes) }
     }
 }

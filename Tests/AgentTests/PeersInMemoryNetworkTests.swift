@@ -1,6 +1,7 @@
 import AgentConfiguration
 import ClusterModel
 import ControlMessages
+import Methods
 import NIO
 import Raft
 import SwiftProtobuf
@@ -43,8 +44,7 @@ struct PeersInMemoryNetworkTests {
             )
             let handler = RoutingHandler(
                 node: agent.node,
-                local: agent.local,
-                peers: PeerService(delegate: agent.delegate, directory: directory),
+                routes: RouteTable(agent.local, agent.delegate, directory),
                 link: agent.link,
                 routing: agent.routing
             )
@@ -77,9 +77,9 @@ struct PeersInMemoryNetworkTests {
         let link = agents[0].link
         #expect(
             try await link.propose([[1]], to: agents[1].node, timeout: .seconds(60))
-                == .done(outcomes: [[1, 97]], index: 42)
+                == .appended(term: 0x0102_0304, index: 1)
         )
-        #expect(try await link.exchange([1, 2], with: agents[1].node, timeout: .seconds(60)) == [2, 1])
+        #expect(try await link.renewRightToRun(from: agents[1].node, timeout: .seconds(60)) == 42)
         agents[1].local.answer { call in
             call.reply(WireJobSubmitReply.with { $0.name = "\(call.peer)" })
         }
@@ -92,6 +92,7 @@ struct PeersInMemoryNetworkTests {
         try await link.forward(
             ForwardedCall(
                 request: RPCRequest(method: .jobSubmit, payload: ByteBuffer(), peer: user),
+                flow: .once,
                 target: .leader,
                 deadline: nil
             ),

@@ -1,6 +1,7 @@
 import ClusterModel
 import ControlMessages
 import Foundation
+import Methods
 import NIO
 import SwiftProtobuf
 import Synchronization
@@ -535,35 +536,6 @@ struct PeersRoutingTests {
             #expect(atOnce(.jobSubmit) == nil)
             #expect(atOnce(.jobShow) == nil)
             #expect(atOnce(.raft) == nil)
-        }
-    }
-
-    @Test func `Every method has its place`() {
-        let streamed: [WireMethod] = [
-            .jobWatch, .jobLogs, .clusterEvents, .checkpointVerify, .checkpointExport, .copyFetch, .copyCheck,
-            .migrationFetch, .migrationFrames,
-        ]
-        #expect(WireMethod.allCases.filter(\.isStreamed) == streamed)
-        #expect(WireMethod.allCases.filter { $0.place == .leader && !$0.isBetweenPeers }.count == 15)
-        #expect(WireMethod.allCases.filter { $0.place == .jobsNode(elseHere: false) } == [.jobResize])
-    }
-
-    @Test func `What goes on for as long as somebody listens is known, also when it is passed on`() throws {
-        func request(_ method: WireMethod, _ message: some SwiftProtobuf.Message) throws -> RPCRequest {
-            let payload = ByteBuffer(bytes: try message.serializedBytes() as [UInt8])
-            return RPCRequest(method: method, payload: payload, peer: ClusterAgent.user)
-        }
-        let (following, reading) = (WireJobLogsRequest.with { $0.follow = true }, WireJobLogsRequest())
-        #expect(try request(.jobWatch, WireJobWatchRequest()).isEndless)
-        #expect(try request(.jobLogs, following).isEndless)
-        #expect(try !request(.jobLogs, reading).isEndless)
-        #expect(try !request(.jobCheckpoint, WireJobCheckpointRequest()).isEndless)
-        for logs in [following, reading] {
-            let forward = try WireForwardRequest.with {
-                $0.method = UInt32(WireMethod.jobLogs.rawValue)
-                $0.payload = try logs.serializedData()
-            }
-            #expect(try request(.forward, forward).isEndless == logs.follow)
         }
     }
 }

@@ -2,6 +2,7 @@ import ClusterModel
 import ClusterState
 import ControlMessages
 import Foundation
+import Methods
 import NIO
 import Raft
 import Storage

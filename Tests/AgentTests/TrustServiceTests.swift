@@ -79,10 +79,12 @@ struct TrustServiceTests {
             handler: Echo()
         )
         let port = try await server.start(host: "127.0.0.1", port: 0).port ?? 0
+        let late = LateServer()
+        late.connect(server)
         let service = TrustService(
             replica: replica,
             tls: tls,
-            server: server,
+            server: late,
             peers: nil,
             logger: log.logger,
             now: { now }
@@ -160,7 +162,7 @@ struct TrustServiceTests {
     @Test func `A node that was shut out while it had the key of gossip asks for another key, once`() {
         let made = Timestamp(seconds: 1_790_000_000)
         func isKnownOutside(_ subject: ClusterState::Revocation.Subject, revoked: Double, step: Double) -> Bool {
-            LeaderService.isKnownOutside(
+            KeyringDuty.isKnownOutside(
                 StoredKeyring(version: 1, secret: SecretBytes([1]), time: made + .seconds(step)),
                 [ClusterState::Revocation(subject, by: UserID(rawValue: "ada"), time: made + .seconds(revoked))],
                 pause: .seconds(10)

@@ -1,6 +1,7 @@
 import ClusterModel
 import ControlMessages
 import Glibc
+import Methods
 import SwiftProtobuf
 import Synchronization
 import Testing
@@ -136,129 +137,39 @@ final class ScriptedAgent: AgentConnection {
         }
     }
 
-    func status(_ request: WireStatusRequest) async throws -> WireStatusReply { try reply(to: request) }
-    func nodeList(_ request: WireNodeListRequest) async throws -> WireNodeListReply { try reply(to: request) }
-    func nodeShow(_ request: WireNodeShowRequest) async throws -> WireNodeShowReply { try reply(to: request) }
-    func nodeCordon(_ request: WireNodeCordonRequest) async throws -> WireNodeCordonReply { try reply(to: request) }
-    func nodeDrain(_ request: WireNodeDrainRequest) async throws -> WireNodeDrainReply { try reply(to: request) }
-    func nodeUndrain(_ request: WireNodeUndrainRequest) async throws -> WireNodeUndrainReply { try reply(to: request) }
-    func nodeRemove(_ request: WireNodeRemoveRequest) async throws -> WireNodeRemoveReply { try reply(to: request) }
-    func nodeLeave(_ request: WireNodeLeaveRequest) async throws -> WireNodeLeaveReply { try reply(to: request) }
-    func clusterMembers(_ request: WireClusterMembersRequest) async throws -> WireClusterMembersReply {
-        try reply(to: request)
-    }
-    func clusterVoters(_ request: WireClusterVotersRequest) async throws -> WireClusterVotersReply {
-        try reply(to: request)
-    }
-    func keyringList(_ request: WireKeyringListRequest) async throws -> WireKeyringListReply { try reply(to: request) }
-    func keyringRotate(_ request: WireKeyringRotateRequest) async throws -> WireKeyringRotateReply {
-        try reply(to: request)
-    }
-    func certificateRevoke(_ request: WireCertificateRevokeRequest) async throws -> WireCertificateRevokeReply {
-        try reply(to: request)
-    }
-    func revocationList(_ request: WireRevocationListRequest) async throws -> WireRevocationListReply {
-        try reply(to: request)
-    }
-    func authorityAdd(_ request: WireAuthorityAddRequest) async throws -> WireAuthorityAddReply {
-        try reply(to: request)
-    }
-    func authorityRemove(_ request: WireAuthorityRemoveRequest) async throws -> WireAuthorityRemoveReply {
-        try reply(to: request)
-    }
-    func authorityList(_ request: WireAuthorityListRequest) async throws -> WireAuthorityListReply {
-        try reply(to: request)
-    }
-    func clusterEvents(
-        _ request: WireClusterEventsRequest,
-        receive: (WireClusterEventsReply) throws -> Void
-    ) async throws {
-        let (messages, failure) = try state.withLock { state -> ([WireClusterEventsReply], CommandFailure?) in
-            state.requests.append(request)
-            if !state.failures.isEmpty, let failure = state.failures.removeFirst() { throw failure }
-            guard !state.events.isEmpty else { return ([], nil) }
-            // What follows is cut off, as when the agent restarts.
-            let isCut = request.follow ? CommandFailure(.unreachable, "the agent closed the connection") : nil
-            return (state.events.removeFirst(), isCut)
-        }
-        for message in messages { try receive(message) }
-        if let failure { throw failure }
-    }
-    func jobSubmit(_ request: WireJobSubmitRequest) async throws -> WireJobSubmitReply { try reply(to: request) }
-    func jobPlan(_ request: WireJobPlanRequest) async throws -> WireJobPlanReply { try reply(to: request) }
-    func jobList(_ request: WireJobListRequest) async throws -> WireJobListReply { try reply(to: request) }
-    func jobShow(_ request: WireJobShowRequest) async throws -> WireJobShowReply { try reply(to: request) }
-    func jobExplain(_ request: WireJobExplainRequest) async throws -> WireJobExplainReply { try reply(to: request) }
-    func jobCheckpoint(_ request: WireJobCheckpointRequest) async throws -> WireJobCheckpointReply {
-        try reply(to: request)
-    }
-    func jobRestore(_ request: WireJobRestoreRequest) async throws -> WireJobRestoreReply { try reply(to: request) }
-    func jobResize(_ request: WireJobResizeRequest) async throws -> WireJobResizeReply { try reply(to: request) }
-    func jobMigrate(_ request: WireJobMigrateRequest) async throws -> WireJobMigrateReply { try reply(to: request) }
-    func jobCancel(_ request: WireJobCancelRequest) async throws -> WireJobCancelReply {
-        while state.withLock(\.isHeldUp), requests(WireJobShowRequest.self).count < 2 { await Task.yield() }
+    func call<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) async throws -> Reply {
+        #expect(method.facts.flow == .once)
+        while method.facts.number == .jobCancel, state.withLock(\.isHeldUp), requests(WireJobShowRequest.self).count < 2
+        { await Task.yield() }
         return try reply(to: request)
     }
 
-    func jobWatch(_ request: WireJobWatchRequest, receive: (WireJobWatchReply) throws -> Bool) async throws {
-        let messages = state.withLock { state -> [WireJobWatchReply] in
-            state.requests.append(request)
-            return state.watch.isEmpty ? [] : state.watch.removeFirst()
-        }
-        for message in messages where try !receive(message) { return }
+    func follow<Request, Reply>(
+        _ method: Method<Request, Reply>,
+        _ request: Request,
+        while receive: (Reply) throws -> Bool
+    ) async throws {
+        #expect(method.facts.flow == .replies)
         // What the script does not end is cut off, as when the agent restarts.
-        throw CommandFailure(.unreachable, "the agent closed the connection")
-    }
-
-    func jobLogs(_ request: WireJobLogsRequest, receive: (WireJobLogsReply) throws -> Void) async throws {
-        let (messages, failure) = state.withLock { state in
+        let cut = CommandFailure(.unreachable, "the agent closed the connection")
+        let (messages, failure) = try state.withLock { state -> ([any Message], CommandFailure?) in
             state.requests.append(request)
-            return (state.logs, state.logsFailure)
+            if request is WireJobWatchRequest { return (state.watch.isEmpty ? [] : state.watch.removeFirst(), cut) }
+            if request is WireJobLogsRequest { return (state.logs, state.logsFailure) }
+            if !state.failures.isEmpty, let failure = state.failures.removeFirst() { throw failure }
+            if let events = request as? WireClusterEventsRequest, !state.events.isEmpty {
+                return (state.events.removeFirst(), events.follow ? cut : nil)
+            }
+            return state.streams[ObjectIdentifier(Reply.self)] ?? ([], nil)
         }
-        for message in messages { try receive(message) }
+        for case let message as Reply in messages where try !receive(message) { return }
         if let failure { throw failure }
-    }
-
-    func checkpointList(_ request: WireCheckpointListRequest) async throws -> WireCheckpointListReply {
-        try reply(to: request)
-    }
-    func checkpointShow(_ request: WireCheckpointShowRequest) async throws -> WireCheckpointShowReply {
-        try reply(to: request)
-    }
-    func checkpointImport(_ request: WireCheckpointImportRequest) async throws -> WireCheckpointImportReply {
-        try reply(to: request)
-    }
-    func checkpointRemove(_ request: WireCheckpointRemoveRequest) async throws -> WireCheckpointRemoveReply {
-        try reply(to: request)
-    }
-    func checkpointVerify(
-        _ request: WireCheckpointVerifyRequest,
-        receive: (WireCheckpointVerifyReply) throws -> Void
-    ) async throws {
-        try stream(request, receive)
-    }
-    func checkpointExport(
-        _ request: WireCheckpointExportRequest,
-        receive: (WireCheckpointExportReply) throws -> Void
-    ) async throws {
-        try stream(request, receive)
     }
 
     /// Answers a request for this type of messages with these, one after the other, and then with the failure.
     func stream<Reply: Message>(_ replies: [Reply], then failure: CommandFailure? = nil) -> Self {
         state.withLock { $0.streams[ObjectIdentifier(Reply.self)] = (replies, failure) }
         return self
-    }
-
-    private func stream<Reply: Message>(_ request: some Message, _ receive: (Reply) throws -> Void) throws {
-        let (messages, failure) = try state.withLock { state -> ([Reply], CommandFailure?) in
-            state.requests.append(request)
-            if !state.failures.isEmpty, let failure = state.failures.removeFirst() { throw failure }
-            let (messages, failure) = state.streams[ObjectIdentifier(Reply.self)] ?? ([], nil)
-            return (messages.compactMap { $0 as? Reply }, failure)
-        }
-        for message in messages { try receive(message) }
-        if let failure { throw failure }
     }
 
     func close() async { state.withLock { $0.closedCount += 1 } }

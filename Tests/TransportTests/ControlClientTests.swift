@@ -2,6 +2,7 @@ import ClusterModel
 import ControlAPI
 import ControlMessages
 import Foundation
+import Methods
 import NIO
 import SwiftProtobuf
 import TLS
@@ -45,34 +46,34 @@ struct ControlClientTests {
                 Credentials(identity: cluster.user(), agents: [AgentAddress(host: "127.0.0.1", port: port)]),
                 software: "godwit test"
             )
-            #expect(try await client.status().cluster == "flock")
-            #expect(try await client.nodeList().nodes.count == 1)
-            #expect(try await client.nodeShow(WireNodeShowRequest()).node.name == "knot")
-            #expect(try await client.nodeCordon(WireNodeCordonRequest()).node.state == "cordoned")
-            #expect(try await client.nodeDrain(WireNodeDrainRequest()).jobsLeaving == 2)
-            #expect(try await client.nodeUndrain(WireNodeUndrainRequest()).node.state == "alive")
-            #expect(try await client.clusterMembers().answeredBy == "knot")
-            #expect(try await client.clusterVoters().term == 7)
-            #expect(try await client.keyringList().nodeCount == 3)
-            #expect(try await client.keyringRotate().id == 9)
-            #expect(try await client.certificateRevoke(WireCertificateRevokeRequest()).revocation.serial == "ab")
-            #expect(try await client.revocationList().revocations.count == 1)
-            #expect(try await client.jobSubmit(WireJobSubmitRequest()).id == "a")
-            #expect(try await client.jobPlan(WireJobPlanRequest()).node == "knot")
-            #expect(try await client.jobList(WireJobListRequest()).jobs.count == 1)
-            #expect(try await client.jobShow(WireJobShowRequest()).exit == "0")
-            #expect(try await client.jobExplain(WireJobExplainRequest()).samples.count == 1)
-            #expect(try await client.jobCheckpoint(WireJobCheckpointRequest()).checkpoint.generation == 3)
-            #expect(try await client.jobRestore(WireJobRestoreRequest()).generation == 4)
-            #expect(try await client.jobResize(WireJobResizeRequest()).allocationVcpus == 1.5)
-            #expect(try await client.jobCancel(WireJobCancelRequest()).state == "cancelled")
-            #expect(try await client.echo(WireEchoRequest.with { $0.payload = Data([9]) }).payload == Data([9]))
+            #expect(try await client.call(.status).cluster == "flock")
+            #expect(try await client.call(.nodeList).nodes.count == 1)
+            #expect(try await client.call(.nodeShow, WireNodeShowRequest()).node.name == "knot")
+            #expect(try await client.call(.nodeCordon, WireNodeCordonRequest()).node.state == "cordoned")
+            #expect(try await client.call(.nodeDrain, WireNodeDrainRequest()).jobsLeaving == 2)
+            #expect(try await client.call(.nodeUndrain, WireNodeUndrainRequest()).node.state == "alive")
+            #expect(try await client.call(.clusterMembers).answeredBy == "knot")
+            #expect(try await client.call(.clusterVoters).term == 7)
+            #expect(try await client.call(.keyringList).nodeCount == 3)
+            #expect(try await client.call(.keyringRotate).id == 9)
+            #expect(try await client.call(.certificateRevoke, WireCertificateRevokeRequest()).revocation.serial == "ab")
+            #expect(try await client.call(.revocationList).revocations.count == 1)
+            #expect(try await client.call(.jobSubmit, WireJobSubmitRequest()).id == "a")
+            #expect(try await client.call(.jobPlan, WireJobPlanRequest()).node == "knot")
+            #expect(try await client.call(.jobList, WireJobListRequest()).jobs.count == 1)
+            #expect(try await client.call(.jobShow, WireJobShowRequest()).exit == "0")
+            #expect(try await client.call(.jobExplain, WireJobExplainRequest()).samples.count == 1)
+            #expect(try await client.call(.jobCheckpoint, WireJobCheckpointRequest()).checkpoint.generation == 3)
+            #expect(try await client.call(.jobRestore, WireJobRestoreRequest()).generation == 4)
+            #expect(try await client.call(.jobResize, WireJobResizeRequest()).allocationVcpus == 1.5)
+            #expect(try await client.call(.jobCancel, WireJobCancelRequest()).state == "cancelled")
+            #expect(try await client.call(.echo, WireEchoRequest.with { $0.payload = Data([9]) }).payload == Data([9]))
             var counts = (0, 0)
-            for try await reply in client.clusterEvents(WireClusterEventsRequest()) {
+            for try await reply in client.stream(.clusterEvents, WireClusterEventsRequest()) {
                 #expect(reply.events.count == 1)
             }
-            for try await _ in client.jobWatch(WireJobWatchRequest()) { counts.0 += 1 }
-            for try await _ in client.jobLogs(WireJobLogsRequest()) { counts.1 += 1 }
+            for try await _ in client.stream(.jobWatch, WireJobWatchRequest()) { counts.0 += 1 }
+            for try await _ in client.stream(.jobLogs, WireJobLogsRequest()) { counts.1 += 1 }
             #expect(counts == (1, 1))
             await client.close()
         }
@@ -96,7 +97,7 @@ struct ControlClientTests {
                 Credentials(identity: cluster.user(), agents: agents),
                 software: "godwit test"
             )
-            _ = try await client.echo(WireEchoRequest())
+            _ = try await client.call(.echo, WireEchoRequest())
             await client.close()
         }
     }

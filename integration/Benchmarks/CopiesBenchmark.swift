@@ -3,6 +3,7 @@ import ControlAPI
 import ControlMessages
 import Glibc
 import LinuxSystem
+import Methods
 import Transport
 
 /// Checkpoints that two other agents keep copies of, over generations, beside plain runc and CRIU with two full copies of the images.
@@ -249,7 +250,7 @@ private struct Holder {
                 var show = WireCheckpointShowRequest()
                 show.job.nameOrID = job
                 show.generation = checkpoint.generation
-                let reply = try await connection.client.checkpointShow(show)
+                let reply = try await connection.client.call(.checkpointShow, show)
                 return reply.checkpoint.checkpoint.holders.count >= count ? Gap.now : nil
             }
         }

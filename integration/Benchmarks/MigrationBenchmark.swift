@@ -2,6 +2,7 @@ import ClusterModel
 import ControlAPI
 import ControlMessages
 import LinuxSystem
+import Methods
 import Transport
 
 /// A running container that moves from one agent to another and back, beside plain runc and CRIU with a full copy of the images.
@@ -140,7 +141,7 @@ private struct Traveller {
             var request = WireJobMigrateRequest()
             request.job.nameOrID = job
             let began = Gap.now
-            let reply = try await connection.client.jobMigrate(request)
+            let reply = try await connection.client.call(.jobMigrate, request)
             let total = Gap.now - began
             let gap = try await connection.gap("our move", of: job, after: began)
             guard round > 0 else { continue }

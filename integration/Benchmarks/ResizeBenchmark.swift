@@ -2,6 +2,7 @@ import ClusterModel
 import ControlAPI
 import ControlMessages
 import LinuxSystem
+import Methods
 
 /// How long a running container waits for its new share, beside `runc update`.
 struct ResizeBenchmark: Benchmark {
@@ -28,7 +29,7 @@ struct ResizeBenchmark: Benchmark {
                 request.vcpus = limit
                 request.cpuLimitVcpus = limit
                 let began = ContinuousClock.now
-                let reply = try await agent.client.jobResize(request)
+                let reply = try await agent.client.call(.jobResize, request)
                 answered.append(began.duration(to: .now).inSeconds * 1000)
                 written.append(reply.seconds * 1000)
                 let found = try cgroup.cpuQuota()?.rawValue ?? -1

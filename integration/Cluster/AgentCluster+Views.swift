@@ -2,6 +2,7 @@ import ControlAPI
 import ControlMessages
 import Glibc
 import LinuxSystem
+import Methods
 import TLS
 import Transport
 
@@ -28,8 +29,8 @@ extension AgentCluster {
             for (index, agent) in agents.enumerated() {
                 group.addTask {
                     try await agent.ask { client in
-                        let status = try await client.status()
-                        let members = try await client.clusterMembers().members.map {
+                        let status = try await client.call(.status)
+                        let members = try await client.call(.clusterMembers).members.map {
                             // The agent that answers need not have itself in its view of gossip.
                             [$0.node, $0.consensus, $0.state, $0.node == agent.name ? "alive" : $0.gossip]
                         }
@@ -91,7 +92,7 @@ extension AgentCluster {
     /// Waits until so many members vote.
     func expectVoters(_ count: Int, within limit: Duration) async throws {
         _ = try await run.eventually("\(count) voters", within: limit, every: .milliseconds(500)) {
-            let reply = try await agents[0].ask { try await $0.clusterVoters() }
+            let reply = try await agents[0].ask { try await $0.call(.clusterVoters) }
             let voters = reply.members.filter { $0.role != "learner" }.map(\.node)
             if voters.count >= count { return true }
             throw NotYet("there are \(voters)")

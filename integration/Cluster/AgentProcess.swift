@@ -3,6 +3,7 @@ import ControlAPI
 import ControlMessages
 import Glibc
 import LinuxSystem
+import Methods
 import NIO
 import ResourceSamples
 import TLS
@@ -106,7 +107,7 @@ actor AgentProcess {
         _ = try await run.eventually("an answer of the agent \(name)", within: limit) {
             try self.requireAlive()
             let client = try await self.connect()
-            _ = try await client.status()
+            _ = try await client.call(.status)
             await client.close()
             return true
         }

@@ -1,6 +1,7 @@
 import ControlAPI
 import ControlMessages
 import FoundationEssentials
+import Methods
 import Transport
 
 // What scenarios ask an agent, in one line each.
@@ -12,7 +13,7 @@ extension ControlClient {
         folder: String,
         allowInfeasible: Bool = false,
         key: String = "",
-        timeout: Duration = ControlClient.defaultTimeout
+        timeout: Duration? = nil
     ) async throws -> String {
         var request = WireJobSubmitRequest()
         request.document.name = "job.yaml"
@@ -20,27 +21,27 @@ extension ControlClient {
         request.document.workingDirectory = folder
         request.allowInfeasible = allowInfeasible
         request.idempotencyKey = key
-        return try await rpc.call(.jobSubmit, request, timeout: timeout, reply: WireJobSubmitReply.self).id
+        return try await call(.jobSubmit, request, timeout: timeout).id
     }
 
     func job(_ reference: String) async throws -> WireJobShowReply {
         var request = WireJobShowRequest()
         request.job.nameOrID = reference
-        return try await jobShow(request)
+        return try await call(.jobShow, request)
     }
 
     func decisions(_ reference: String) async throws -> [WireDecision] {
         var request = WireJobExplainRequest()
         request.job.nameOrID = reference
         request.limit = 10_000
-        return try await jobExplain(request).decisions
+        return try await call(.jobExplain, request).decisions
     }
 
     func checkpoint(_ reference: String, stop: Bool = false) async throws -> WireCheckpoint {
         var request = WireJobCheckpointRequest()
         request.job.nameOrID = reference
         request.stop = stop
-        return try await jobCheckpoint(request).checkpoint
+        return try await call(.jobCheckpoint, request).checkpoint
     }
 
     @discardableResult
@@ -48,7 +49,7 @@ extension ControlClient {
         var request = WireJobRestoreRequest()
         request.job.nameOrID = reference
         request.generation = generation
-        return try await jobRestore(request)
+        return try await call(.jobRestore, request)
     }
 
     /// The tar of a job's newest checkpoint.
@@ -56,7 +57,7 @@ extension ControlClient {
         var request = WireCheckpointExportRequest()
         request.job.nameOrID = reference
         var bytes: [UInt8] = []
-        for try await piece in rpc.stream(.checkpointExport, request, reply: WireCheckpointExportReply.self) {
+        for try await piece in stream(.checkpointExport, request) {
             bytes += piece.data
         }
         return bytes
@@ -71,7 +72,7 @@ extension ControlClient {
             (request.upload, request.offset, request.name) = ("upload-\(tar.count)", UInt64(start), name)
             request.data = Data(tar[start..<min(start + pieceBytes, tar.count)])
             request.isLast = start + pieceBytes >= tar.count
-            reply = try await rpc.call(.checkpointImport, request, timeout: .seconds(60))
+            reply = try await call(.checkpointImport, request, timeout: .seconds(60))
         }
         return reply.jobID
     }
@@ -80,13 +81,13 @@ extension ControlClient {
         var request = WireJobCancelRequest()
         request.job.nameOrID = reference
         request.graceSeconds = grace
-        _ = try await jobCancel(request)
+        _ = try await call(.jobCancel, request)
     }
 
     func allJobs() async throws -> [WireJobSummary] {
         var request = WireJobListRequest()
         request.includeEnded = true
-        return try await jobList(request).jobs
+        return try await call(.jobList, request).jobs
     }
 
     /// All lines that are kept of a job's standard output.
@@ -94,7 +95,7 @@ extension ControlClient {
         var request = WireJobLogsRequest()
         request.job.nameOrID = reference
         var lines: [String] = []
-        for try await message in jobLogs(request) {
+        for try await message in stream(.jobLogs, request) {
             lines += message.lines.map { String(decoding: $0.text, as: UTF8.self) }
         }
         return lines

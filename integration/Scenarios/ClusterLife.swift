@@ -3,6 +3,7 @@ import ControlAPI
 import ControlMessages
 import Glibc
 import LinuxSystem
+import Methods
 import TLS
 
 /// What administrators do with a cluster over its life, all of it on one day and while everybody works.
@@ -109,10 +110,10 @@ private struct Administration {
     private func changeKey() async throws {
         let start = ContinuousClock.now
         try await cluster.done("cluster keyring rotate", asking: n(3))
-        let made = try await n(1).ask { try await $0.keyringList() }.keys.map(\.id).max() ?? 0
+        let made = try await n(1).ask { try await $0.call(.keyringList) }.keys.map(\.id).max() ?? 0
         try await cluster.refused("cluster keyring rotate", asking: n(4), because: "a rotation is under way")
         _ = try await run.eventually("the end of the older key", within: .seconds(60), every: pause) {
-            let keys = try await n(3).ask { try await $0.keyringList() }.keys
+            let keys = try await n(3).ask { try await $0.call(.keyringList) }.keys
             return keys.count == 1 && keys[0].id == made && keys[0].isPrimary ? true : nil
         }
         chapter("gossip's key is changed, \(start.duration(to: .now).text) after it was asked for")
@@ -147,7 +148,7 @@ private struct Administration {
         let digits = self.western.certificate.fingerprintDigits.prefix(16)
         // The agent that leads looks at who is connected to it.
         _ = try await run.eventually("sight of n6 among those of the west's authority", every: pause) {
-            let authorities = try await n(1).ask { try await $0.authorityList() }.authorities
+            let authorities = try await n(1).ask { try await $0.call(.authorityList) }.authorities
             return authorities.contains { $0.site == "west" && $0.nodes.contains("n6") } ? true : nil
         }
         try await cluster.refused("ca trust remove \(digits)", asking: n(2), because: "n6", "shut out", "--force")
@@ -214,7 +215,7 @@ private struct Administration {
                 connectTimeout: .seconds(5),
                 group: AgentProcess.group
             )
-            let answer = try? await client.status()
+            let answer = try? await client.call(.status)
             await client.close()
             return answer != nil
         } catch {
@@ -231,7 +232,7 @@ private struct Administration {
     }
 
     private func member(_ node: String, asking agent: AgentProcess) async throws -> WireClusterMember {
-        let members = try await agent.ask { try await $0.clusterMembers() }.members
+        let members = try await agent.ask { try await $0.call(.clusterMembers) }.members
         guard let found = members.first(where: { $0.node == node }) else {
             throw NotYet("\(agent.name) knows no \(node), but \(members.map(\.node))")
         }
@@ -349,7 +350,7 @@ private struct Administration {
             try expect(count > 0, "the certificate of n\(number) was never renewed")
         }
         let (leader, _) = try await cluster.agreedLeader(of: [n(1), n(2), n(3), n(5), n(6)])
-        let voters = try await leader.ask { try await $0.clusterVoters() }.members.filter { $0.role != "learner" }
+        let voters = try await leader.ask { try await $0.call(.clusterVoters) }.members.filter { $0.role != "learner" }
         let others = voters.compactMap { cluster[$0.node] }.filter { $0 !== leader }
         let worker: AgentProcess? = [n(3), n(6), n(5)].first { agent in others.contains { $0 === agent } }
         guard let needed = worker else {
@@ -360,14 +361,14 @@ private struct Administration {
         let dead = others.filter { $0 !== needed }.dropFirst(voters.count / 2 - 1)
         for agent in dead { try await agent.end(SIGKILL) }
         _ = try await run.eventually("a need of every vote that is left", every: pause) {
-            let health = try await leader.ask { try await $0.status() }.health
+            let health = try await leader.ask { try await $0.call(.status) }.health
             return health.votersAnswering == health.voterCount / 2 + 1 ? true : nil
         }
         try await cluster.refused("ca revoke node/\(needed.name)", asking: leader, because: "votes", "--force")
         try await cluster.expectStatus("but do", "not answer", "one more and the cluster stops", asking: leader)
         for agent in dead { try await agent.start() }
         _ = try await run.eventually("answers of all voters", every: pause) {
-            try await leader.ask { try await $0.status() }.health.silentVoters.isEmpty ? true : nil
+            try await leader.ask { try await $0.call(.status) }.health.silentVoters.isEmpty ? true : nil
         }
         chapter("\(needed.name) was not shut out while \(dead.map(\.name)) did not answer")
         return needed
@@ -379,7 +380,7 @@ private struct Administration {
         let loss = Loss(jobs: try await lasting(on: agent), time: .now)
         try await cluster.done("ca revoke node/\(agent.name) --reason stolen", asking: n(2))
         _ = try await run.eventually("the loneliness of \(agent.name)", every: pause) {
-            let view = try await agent.ask { try await $0.status() }
+            let view = try await agent.ask { try await $0.call(.status) }
             return view.leader.isEmpty ? true : nil
         }
         let alone = loss.time.duration(to: .now)

@@ -4,6 +4,7 @@ import ControlMessages
 import FoundationEssentials
 import Glibc
 import LinuxSystem
+import Methods
 import Transport
 
 /// A checkpoint outlives the node that took it: no file system is shared, and no work but that since the checkpoint is lost.
@@ -223,7 +224,7 @@ private struct CopyStory {
         try await node.ask { client in
             var request = WireNodeDrainRequest()
             request.node = node.name
-            _ = try await client.nodeDrain(request)
+            _ = try await client.call(.nodeDrain, request)
         }
         let other = try await run.eventually("the job on another node", within: .seconds(30), every: .milliseconds(100))
         {

@@ -2,6 +2,7 @@ import ClusterModel
 import ControlAPI
 import ControlMessages
 import LinuxSystem
+import Methods
 
 /// A deadline is kept although neighbours want every cycle.
 struct DeadlineBesideNeighbours: Scenario {
@@ -84,7 +85,7 @@ struct ResizeWithoutRestart: Scenario {
         request.vcpus = 0.5
         request.cpuLimitVcpus = 0.75
         request.memoryBytes = 128 << 20
-        let reply = try await client.jobResize(request)
+        let reply = try await client.call(.jobResize, request)
         run.note("resized in \(Duration.seconds(reply.seconds).text): \(reply.message)")
         let cgroup = try agent.cgroup(of: job)
         let quota = try cgroup.cpuQuota()
@@ -102,7 +103,7 @@ struct ResizeWithoutRestart: Scenario {
         request.job.nameOrID = job
         request.memoryBytes = 1 << 10
         do {
-            _ = try await client.jobResize(request)
+            _ = try await client.call(.jobResize, request)
             throw Broken("a memory limit of 1 KiB was accepted")
         } catch let error as Broken { throw error } catch { run.note("refused, as it should be: \(error)") }
         try await client.cancel(job)

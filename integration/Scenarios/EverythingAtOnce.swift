@@ -3,6 +3,7 @@ import ControlAPI
 import ControlMessages
 import Glibc
 import LinuxSystem
+import Methods
 
 /// The worst day of a cluster, with everybody at work.
 struct EverythingAtOnce: Scenario {
@@ -159,7 +160,7 @@ private struct WorstDay {
     }
 
     private func diskProblems(_ agent: AgentProcess) async throws -> [String] {
-        try await agent.ask { try await $0.status() }.problems.filter {
+        try await agent.ask { try await $0.call(.status) }.problems.filter {
             $0.contains(" is full ") || $0.contains("cannot be written")
         }
     }

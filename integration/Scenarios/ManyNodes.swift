@@ -3,6 +3,7 @@ import ControlAPI
 import ControlMessages
 import Glibc
 import LinuxSystem
+import Methods
 
 /// Nodes die, stop and come back; nobody who asked for a job has to know.
 struct ManyNodes: Scenario {
@@ -184,7 +185,7 @@ private struct ClusterStory {
         let began = ContinuousClock.now
         chapter("\(dead.name) is killed and \(silent.name) is stopped, with \(moving.count) jobs")
         _ = try await run.eventually("a status that both do not answer", within: .seconds(5), every: pause) {
-            let silent = try await observer.ask { try await $0.status() }.health.suspectNodes
+            let silent = try await observer.ask { try await $0.call(.status) }.health.suspectNodes
             if gone.allSatisfy(silent.contains) { return true }
             throw Broken("only \(silent) are said not to")
         }

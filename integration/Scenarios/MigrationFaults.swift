@@ -3,6 +3,7 @@ import ControlAPI
 import ControlMessages
 import Glibc
 import LinuxSystem
+import Methods
 
 /// Moves go wrong in every way that others can make them: nothing is lost, and nothing runs twice.
 struct MigrationUnderFaults: Scenario {
@@ -244,7 +245,7 @@ private struct FaultyMoves {
         var request = WireJobMigrateRequest()
         (request.job.nameOrID, request.to, request.noWait) = (job, node.name, true)
         let question = request
-        try await agent.ask { _ = try await $0.jobMigrate(question) }
+        try await agent.ask { _ = try await $0.call(.jobMigrate, question) }
         return before
     }
 

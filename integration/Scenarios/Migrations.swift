@@ -3,6 +3,7 @@ import ControlAPI
 import ControlMessages
 import Glibc
 import LinuxSystem
+import Methods
 
 /// A job moves from node to node while it runs, and whatever is killed on the way, never two of it run and nothing of it is lost.
 struct Migration: Scenario {
@@ -156,7 +157,7 @@ private struct MigrationStory {
             try await asked.ask { client in
                 var request = WireJobMigrateRequest()
                 (request.job.nameOrID, request.to, request.noWait) = (job, to.name, true)
-                _ = try await client.jobMigrate(request)
+                _ = try await client.call(.jobMigrate, request)
             }
             try await Task.sleep(for: pause)
             try await killed.end(SIGKILL)
@@ -182,7 +183,7 @@ private struct MigrationStory {
             try await asked.ask { client in
                 var request = WireJobMigrateRequest()
                 (request.job.nameOrID, request.to, request.noWait) = (job, to.name, true)
-                _ = try await client.jobMigrate(request)
+                _ = try await client.call(.jobMigrate, request)
             }
             let isArriving = try await run.eventually("the job at its destination", every: .milliseconds(10)) {
                 let shown = try await asked.ask { try await $0.job(job) }
@@ -277,7 +278,7 @@ private struct MigrationStory {
         var request = WireJobMigrateRequest()
         (request.job.nameOrID, request.to) = (job, node.name)
         let question = request
-        return try await cluster.agents[0].ask { try await $0.jobMigrate(question) }
+        return try await cluster.agents[0].ask { try await $0.call(.jobMigrate, question) }
     }
 
     private func home(of job: String) async throws -> AgentProcess {

@@ -3,6 +3,7 @@ import ControlAPI
 import ControlMessages
 import Glibc
 import LinuxSystem
+import Methods
 
 /// A connection to a container outlives everything that is done to the container.
 struct NetworkedContainers: Scenario {
@@ -187,7 +188,7 @@ private struct NetworkStory {
         var request = WireJobMigrateRequest()
         (request.job.nameOrID, request.to) = (job, to.name)
         let question = request
-        let told = try await to.ask { try await $0.jobMigrate(question) }
+        let told = try await to.ask { try await $0.call(.jobMigrate, question) }
         let stall = try await stream.flow(run)
         try expect(told.to == to.name, "it moved to \(told.to)")
         chapter(
@@ -210,7 +211,7 @@ private struct NetworkStory {
             var request = WireJobMigrateRequest()
             (request.job.nameOrID, request.to) = (job, to.name)
             let question = request
-            let told = try await cluster.agents[round % 2].ask { try await $0.jobMigrate(question) }
+            let told = try await cluster.agents[round % 2].ask { try await $0.call(.jobMigrate, question) }
             let stall = try await stream.flow(run)
             try expect(told.from == from.name && told.to == to.name, "it moved from \(told.from) to \(told.to)")
             let move = Move(downtime: .seconds(told.downtimeSeconds), stall: stall)
@@ -255,7 +256,7 @@ private struct NetworkStory {
             _ = try await asked.ask { client in
                 var request = WireJobMigrateRequest()
                 (request.job.nameOrID, request.to, request.noWait) = (job, to.name, true)
-                return try await client.jobMigrate(request)
+                return try await client.call(.jobMigrate, request)
             }
             let pause = Duration.milliseconds(Int64.random(in: 50...800, using: &generator))
             try await Task.sleep(for: pause)
@@ -281,7 +282,7 @@ private struct NetworkStory {
             try await other.ask { client in
                 var request = WireNodeDrainRequest()
                 request.node = home.name
-                _ = try await client.nodeDrain(request)
+                _ = try await client.call(.nodeDrain, request)
                 return true
             }
         }

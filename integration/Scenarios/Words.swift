@@ -3,6 +3,7 @@ import ControlAPI
 import ControlMessages
 import Glibc
 import LinuxSystem
+import Methods
 import TLS
 import Transport
 
@@ -104,7 +105,7 @@ struct LogsAreKept: Scenario {
         request.follow = true
         var followed = 0
         var last = ""
-        for try await message in client.jobLogs(request) {
+        for try await message in client.stream(.jobLogs, request) {
             followed += message.lines.count
             last = message.lines.last.map { String(decoding: $0.text, as: UTF8.self) } ?? last
         }
@@ -115,7 +116,7 @@ struct LogsAreKept: Scenario {
         request.follow = false
         request.tailLines = 3
         var tail: [String] = []
-        for try await message in client.jobLogs(request) {
+        for try await message in client.stream(.jobLogs, request) {
             tail += message.lines.map { String(decoding: $0.text, as: UTF8.self) }
         }
         try expect(tail == Array(kept.suffix(3)), "the last three lines are \(tail)")
@@ -147,7 +148,7 @@ struct WhoMayDoWhat: Scenario {
                 software: "stranger",
                 group: AgentProcess.group
             )
-            _ = try await client.status()
+            _ = try await client.call(.status)
         }
         let elsewhere = try CertificateAuthority.create(cluster: ClusterID(rawValue: "elsewhere"), now: WallClock.now())
         try await refused("another cluster's certificate", run) {
@@ -156,7 +157,7 @@ struct WhoMayDoWhat: Scenario {
                 software: "stranger",
                 group: AgentProcess.group
             )
-            _ = try await client.status()
+            _ = try await client.call(.status)
         }
         let reader = try await agent.connect("reader", .read)
         _ = try await reader.allJobs()
@@ -244,7 +245,7 @@ struct FullDisk: Scenario {
         } catch let error as Broken { throw error } catch { run.note("checkpoint: \(error)") }
         try expect(try agent.processes(of: steady).sorted() == processes, "the failed checkpoint ended a container")
 
-        let told = try await client.status().problems.filter {
+        let told = try await client.call(.status).problems.filter {
             $0.contains(" is full ") || $0.contains("cannot be written")
         }
         try expect(!told.isEmpty, "the status says nothing of the full disk")
@@ -261,7 +262,7 @@ struct FullDisk: Scenario {
                 try await client.job(job).job.endedUnixSeconds > 0 ? true : nil
             }
         }
-        let problems = try await client.status().problems.filter { $0.contains("cannot be written") }
+        let problems = try await client.call(.status).problems.filter { $0.contains("cannot be written") }
         try expect(problems.isEmpty, "problems are still reported: \(problems)")
         try await client.cancel(steady)
         await client.close()

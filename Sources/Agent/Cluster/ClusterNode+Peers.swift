@@ -20,13 +20,10 @@ extension ClusterNode: PeerDelegate {
         inboxEntry.yield(decoded)
     }
 
-    func propose(_ commands: [[UInt8]], for node: NodeID) async throws -> ProposeAnswer {
-        if commands.isEmpty {
-            if let index = await leaderService.renew(node) { return .done(outcomes: [], index: index) }
-        } else if let place = try? await replica.take(commands) {
-            let term = PeerRaftLink.encode(term: place.term)
-            return .done(outcomes: commands.map { _ in term }, index: place.lastIndex)
-        }
+    func renewRightToRun(of node: NodeID) async -> LogIndex? { await reign.renew(node) }
+
+    func propose(_ commands: [[UInt8]]) async -> ProposeAnswer {
+        if let place = try? await replica.take(commands) { return .appended(term: place.term, index: place.lastIndex) }
         let leader = await replica.status.leader.flatMap(directory.node(of:))
         return .notLeader(leader: leader, address: leader.flatMap { directory.addresses(of: $0).first })
     }
@@ -111,68 +108,7 @@ extension ClusterNode: PeerDelegate {
         }
     }
 
-    func renew(
-        _ request: [UInt8],
-        from identity: PeerIdentity,
-        _ certificate: CertificateSummary?
-    ) async throws -> [UInt8] {
-        guard let issuer else {
-            throw RPCFailure(
-                .unimplemented,
-                "node \(facts.node) has no issuer (`identity.issuer` of its configuration)"
-            )
-        }
-        return try await issuer.answer(request, from: identity, certificate)
-    }
-
-    func sendMigration(
-        _ request: MigrationRequest,
-        to node: NodeID,
-        _ sink: (MigrationPart) async throws -> Void
-    ) async throws {
-        try await existingDesk().send(request, to: node, sink)
-    }
-
-    func sendFrames(
-        of request: MigrationRequest,
-        to node: NodeID,
-        _ sink: (HeldFrames) async throws -> Void
-    ) async throws {
-        try await existingDesk().frames.send(request, to: node, sink)
-    }
-
-    func sendPages(_ request: PagesRequest, to node: NodeID) async throws -> [DumpPiece] {
-        try await existingDesk().pages(request, to: node)
-    }
-
-    private func existingDesk() throws(RPCFailure) -> MigrationDesk {
-        guard let desk else { throw RPCFailure(.notFound, "node \(facts.node) runs no jobs") }
-        return desk
-    }
-
-    func sendCopy(_ request: CopyRequest, _ sink: (CopyPiece) async throws -> Void) async throws {
-        guard let copies else { throw RPCFailure(.notFound, "node \(facts.node) keeps no checkpoints") }
-        try await copies.send(request, sink)
-    }
-
-    func takeOffer(_ job: JobID, _ generation: CheckpointGeneration, from node: NodeID) async {
-        await keeper?.takeOffer(job, generation, from: node)
-    }
-
-    func checkCopy(
-        _ job: JobID,
-        _ generation: CheckpointGeneration,
-        _ sink: (CopyCheck) async throws -> Void
-    ) async throws {
-        guard let keeper else { throw RPCFailure(.notFound, "node \(facts.node) keeps no checkpoints") }
-        try await keeper.check(job, generation, sink)
-    }
-
     func hasLeft(_ node: NodeID, member: RaftMemberID) -> Bool { view.withLock { $0.departed[node] == member } }
-
-    func exchange(_ bytes: [UInt8], with node: NodeID) async throws -> [UInt8] {
-        try await gossip.answerExchange(bytes)
-    }
 
     func standing() -> PeerStanding {
         view.withLock(\.standing)

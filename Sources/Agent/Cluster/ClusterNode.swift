@@ -17,18 +17,12 @@ final class ClusterNode: CallRouting, Service {
     let facts: NodeFacts
     private let seeds: [PeerAddress]
     let replica: Replica
-    let leaderService: LeaderService
+    let reign: Reign
     let fence: LeaderFence
     let directory: PeerDirectory
-    private let peers: any PeerLink
+    let peers: any PeerLink
     let gossip: GossipService
     private let offer: NodeOffer
-    /// Renews the certificates of others; nil on most agents.
-    let issuer: CertificateIssuer?
-    /// Sends checkpoints of this node to others; nil on an agent without any.
-    let copies: CopySender?
-    let keeper: CopyKeeper?
-    let desk: MigrationDesk?
     private let logger: Logger
     let now: @Sendable () -> Timestamp
 
@@ -59,31 +53,24 @@ final class ClusterNode: CallRouting, Service {
         facts: NodeFacts,
         seeds: [PeerAddress],
         replica: Replica,
-        leaderService: LeaderService,
+        reign: Reign,
         fence: LeaderFence,
         directory: PeerDirectory,
         peers: any PeerLink,
         gossip: GossipService,
         offer: NodeOffer,
-        issuer: CertificateIssuer? = nil,
-        copies: CopySender? = nil,
-        keeper: CopyKeeper? = nil,
-        desk: MigrationDesk? = nil,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
         self.facts = facts
         self.seeds = seeds
         self.replica = replica
-        self.leaderService = leaderService
+        self.reign = reign
         self.fence = fence
         self.directory = directory
         self.peers = peers
         self.gossip = gossip
         self.offer = offer
-        self.issuer = issuer
-        (self.copies, self.keeper) = (copies, keeper)
-        self.desk = desk
         self.logger = logger
         self.now = now
         (inbox, inboxEntry) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(Self.inboxLimit))
@@ -161,7 +148,6 @@ final class ClusterNode: CallRouting, Service {
 
     func run() async throws {
         await repeatUntilShutdown(every: fence.period) { await self.look() }
-        await replica.hurry()
         inboxEntry.finish()
     }
 
@@ -182,12 +168,9 @@ final class ClusterNode: CallRouting, Service {
         let sent = replica.clock()
         var answer: LogIndex?
         if status.isLeader {
-            answer = await leaderService.renew(facts.node)
+            answer = await reign.renew(facts.node)
         } else if let leader = status.leader.flatMap(directory.node(of:)) {
-            // A proposal of nothing asks for the end of the leader's log, and with it for the right to run.
-            if case .done(_, let index)? = try? await peers.propose([], to: leader, timeout: .seconds(2)) {
-                answer = index
-            }
+            answer = try? await peers.renewRightToRun(from: leader, timeout: .seconds(2))
         }
         let applied = await replica.status.applied
         fence.note(isAlone: false, applied: applied, answer: answer.map { ($0, sent) })
@@ -285,7 +268,7 @@ final class ClusterNode: CallRouting, Service {
 
     // MARK: Where a call belongs
 
-    func leader() async -> LeaderView {
+    func leader() async -> KnownLeader {
         let status = await replica.status
         if status.isLeader { return .here }
         if let node = status.leader.flatMap(directory.node(of:)) { return .at(node) }
@@ -298,6 +281,15 @@ final class ClusterNode: CallRouting, Service {
     }
 
     func isUpToDate() async -> Bool { await replica.isUpToDate() }
+
+    func require(version: Int) async throws {
+        let state = await replica.state
+        guard !state.nodes.isEmpty, state.version < version else { return }
+        throw RPCFailure(
+            .conflict,
+            "Not every node runs a version of godwitd that knows this; upgrade all nodes first."
+        )
+    }
 
     func holder(ofJob reference: String) async -> JobHolder {
         guard let record = try? await replica.state.resolve(reference) else { return .unknown }
@@ -316,40 +308,4 @@ final class ClusterNode: CallRouting, Service {
         let live = holders.first { state.node($0)?.state.isLive == true }
         return live.map { .at($0) } ?? .nobody
     }
-}
-
-/// What a node offers to jobs.
-struct NodeOffer: Sendable {
-    var vcpus: VCPUCount
-    var memory: ByteCount
-    var deviceCount: Int
-    var takesJobs: Bool
-    /// What containers with an address of their own get here.
-    var network: NodeNetwork?
-    /// What the memory of containers depends on here.
-    var platform: NodePlatform?
-    /// Whether there is room on the disk for another container now.
-    var hasRoom: @Sendable () -> Bool = { true }
-    /// Whether the leader may give the node a vote.
-    var mayVote: Bool
-    /// Whether the node renews the certificates of others.
-    var isIssuer = false
-    /// Labels that come and go: that there is no room for copies of checkpoints.
-    var passingLabels: @Sendable () -> [JobSpecification.Label] = { [] }
-
-    /// What of it the others see as labels, by key.
-    var labels: [JobSpecification.Label] {
-        passingLabels() + (hasRoom() ? [] : [Obstacle.fullDiskLabel])
-            + Self.labels(isIssuer: isIssuer, mayVote: mayVote)
-    }
-
-    /// Labels that stay.
-    static func labels(isIssuer: Bool, mayVote: Bool) -> [JobSpecification.Label] {
-        (isIssuer ? [issues] : []) + (mayVote ? [] : [noVote])
-    }
-
-    /// The label by which the others know that a node renews certificates.
-    static let issues = JobSpecification.Label(key: "godwit-issuer", value: "yes")
-    /// The label by which the others know that a node wants no vote.
-    static let noVote = JobSpecification.Label(key: "godwit-voter", value: "never")
 }

@@ -1,10 +1,14 @@
 import AgentConfiguration
 import ClusterModel
 import ClusterState
+import ControlMessages
+import FoundationEssentials
 import Logging
+import Methods
 import NIO
 import SWIM
 import ServiceLifecycle
+import SwiftProtobuf
 import Synchronization
 import Transport
 
@@ -228,6 +232,6 @@ final class GossipService: Service, GossipStreams {
             }
         }
         guard let asked else { throw RPCFailure(.notFound, "no node of the cluster is at \(endpoint)") }
-        return try await peers.exchange(request, with: asked, timeout: .seconds(5))
+        return [UInt8](try await peers.call(.gossipExchange, .with { $0.state = Data(request) }, on: asked).state)
     }
 }

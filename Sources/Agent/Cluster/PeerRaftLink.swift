@@ -33,19 +33,11 @@ struct PeerRaftLink: RaftLink {
             throw .unknown("\(node) has not answered: \(error)")
         }
         switch answer {
-        case .done(let outcomes, let index):
-            return LogPlace(term: outcomes.first.map(Self.term) ?? 0, lastIndex: index)
+        case .appended(let term, let index): return LogPlace(term: term, lastIndex: index)
         case .notLeader(let other, _):
             throw .notTaken(other.map { "\(node) does not lead, \($0) does" } ?? "\(node) does not lead")
         }
     }
-
-    /// The term of an entry, as a leader tells it for each proposal that it has appended: 8 bytes, most significant first.
-    static func encode(term: UInt64) -> [UInt8] {
-        stride(from: UInt64(56), through: 0, by: -8).map { UInt8(term >> $0 & 0xff) }
-    }
-
-    private static func term(_ bytes: [UInt8]) -> UInt64 { bytes.prefix(8).reduce(0) { $0 << 8 | UInt64($1) } }
 }
 
 /// A link that is made after the replica that uses it; messages before that are lost, as any may be.

@@ -3,25 +3,17 @@ import Synchronization
 import Transport
 
 /// Keeps users out until the agent knows what runs on its node and what the cluster has decided.
-final class StartingGate: RPCHandler {
-    private let inner: any RPCHandler
+final class StartingGate: Sendable {
     private let isOpen = Mutex(false)
     /// What may keep it from its cluster, one sentence each.
     private let problems: @Sendable () -> [String]
 
-    init(_ inner: any RPCHandler, problems: @escaping @Sendable () -> [String] = { [] }) {
-        (self.inner, self.problems) = (inner, problems)
-    }
+    init(problems: @escaping @Sendable () -> [String]) { self.problems = problems }
 
+    /// Lets users in from now on.
     func open() { isOpen.withLock { $0 = true } }
 
-    func answerAtOnce(_ request: RPCRequest) -> ByteBuffer? {
-        isOpen.withLock(\.self) ? inner.answerAtOnce(request) : nil
-    }
-
-    func mayWait(_ request: RPCRequest) -> Bool { inner.mayWait(request) }
-
-    func handle(_ call: RPCCall) async throws {
+    func requireOpen() throws {
         guard isOpen.withLock(\.self) else {
             throw RPCFailure(
                 .unavailable,
@@ -31,6 +23,5 @@ final class StartingGate: RPCHandler {
                 wasNotBegun: true
             )
         }
-        try await inner.handle(call)
     }
 }

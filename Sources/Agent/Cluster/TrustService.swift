@@ -10,7 +10,7 @@ import Transport
 struct TrustService: Service {
     let replica: Replica
     let tls: ReloadableTLSContext
-    let server: RPCServer
+    let server: LateServer
     /// The connections that this agent has made.
     let peers: PeerConnections?
     let logger: Logger
@@ -164,7 +164,14 @@ struct TrustView: Sendable {
 final class LateServer: Sendable {
     private let server = Mutex<RPCServer?>(nil)
 
+    /// Makes the server known; until then nobody is connected.
     func connect(_ server: RPCServer) { self.server.withLock { $0 = server } }
+
+    /// Ends the connections whose certificates fulfil the condition, and says how many there were.
+    @discardableResult
+    func disconnect(where condition: @escaping @Sendable (CertificateSummary) -> Bool) -> Int {
+        server.withLock { $0 }?.disconnect(where: condition) ?? 0
+    }
 
     var certificates: [CertificateSummary] { server.withLock { $0 }?.certificates ?? [] }
 }

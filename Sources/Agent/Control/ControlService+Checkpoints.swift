@@ -5,6 +5,7 @@ import ControlMessages
 import FoundationEssentials
 import ImageStore
 import Logging
+import Methods
 import SwiftProtobuf
 import Synchronization
 import TLS
@@ -27,8 +28,7 @@ struct CheckpointAccess: Sendable {
 extension ControlService {
     // MARK: Looking
 
-    func checkpointList(_ call: RPCCall) async throws {
-        let request = try call.decode(WireCheckpointListRequest.self)
+    func checkpointList(_ request: WireCheckpointListRequest, _ call: RPCCall) async throws -> WireCheckpointListReply {
         let age = await age()
         let state = await replica.state
         let jobs = request.hasJob ? [try state.resolve(request.job.nameOrID)] : state.jobs
@@ -43,7 +43,7 @@ extension ControlService {
                 reply.checkpoints.append(Self.wire(entry, of: job))
             }
         }
-        call.reply(reply)
+        return reply
     }
 
     private static func wire(_ entry: CatalogEntry, of job: JobRecord) -> WireJobCheckpoint {
@@ -55,8 +55,7 @@ extension ControlService {
         }
     }
 
-    func checkpointShow(_ call: RPCCall) async throws {
-        let request = try call.decode(WireCheckpointShowRequest.self)
+    func checkpointShow(_ request: WireCheckpointShowRequest, _ call: RPCCall) async throws -> WireCheckpointShowReply {
         let age = await age()
         let job = try await job(request.job)
         let entry = try Self.entry(request.generation, of: job)
@@ -78,7 +77,7 @@ extension ControlService {
         reply.otherGenerations = job.goodCheckpoints.map(\.generation.rawValue).filter {
             $0 != entry.generation.rawValue
         }
-        call.reply(reply)
+        return reply
     }
 
     /// What keeps a checkpoint and what it waits for, in one or two sentences.
@@ -132,9 +131,11 @@ extension ControlService {
 
     // MARK: Reading every byte
 
-    func checkpointVerify(_ call: RPCCall) async throws {
-        let request = try call.decode(WireCheckpointVerifyRequest.self)
-        let job = try await ownJob(request.job, call)
+    func checkpointVerify(
+        _ request: WireCheckpointVerifyRequest,
+        _ replies: Replies<WireCheckpointVerifyReply>
+    ) async throws {
+        let job = try await ownJob(request.job, replies.call)
         let entry = try Self.entry(request.generation, of: job)
         guard let checkpoints else { throw Self.noCheckpoints(node.node) }
         let generation = entry.generation
@@ -167,7 +168,7 @@ extension ControlService {
                 if isEnd {
                     running -= 1
                 } else {
-                    try await call.send(checks.reply(generation))
+                    try await replies.send(checks.reply(generation))
                     group.addTask(name: "checkpoint.verify.tick") {
                         try await Task.sleep(for: .milliseconds(500))
                         return false
@@ -176,7 +177,7 @@ extension ControlService {
             }
             group.cancelAll()
         }
-        try await call.send(checks.reply(generation))
+        try await replies.send(checks.reply(generation))
     }
 
     private static func noCheckpoints(_ node: NodeID) -> RPCFailure {
@@ -185,9 +186,11 @@ extension ControlService {
 
     // MARK: Out of the cluster and into it
 
-    func checkpointExport(_ call: RPCCall) async throws {
-        let request = try call.decode(WireCheckpointExportRequest.self)
-        let job = try await ownJob(request.job, call)
+    func checkpointExport(
+        _ request: WireCheckpointExportRequest,
+        _ replies: Replies<WireCheckpointExportReply>
+    ) async throws {
+        let job = try await ownJob(request.job, replies.call)
         let entry = try Self.entry(request.generation, of: job)
         guard let checkpoints, entry.holders.contains(node.node) else {
             throw RPCFailure(
@@ -222,7 +225,7 @@ extension ControlService {
         }
         logger.notice(
             "checkpoint.exported",
-            metadata: ["job": "\(job.id)", "generation": "\(entry.generation)", "by": "\(user(call))"]
+            metadata: ["job": "\(job.id)", "generation": "\(entry.generation)", "by": "\(user(replies.call))"]
         )
         var isFirst = true
         while true {
@@ -237,13 +240,14 @@ extension ControlService {
             if isFirst { (reply.totalBytes, reply.generation) = (archive.byteCount, entry.generation.rawValue) }
             isFirst = false
             reply.data = Data(bytes)
-            try await call.send(reply)
+            try await replies.send(reply)
         }
     }
 
-    func checkpointImport(_ call: RPCCall) async throws {
-        try call.require(.submit)
-        let request = try call.decode(WireCheckpointImportRequest.self)
+    func checkpointImport(
+        _ request: WireCheckpointImportRequest,
+        _ call: RPCCall
+    ) async throws -> WireCheckpointImportReply {
         guard let checkpoints else { throw Self.noCheckpoints(node.node) }
         do {
             let (received, archive) = try await checkpoints.uploads.take(
@@ -256,7 +260,7 @@ extension ControlService {
             var reply = WireCheckpointImportReply()
             reply.received = received
             if let archive { try await adopt(archive, request, call, &reply) }
-            call.reply(reply)
+            return reply
         } catch let error as ImageStoreError {
             throw RPCFailure(error.code == .damaged ? .invalid : .exhausted, error.description)
         } catch let problem as CopyProblem {
@@ -353,8 +357,10 @@ extension ControlService {
 
     // MARK: Removing
 
-    func checkpointRemove(_ call: RPCCall) async throws {
-        let request = try call.decode(WireCheckpointRemoveRequest.self)
+    func checkpointRemove(
+        _ request: WireCheckpointRemoveRequest,
+        _ call: RPCCall
+    ) async throws -> WireCheckpointRemoveReply {
         let job = try await ownJob(request.job, call)
         guard request.generation != 0 else {
             throw RPCFailure(.invalid, "say which generation; `godwit checkpoint list` shows them")
@@ -372,7 +378,7 @@ extension ControlService {
         var reply = WireCheckpointRemoveReply()
         reply.nodes = holders.map(\.rawValue)
         reply.message = acceptance.decisions.map(\.decision.sentence).joined(separator: " ")
-        call.reply(reply)
+        return reply
     }
 }
 

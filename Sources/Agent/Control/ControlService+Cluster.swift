@@ -1,6 +1,7 @@
 import ClusterModel
 import ClusterState
 import ControlMessages
+import Methods
 import Raft
 import SWIM
 import TLS
@@ -59,7 +60,7 @@ extension ControlService {
         return wire
     }
 
-    func clusterMembers(_ call: RPCCall) async throws {
+    func clusterMembers(_ request: WireClusterMembersRequest, _ call: RPCCall) async throws -> WireClusterMembersReply {
         let age = await age()
         let state = await replica.state
         let group = await replica.status
@@ -97,7 +98,7 @@ extension ControlService {
             }
             reply.members.append(wire)
         }
-        call.reply(reply)
+        return reply
     }
 
     private func consensusRole(of member: RaftMemberID, _ group: ReplicaStatus) -> String {
@@ -106,7 +107,7 @@ extension ControlService {
         return group.membership.contains(member) ? "learner" : ""
     }
 
-    func clusterVoters(_ call: RPCCall) async throws {
+    func clusterVoters(_ request: WireClusterVotersRequest, _ call: RPCCall) async throws -> WireClusterVotersReply {
         let age = await age()
         let state = await replica.state
         let group = await replica.status
@@ -139,11 +140,10 @@ extension ControlService {
             let (isLeft, isRight) = (left.role == "learner", right.role == "learner")
             return isLeft == isRight ? left.node < right.node : isRight
         }
-        call.reply(reply)
+        return reply
     }
 
-    func clusterEvents(_ call: RPCCall) async throws {
-        let request = try call.decode(WireClusterEventsRequest.self)
+    func clusterEvents(_ request: WireClusterEventsRequest, _ replies: Replies<WireClusterEventsReply>) async throws {
         let limit = request.limit == 0 ? 100 : Int(min(request.limit, 10_000))
         var seen: UInt64 = 0
         var isFirst = true
@@ -170,7 +170,7 @@ extension ControlService {
                     wire.index = entry.sequence
                     return wire
                 }
-                try await call.send(reply)
+                try await replies.send(reply)
             }
             seen = max(seen, entries.last?.sequence ?? seen)
             isFirst = false
@@ -180,17 +180,15 @@ extension ControlService {
 
     // MARK: Acts of administrators
 
-    func cordon(_ call: RPCCall) async throws {
-        let request = try call.decode(WireNodeCordonRequest.self)
-        let record = try await act(call, on: request.node) { .cordon(node: $0, by: user(call), time: now()) }
+    func cordon(_ request: WireNodeCordonRequest, _ call: RPCCall) async throws -> WireNodeCordonReply {
+        let record = try await act(on: request.node) { .cordon(node: $0, by: user(call), time: now()) }
         var reply = WireNodeCordonReply()
         reply.node = wire(record, await replica.state)
-        call.reply(reply)
+        return reply
     }
 
-    func drain(_ call: RPCCall) async throws {
-        let request = try call.decode(WireNodeDrainRequest.self)
-        let record = try await act(call, on: request.node) {
+    func drain(_ request: WireNodeDrainRequest, _ call: RPCCall) async throws -> WireNodeDrainReply {
+        let record = try await act(on: request.node) {
             .drain(node: $0, restartsJobs: request.now, by: user(call), time: now())
         }
         let state = await replica.state
@@ -198,19 +196,17 @@ extension ControlService {
         reply.node = wire(record, state)
         reply.jobsLeaving = UInt32(state.jobsLeft(on: record.node).count)
         reply.departures = departures(from: record, state)
-        call.reply(reply)
+        return reply
     }
 
-    func undrain(_ call: RPCCall) async throws {
-        let request = try call.decode(WireNodeUndrainRequest.self)
-        let record = try await act(call, on: request.node) { .undrain(node: $0, by: user(call), time: now()) }
+    func undrain(_ request: WireNodeUndrainRequest, _ call: RPCCall) async throws -> WireNodeUndrainReply {
+        let record = try await act(on: request.node) { .undrain(node: $0, by: user(call), time: now()) }
         var reply = WireNodeUndrainReply()
         reply.node = wire(record, await replica.state)
-        call.reply(reply)
+        return reply
     }
 
-    private func act(_ call: RPCCall, on name: String, _ command: (NodeID) -> Command) async throws -> NodeRecord {
-        try call.require(.admin)
+    private func act(on name: String, _ command: (NodeID) -> Command) async throws -> NodeRecord {
         let id = NodeID(rawValue: name)
         _ = try await propose(command(id))
         guard let record = await replica.state.node(id) else {
@@ -219,8 +215,7 @@ extension ControlService {
         return record
     }
 
-    func keyringList(_ call: RPCCall) async throws {
-        try call.require(.admin)
+    func keyringList(_ request: WireKeyringListRequest, _ call: RPCCall) async throws -> WireKeyringListReply {
         let state = await replica.state
         var reply = WireKeyringListReply()
         reply.nodeCount = UInt32(state.nodes.count(where: \.state.isLive))
@@ -234,12 +229,11 @@ extension ControlService {
                 return wire
             }
         }
-        call.reply(reply)
+        return reply
     }
 
     /// Adds a key; the leader brings it into use when all have it, and then takes the older ones away.
-    func keyringRotate(_ call: RPCCall) async throws {
-        try call.require(.admin)
+    func keyringRotate(_ request: WireKeyringRotateRequest, _ call: RPCCall) async throws -> WireKeyringRotateReply {
         guard let stored = await replica.state.keyring else {
             throw RPCFailure(.conflict, "there is no keyring yet: a cluster of one has no gossip to seal")
         }
@@ -259,12 +253,10 @@ extension ControlService {
         reply.id = UInt32(number)
         reply.message =
             "Key \(number) is on its way to all agents; it is used in about ten seconds, and the older key goes ten seconds after that."
-        call.reply(reply)
+        return reply
     }
 
-    func revoke(_ call: RPCCall) async throws {
-        try call.require(.admin)
-        let request = try call.decode(WireCertificateRevokeRequest.self)
+    func revoke(_ request: WireCertificateRevokeRequest, _ call: RPCCall) async throws -> WireCertificateRevokeReply {
         let subject: ClusterState::Revocation.Subject
         switch (request.identity.isEmpty, request.serial.isEmpty) {
         case (false, true): subject = .identity(request.identity)
@@ -286,7 +278,7 @@ extension ControlService {
         _ = try await propose(.revoke(revocation))
         var reply = WireCertificateRevokeReply()
         reply.revocation = wire(revocation)
-        call.reply(reply)
+        return reply
     }
 
     /// Takes the vote of a node that is about to be shut out, so that no quorum counts on a vote that nobody listens to.
@@ -301,10 +293,10 @@ extension ControlService {
         )
     }
 
-    func revocations(_ call: RPCCall) async throws {
+    func revocations(_ request: WireRevocationListRequest, _ call: RPCCall) async throws -> WireRevocationListReply {
         var reply = WireRevocationListReply()
         reply.revocations = await replica.state.revocations.map { wire($0) }
-        call.reply(reply)
+        return reply
     }
 
     private func wire(_ revocation: ClusterState::Revocation) -> WireRevocation {

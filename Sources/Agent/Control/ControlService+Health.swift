@@ -157,8 +157,7 @@ extension ControlService {
             lines.append("State cannot be written: \(failure)")
         }
         if let problem = await replica.standstill { lines.append(problem) }
-        if let problem = certificateProblem() { lines.append(problem) }
-        lines += refusals.problems
+        lines += await reported()
         lines += node.capabilities.filter { !$0.isPresent && $0.isRequired }.map { "\($0.cost) \($0.remedy)" }
         let standings = await controller.allStandings
         for record in await replica.state.liveJobs {

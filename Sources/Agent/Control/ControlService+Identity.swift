@@ -1,15 +1,14 @@
 import ClusterModel
 import ClusterState
 import ControlMessages
+import Methods
 import TLS
 import Transport
 
 // Who is of the cluster and who vouches for it: nodes that go for good, and authorities.
 extension ControlService {
     /// Takes a node out that does not come back by itself; the leader answers.
-    func remove(_ call: RPCCall) async throws {
-        try call.require(.admin)
-        let request = try call.decode(WireNodeRemoveRequest.self)
+    func remove(_ request: WireNodeRemoveRequest, _ call: RPCCall) async throws -> WireNodeRemoveReply {
         let id = NodeID(rawValue: request.node)
         let state = await replica.state
         if let record = state.node(id), record.state.isLive {
@@ -52,13 +51,11 @@ extension ControlService {
             reply.revoked = true
         }
         reply.node = wire(record, await replica.state)
-        call.reply(reply)
+        return reply
     }
 
     /// Lets this node leave; its own agent answers, and ends after that.
-    func leave(_ call: RPCCall) async throws {
-        try call.require(.admin)
-        let request = try call.decode(WireNodeLeaveRequest.self)
+    func leave(_ request: WireNodeLeaveRequest, _ call: RPCCall) async throws -> WireNodeLeaveReply {
         let state = await replica.state
         if !state.nodes.isEmpty, state.node(NodeID(rawValue: request.node)) == nil {
             throw RPCFailure.noNode(request.node, state)
@@ -69,16 +66,15 @@ extension ControlService {
         let record = try await departure.leave(by: user(call), abandonsCheckpoints: request.abandonCheckpoints)
         var reply = WireNodeLeaveReply()
         reply.node = wire(record, await replica.state)
-        call.reply(reply)
+        // A stopping agent lets open calls end, so the reply still leaves.
         departure.end(because: "Node \(node.node) has left the cluster, because \(user(call)) told it to.")
+        return reply
     }
 
     // MARK: Authorities
 
     /// Trusts an authority besides those in the agents' identity files.
-    func addAuthority(_ call: RPCCall) async throws {
-        try call.require(.admin)
-        let request = try call.decode(WireAuthorityAddRequest.self)
+    func addAuthority(_ request: WireAuthorityAddRequest, _ call: RPCCall) async throws -> WireAuthorityAddReply {
         let certificates: [Certificate]
         do {
             certificates = try readAuthorities(pem: Array(request.pem.utf8), place: "the file")
@@ -120,13 +116,14 @@ extension ControlService {
         _ = try await propose(.trust(authority))
         var reply = WireAuthorityAddReply()
         reply.authority = try wire(authority)
-        call.reply(reply)
+        return reply
     }
 
     /// Trusts an authority no longer; the leader answers.
-    func removeAuthority(_ call: RPCCall) async throws {
-        try call.require(.admin)
-        let request = try call.decode(WireAuthorityRemoveRequest.self)
+    func removeAuthority(
+        _ request: WireAuthorityRemoveRequest,
+        _ call: RPCCall
+    ) async throws -> WireAuthorityRemoveReply {
         let digits = request.fingerprint.lowercased().filter { $0 != ":" }
         guard digits.count >= 8 else {
             throw RPCFailure(
@@ -158,11 +155,11 @@ extension ControlService {
         var reply = WireAuthorityRemoveReply()
         reply.authority = try wire(authority)
         _ = try await propose(.distrust(fingerprint: authority.fingerprint, by: user(call), time: now()))
-        call.reply(reply)
+        return reply
     }
 
     /// Whom the agents trust: those in this agent's file first.
-    func authorities(_ call: RPCCall) async throws {
+    func authorities(_ request: WireAuthorityListRequest, _ call: RPCCall) async throws -> WireAuthorityListReply {
         let added = await replica.state.authorities
         var reply = WireAuthorityListReply()
         for certificate in trust?.tls.bundle.authorities ?? []
@@ -172,7 +169,7 @@ extension ControlService {
             reply.authorities.append(wire)
         }
         for authority in added { reply.authorities.append(try wire(authority)) }
-        call.reply(reply)
+        return reply
     }
 
     private func wire(_ certificate: Certificate) -> WireAuthority {

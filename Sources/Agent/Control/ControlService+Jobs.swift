@@ -2,6 +2,7 @@ import ClusterModel
 import ClusterState
 import ControlMessages
 import CoreMetrics
+import Methods
 import Placement
 import Storage
 import TLS
@@ -9,9 +10,7 @@ import Transport
 
 // Submitting jobs and acting on them.
 extension ControlService {
-    func submit(_ call: RPCCall) async throws {
-        try call.require(.submit)
-        let request = try call.decode(WireJobSubmitRequest.self)
+    func submit(_ request: WireJobSubmitRequest, _ call: RPCCall) async throws -> WireJobSubmitReply {
         let specification = try specification(request.document)
         if await replica.state.nodes.isEmpty, let impossible = await controller.impossibility(specification) {
             throw RPCFailure(.invalid, "job '\(specification.name)' can never run here: \(impossible)")
@@ -23,7 +22,7 @@ extension ControlService {
             : try await controller.submissions.run { try await submit(specification, request, by: user(call)) }
         // Taken all the same, as programs of earlier releases expect it.
         reply.missing = await missingPath(specification, on: reply.node) ?? ""
-        call.reply(reply)
+        return reply
     }
 
     /// Asks admission control and makes the submission durable.
@@ -158,8 +157,7 @@ extension ControlService {
         return forecast
     }
 
-    func plan(_ call: RPCCall) async throws {
-        let request = try call.decode(WireJobPlanRequest.self)
+    func plan(_ request: WireJobPlanRequest, _ call: RPCCall) async throws -> WireJobPlanReply {
         let specification = try specification(request.document)
         let moment = now()
         let forecast = await forecast(for: specification, at: moment)
@@ -178,7 +176,7 @@ extension ControlService {
             (admission.verdict, admission.reason) = (.infeasible, lack)
         }
         reply.admission = admission.wire
-        call.reply(reply)
+        return reply
     }
 
     /// What keeps a job from starting on its node and is missing there, as a sentence.
@@ -211,19 +209,17 @@ extension ControlService {
         }
     }
 
-    func cancel(_ call: RPCCall) async throws {
-        let request = try call.decode(WireJobCancelRequest.self)
+    func cancel(_ request: WireJobCancelRequest, _ call: RPCCall) async throws -> WireJobCancelReply {
         let record = try await ownJob(request.job, call)
         let grace: Duration = request.graceSeconds > 0 ? .seconds(min(request.graceSeconds, 86400)) : .seconds(10)
         _ = try await propose(.requestCancel(job: record.id, grace: grace, by: user(call), time: now()))
         let ended = try await wait(for: record.id) { $0.state.isFinal }
         var reply = WireJobCancelReply()
         reply.state = ended.state.rawValue
-        call.reply(reply)
+        return reply
     }
 
-    func checkpoint(_ call: RPCCall) async throws {
-        let request = try call.decode(WireJobCheckpointRequest.self)
+    func checkpoint(_ request: WireJobCheckpointRequest, _ call: RPCCall) async throws -> WireJobCheckpointReply {
         let record = try await ownJob(request.job, call)
         if record.state.mayHaveContainer, let holder = record.node, await isSilent(holder) {
             let name = record.specification.name
@@ -249,11 +245,10 @@ extension ControlService {
         }
         var reply = WireJobCheckpointReply()
         reply.checkpoint = entry.wire
-        call.reply(reply)
+        return reply
     }
 
-    func restore(_ call: RPCCall) async throws {
-        let request = try call.decode(WireJobRestoreRequest.self)
+    func restore(_ request: WireJobRestoreRequest, _ call: RPCCall) async throws -> WireJobRestoreReply {
         let record = try await ownJob(request.job, call)
         let (began, asked) = (ContinuousClock.now, now())
         let lastDecision = await replica.state.lastDecision
@@ -273,7 +268,7 @@ extension ControlService {
             reply.message += " What it did in the \((asked - entry.taken).text) since that checkpoint is done again."
         }
         reply.seconds = began.duration(to: .now).inSeconds
-        call.reply(reply)
+        return reply
     }
 
     /// Whether it is known what came of a restore, which would make the container `next` or a later one.
@@ -311,8 +306,7 @@ extension ControlService {
         return reply
     }
 
-    func resize(_ call: RPCCall) async throws {
-        let request = try call.decode(WireJobResizeRequest.self)
+    func resize(_ request: WireJobResizeRequest, _ call: RPCCall) async throws -> WireJobResizeReply {
         let record = try await ownJob(request.job, call)
         var resize = Resize(job: record.id, by: user(call), time: now())
         if request.hasVcpus { resize.allocation = request.vcpus > 0 ? .pin(VCPUCount(request.vcpus)) : .release }
@@ -343,7 +337,7 @@ extension ControlService {
         reply.allocationVcpus = (await controller.standing(of: record.id)?.allocation ?? after.allocation).rawValue
         reply.seconds = took.inSeconds
         reply.message = acceptance.decisions.map(\.decision.sentence).joined(separator: " ")
-        call.reply(reply)
+        return reply
     }
 
     /// Refuses less memory than the job will have at once.

@@ -2,12 +2,13 @@ import Checkpointing
 import ClusterModel
 import ClusterState
 import ControlMessages
+import Methods
 import Storage
 import Transport
 
 // Everything that changes nothing.
 extension ControlService {
-    func status(_ call: RPCCall) async throws {
+    func status(_ request: WireStatusRequest, _ call: RPCCall) async throws -> WireStatusReply {
         let age = await age()
         let state = await replica.state
         let jobs = state.jobs
@@ -21,7 +22,7 @@ extension ControlService {
         var reply = WireStatusReply()
         reply.ageSeconds = age
         reply.cluster = node.cluster.rawValue
-        reply.agentVersion = AgentProgram.version
+        reply.agentVersion = productVersion
         reply.leader = name(of: group.leader, state) ?? ""
         reply.term = group.term.rawValue
         reply.nodeCount = UInt32(max(1, state.nodes.count { $0.state != .left }))
@@ -39,7 +40,7 @@ extension ControlService {
         if !group.isAlone { reply.health = await health(state, group, survey) }
         reply.problems = await problems(state, survey)
         reply.uptimeSeconds = node.startedAt.duration(to: .now).inSeconds
-        call.reply(reply)
+        return reply
     }
 
     /// Those of these jobs that have a container, as far as this node knows.
@@ -54,7 +55,7 @@ extension ControlService {
         }
     }
 
-    func nodeList(_ call: RPCCall) async throws {
+    func nodeList(_ request: WireNodeListRequest, _ call: RPCCall) async throws -> WireNodeListReply {
         var reply = WireNodeListReply()
         reply.ageSeconds = await age()
         let own = await wireNode()
@@ -79,11 +80,10 @@ extension ControlService {
                 (wire.gpus, wire.uptimeSeconds, wire.kernel) = (report.gpus, report.uptimeSeconds, report.kernel)
                 return wire
             }
-        call.reply(reply)
+        return reply
     }
 
-    func nodeShow(_ call: RPCCall) async throws {
-        let request = try call.decode(WireNodeShowRequest.self)
+    func nodeShow(_ request: WireNodeShowRequest, _ call: RPCCall) async throws -> WireNodeShowReply {
         guard request.node.isEmpty || request.node == node.node.rawValue else {
             // Its agent could not be asked: what the cluster knows has to do.
             let state = await replica.state
@@ -95,7 +95,7 @@ extension ControlService {
                 if let platform = record.platform { reply.node.processor = platform.wire }
                 for job in state.liveJobs where job.node == record.node { reply.jobs.append(await summary(job)) }
                 reply.departures = departures(from: record, state)
-                return call.reply(reply)
+                return reply
             }
             throw RPCFailure.noNode(request.node, state)
         }
@@ -110,7 +110,7 @@ extension ControlService {
             if let platform = record.platform { reply.node.processor = platform.wire }
             reply.departures = departures(from: record, state)
         }
-        call.reply(reply)
+        return reply
     }
 
     private func wireNode() async -> WireNode {
@@ -125,7 +125,7 @@ extension ControlService {
         let record = await replica.state.node(node.node)
         wire.state = record.map(Self.word) ?? "alive"
         wire.address = record?.address ?? ""
-        wire.version = AgentProgram.version
+        wire.version = productVersion
         wire.capacityVcpus = controller.settings.capacity.rawValue
         wire.allocatedVcpus = allocated(jobs, standings)
         wire.usedVcpus = use.vcpus.rawValue
@@ -139,8 +139,7 @@ extension ControlService {
         return wire
     }
 
-    func list(_ call: RPCCall) async throws {
-        let request = try call.decode(WireJobListRequest.self)
+    func list(_ request: WireJobListRequest, _ call: RPCCall) async throws -> WireJobListReply {
         let states = Set(request.states)
         if let unknown = states.first(where: { JobState(rawValue: $0) == nil }) {
             let known = JobState.allCases.map(\.rawValue).joined(separator: ", ")
@@ -154,12 +153,12 @@ extension ControlService {
         }
         let standings = await standings(of: records, for: call)
         reply.jobs = await summaries(records, standings)
-        call.reply(reply)
+        return reply
     }
 
-    func show(_ call: RPCCall) async throws {
+    func show(_ request: WireJobShowRequest, _ call: RPCCall) async throws -> WireJobShowReply {
         let age = await age()
-        let record = try await job(try call.decode(WireJobShowRequest.self).job)
+        let record = try await job(request.job)
         let standing = await controller.standing(of: record.id)
         var reply = WireJobShowReply()
         reply.ageSeconds = age
@@ -181,11 +180,10 @@ extension ControlService {
         if let migration = record.migration { reply.migration = migration.wire }
         reply.memoryLimitBytes = UInt64(max(0, record.memoryLimit?.rawValue ?? 0))
         reply.memoryPeakBytes = UInt64(max(0, standing?.memoryPeak.rawValue ?? 0))
-        call.reply(reply)
+        return reply
     }
 
-    func explain(_ call: RPCCall) async throws {
-        let request = try call.decode(WireJobExplainRequest.self)
+    func explain(_ request: WireJobExplainRequest, _ call: RPCCall) async throws -> WireJobExplainReply {
         let age = await age()
         let record = try await job(request.job)
         let limit = request.limit == 0 ? 1000 : Int(min(request.limit, 10_000))
@@ -201,7 +199,7 @@ extension ControlService {
         reply.samples = samples.enumerated().filter { $0.offset % stride == 0 || $0.offset == samples.count - 1 }
             .map(\.element)
         reply.silentNodes = silent.map(\.rawValue)
-        call.reply(reply)
+        return reply
     }
 
     /// Which interval between checkpoints holds, and why.
@@ -215,8 +213,7 @@ extension ControlService {
         return record.costInterval(memory: memory, now: now())?.reason ?? ""
     }
 
-    func watch(_ call: RPCCall) async throws {
-        let request = try call.decode(WireJobWatchRequest.self)
+    func watch(_ request: WireJobWatchRequest, _ replies: Replies<WireJobWatchReply>) async throws {
         let id = request.job.nameOrID.isEmpty ? nil : try await job(request.job).id
         let interval = Duration.milliseconds(
             request.intervalMilliseconds == 0 ? 1000 : Int(max(100, min(request.intervalMilliseconds, 3_600_000)))
@@ -227,7 +224,7 @@ extension ControlService {
             let state = await replica.state
             let records = id.map { id in [state.job(id)].compactMap { $0 } } ?? state.liveJobs
             var message = WireJobWatchReply()
-            let standings = await standings(of: records, for: call)
+            let standings = await standings(of: records, for: replies.call)
             message.jobs = await summaries(records, standings)
             // The first message brings the last few decisions, so that a watcher knows what has led here.
             let decisions = try await replica.decisions(
@@ -240,15 +237,14 @@ extension ControlService {
                 decision.wire(jobName: state.job(decision.decision.job)?.specification.name ?? "")
             }
             message.timeUnixSeconds = now().seconds
-            try await call.send(message)
+            try await replies.send(message)
             // A watched job that has ended has nothing more to tell.
             if id != nil, records.allSatisfy(\.state.isFinal) { return }
             try await Task.sleep(for: interval)
         }
     }
 
-    func logs(_ call: RPCCall) async throws {
-        let request = try call.decode(WireJobLogsRequest.self)
+    func logs(_ request: WireJobLogsRequest, _ replies: Replies<WireJobLogsReply>) async throws {
         let record = try await job(request.job)
         guard request.tailLines <= LogQuery.tailLimit else {
             throw RPCFailure(
@@ -257,6 +253,6 @@ extension ControlService {
                     + "from the beginning"
             )
         }
-        try await sendOutput(of: record, request, call)
+        try await sendOutput(of: record, request, replies.call)
     }
 }

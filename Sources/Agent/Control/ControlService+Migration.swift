@@ -1,20 +1,20 @@
 import ClusterModel
 import ClusterState
 import ControlMessages
+import Methods
 import Placement
 import SwiftProtobuf
 import Transport
 
 // Moving jobs between nodes, and telling how far those are that leave one.
 extension ControlService {
-    func migrate(_ call: RPCCall) async throws {
-        let request = try call.decode(WireJobMigrateRequest.self)
+    func migrate(_ request: WireJobMigrateRequest, _ call: RPCCall) async throws -> WireJobMigrateReply {
         let record = try await ownJob(request.job, call)
         let name = record.specification.name
         let order = try await beginMove(of: record.id, to: request.to, by: user(call))
         var reply = WireJobMigrateReply()
         (reply.from, reply.to, reply.message) = (order.from.rawValue, order.to.rawValue, order.reason)
-        guard !request.noWait else { return call.reply(reply) }
+        guard !request.noWait else { return reply }
         _ = try await wait(for: record.id) { $0.migration?.number != order.number }
         let numbered = try await replica.decisions(of: record.id, after: order.lastDecision, limit: 100)
         let decisions = numbered.map(\.decision)
@@ -35,7 +35,7 @@ extension ControlService {
         reply.totalSeconds = figure("totalSeconds") ?? 0
         reply.rawBytes = UInt64(max(0, figure("rawBytes") ?? 0))
         reply.sentBytes = UInt64(max(0, figure("sentBytes") ?? 0))
-        call.reply(reply)
+        return reply
     }
 
     /// A move that was begun.

@@ -2,6 +2,7 @@ import ClusterModel
 import ClusterState
 import ControlMessages
 import FoundationEssentials
+import Methods
 import NIO
 import Storage
 import SwiftProtobuf
@@ -43,7 +44,7 @@ extension ControlService {
             let asked = places.nodes.filter { $0 != node.node }
             let question = WireJobExplainRequest.with { ($0.job.nameOrID, $0.limit) = (record.id.rawValue, 1) }
             let told = await others.gather(asked) { node in
-                try await others.ask(.jobExplain, question, of: node, WireJobExplainReply.self).samples
+                try await others.ask(.jobExplain, question, of: node).samples
             }
             samples += told.values.joined()
             silent = asked.filter { told[$0] == nil && places.certain.contains($0) }.sorted()

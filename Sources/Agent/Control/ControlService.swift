@@ -13,7 +13,7 @@ import Transport
 ///
 /// Every change is proposed to the replicated state and acknowledged when it is durable; then the node controller carries it out.
 /// Who may do what: `read` looks, `submit` also submits jobs and acts on the own ones, `admin` acts on every job.
-struct ControlService: RPCHandler {
+struct ControlService: Sendable {
     let node: NodeFacts
     let replica: Replica
     let controller: NodeController
@@ -22,12 +22,11 @@ struct ControlService: RPCHandler {
     let containerLogs: any LogSource
     let resources: ResourceMonitor
     let metrics: AgentMetrics
-    let leader: LeaderService?
+    let leader: Reign?
     let fencing: FencingConfiguration
     let gossip: GossipService?
-    let refusals: PeerRefusals
-    /// What is wrong with this agent's certificate.
-    let certificateProblem: @Sendable () -> String?
+    /// What the agent's other capabilities say is wrong.
+    let reported: @Sendable () async -> [String]
     let trust: TrustView?
     let departure: DepartureService?
     let checkpoints: CheckpointAccess?
@@ -48,11 +47,10 @@ struct ControlService: RPCHandler {
         containerLogs: any LogSource,
         resources: ResourceMonitor,
         metrics: AgentMetrics,
-        leader: LeaderService? = nil,
+        leader: Reign? = nil,
         fencing: FencingConfiguration = FencingConfiguration(),
         gossip: GossipService? = nil,
-        refusals: PeerRefusals = PeerRefusals(),
-        certificateProblem: @escaping @Sendable () -> String? = { nil },
+        reported: @escaping @Sendable () async -> [String] = { [] },
         trust: TrustView? = nil,
         departure: DepartureService? = nil,
         checkpoints: CheckpointAccess? = nil,
@@ -71,92 +69,11 @@ struct ControlService: RPCHandler {
         self.leader = leader
         self.fencing = fencing
         self.gossip = gossip
-        self.refusals = refusals
-        self.certificateProblem = certificateProblem
+        self.reported = reported
         (self.trust, self.departure, self.checkpoints) = (trust, departure, checkpoints)
         self.others = others
         self.logger = logger
         self.now = now
-    }
-
-    func answerAtOnce(_ request: RPCRequest) -> ByteBuffer? {
-        guard request.method == .echo, let echo = try? request.decode(WireEchoRequest.self) else { return nil }
-        var reply = WireEchoReply()
-        reply.payload = echo.payload
-        guard let bytes: [UInt8] = try? reply.serializedBytes() else { return nil }
-        return ByteBuffer(bytes: bytes)
-    }
-
-    func handle(_ call: RPCCall) async throws {
-        metrics.requests.increment()
-        do {
-            try await answer(call)
-        } catch let refusal as Refusal {
-            metrics.requestsRefused.increment()
-            throw RPCFailure(refusal)
-        } catch let failure as RPCFailure {
-            metrics.requestsRefused.increment()
-            throw failure
-        } catch let error as ReplicationError {
-            metrics.requestsRefused.increment()
-            throw RPCFailure(.unavailable, "\(error)")
-        } catch let error as StorageError {
-            metrics.requestsRefused.increment()
-            throw RPCFailure(
-                error.code == .full ? .exhausted : .unavailable,
-                "the change was not made, nothing is lost: \(error)"
-            )
-        }
-    }
-
-    private func answer(_ call: RPCCall) async throws {
-        switch call.method {
-        case .status: try await status(call)
-        case .nodeList: try await nodeList(call)
-        case .nodeShow: try await nodeShow(call)
-        case .jobSubmit: try await submit(call)
-        case .jobPlan: try await plan(call)
-        case .jobList: try await list(call)
-        case .jobShow: try await show(call)
-        case .jobWatch: try await watch(call)
-        case .jobExplain: try await explain(call)
-        case .jobLogs: try await logs(call)
-        case .jobCheckpoint: try await checkpoint(call)
-        case .jobRestore: try await restore(call)
-        case .jobResize: try await resize(call)
-        case .jobCancel: try await cancel(call)
-        case .checkpointList: try await checkpointList(call)
-        case .checkpointShow: try await checkpointShow(call)
-        case .checkpointVerify: try await checkpointVerify(call)
-        case .checkpointExport: try await checkpointExport(call)
-        case .checkpointImport: try await checkpointImport(call)
-        case .checkpointRemove: try await checkpointRemove(call)
-        case .jobMigrate: try await migrate(call)
-        case .clusterMembers: try await clusterMembers(call)
-        case .clusterVoters: try await clusterVoters(call)
-        case .clusterEvents: try await clusterEvents(call)
-        case .keyringList: try await keyringList(call)
-        case .keyringRotate: try await keyringRotate(call)
-        case .nodeCordon: try await cordon(call)
-        case .nodeDrain: try await drain(call)
-        case .nodeUndrain: try await undrain(call)
-        case .nodeRemove: try await remove(call)
-        case .nodeLeave: try await leave(call)
-        case .certificateRevoke: try await revoke(call)
-        case .authorityAdd: try await addAuthority(call)
-        case .authorityRemove: try await removeAuthority(call)
-        case .authorityList: try await authorities(call)
-        case .revocationList: try await revocations(call)
-        case .echo:
-            var reply = WireEchoReply()
-            reply.payload = try call.decode(WireEchoRequest.self).payload
-            call.reply(reply)
-        default:
-            throw RPCFailure(
-                .unimplemented,
-                "this agent (\(AgentProgram.version)) does not know method \(call.method.rawValue); upgrade the agent"
-            )
-        }
     }
 
     // MARK: Helpers
@@ -176,7 +93,6 @@ struct ControlService: RPCHandler {
 
     /// Finds the job and checks that the caller may act on it.
     func ownJob(_ reference: WireJobReference, _ call: RPCCall) async throws -> JobRecord {
-        try call.require(.submit)
         let record = try await job(reference)
         guard call.peer.right == .admin || record.submitter == user(call) else {
             throw RPCFailure(
@@ -215,26 +131,5 @@ struct ControlService: RPCHandler {
         }
         try Task.checkCancellation()
         throw RPCFailure(.unavailable, "job \(id) was forgotten while it was waited for")
-    }
-}
-
-extension RPCFailure {
-    /// Says that there is no such node, and which one was probably meant.
-    static func noNode(_ name: String, _ state: ClusterState) -> RPCFailure {
-        let closest = closestText(to: name, among: state.nodes.filter { $0.state != .left }.map(\.node.rawValue))
-        let remedy = closest.map { "did you mean '\($0)'?" } ?? "`godwit node list` shows every node"
-        return RPCFailure(.notFound, "there is no node '\(name)'; \(remedy)")
-    }
-
-    /// The refusal of a command as it travels.
-    init(_ refusal: Refusal) {
-        let code: Code =
-            switch refusal.code {
-            case .notFound: .notFound
-            case .conflict, .stale: .conflict
-            case .invalid: .invalid
-            case .exhausted: .exhausted
-            }
-        self.init(code, refusal.message)
     }
 }

@@ -33,14 +33,13 @@ struct MigrationPart: Sendable, Equatable {
 
 extension MigrationRequest {
     /// The request as it travels.
-    func wire(lineage: UInt64) -> WireMigrationFetchRequest {
+    var wire: WireMigrationFetchRequest {
         .with { request in
             request.job = job.rawValue
             request.number = number
             request.skip = UInt32(clamping: skip)
             request.inquiry = isInquiry
             request.lazy = takesLazily
-            request.lineage = lineage
         }
     }
 
@@ -152,11 +151,10 @@ extension DumpPiece {
 
 extension PagesRequest {
     /// The request as it travels.
-    func wire(lineage: UInt64) -> WireMigrationPagesRequest {
+    var wire: WireMigrationPagesRequest {
         .with { request in
             request.job = job.rawValue
             request.number = number
-            request.lineage = lineage
             request.process = process
             request.runs = runs.map { run in
                 .with { wire in

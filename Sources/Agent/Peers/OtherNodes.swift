@@ -1,5 +1,6 @@
 import ClusterModel
 import ControlMessages
+import Methods
 import NIO
 import SwiftProtobuf
 import Synchronization
@@ -41,32 +42,30 @@ final class OtherNodes: Sendable {
     }
 
     /// Asks a node a question that has one answer.
-    func ask<Reply: SwiftProtobuf.Message>(
-        _ method: WireMethod,
-        _ question: some SwiftProtobuf.Message,
-        of node: NodeID,
-        _: Reply.Type = Reply.self
+    func ask<Request, Reply>(
+        _ method: Method<Request, Reply>,
+        _ question: Request,
+        of node: NodeID
     ) async throws -> Reply {
         let held = HeldReply()
         try await listen(method, question, to: node, until: .now + Self.patience, held)
         guard let bytes = held.bytes else {
             throw RPCFailure(.internal, "node \(node) ended the call without an answer")
         }
-        return try Reply(serializedBytes: bytes.readableBytesSpan)
+        return try method.reply(bytes)
     }
 
     /// Passes every message of a node's answer on, for as long as there are any.
-    func listen(
-        _ method: WireMethod,
-        _ question: some SwiftProtobuf.Message,
+    func listen<Request, Reply>(
+        _ method: Method<Request, Reply>,
+        _ question: Request,
         to node: NodeID,
         until deadline: ContinuousClock.Instant?,
         _ sink: any RPCSink
     ) async throws {
-        let payload = ByteBuffer(bytes: try question.serializedBytes() as [UInt8])
-        let request = RPCRequest(method: method, payload: payload, peer: asker)
+        let request = RPCRequest(method: method.facts.number, payload: ByteBuffer(message: question), peer: asker)
         try await link.forward(
-            ForwardedCall(request: request, target: .holder, deadline: deadline),
+            ForwardedCall(request: request, flow: method.facts.flow, target: .holder, deadline: deadline),
             to: node,
             answering: sink
         )
@@ -101,7 +100,7 @@ final class OtherNodes: Sendable {
         await gather(nodes) { [self] node in
             async let silence = silence(of: node)
             let status = await result {
-                try await self.ask(.status, WireStatusRequest(), of: node, WireStatusReply.self)
+                try await self.ask(.status, WireStatusRequest(), of: node)
             }
             var word = Word()
             word.silence = await silence
@@ -132,12 +131,7 @@ final class OtherNodes: Sendable {
         }
         let asked = Array(nodes.filter { fresh[$0] == nil }.prefix(Self.limit))
         let told = await gather(asked) { [self] node in
-            try await ask(
-                .nodeShow,
-                WireNodeShowRequest.with { $0.node = node.rawValue },
-                of: node,
-                WireNodeShowReply.self
-            )
+            try await ask(.nodeShow, .with { $0.node = node.rawValue }, of: node)
         }
         seen.withLock { seen in
             for node in asked { seen[node] = (.now, told[node]) }

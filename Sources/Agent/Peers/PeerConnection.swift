@@ -2,26 +2,13 @@ import AgentConfiguration
 import ClusterModel
 import ControlMessages
 import FoundationEssentials
+import Methods
 import NIO
 import Raft
 import SwiftProtobuf
 import Synchronization
 import TLS
 import Transport
-
-/// What a connection between two agents carries.
-///
-/// Several connections, because a follower that reads a long log for a user must not make Raft wait, and a checkpoint neither of them.
-enum PeerLane: Sendable, Hashable, CaseIterable {
-    /// What agents ask for themselves.
-    case cluster
-    /// What they pass on for users.
-    case users
-    /// Copies of checkpoints.
-    case copies
-    /// Jobs that stand still until they have moved.
-    case migrations
-}
 
 /// The bounds of what agents send each other.
 struct PeerSettings: Sendable {
@@ -70,7 +57,7 @@ struct PeerSurroundings: Sendable {
 /// The one connection to a node on a lane: made when it is needed, kept, made again.
 final class PeerConnection: Sendable {
     let node: NodeID
-    private let lane: PeerLane
+    private let lane: MethodLane
     private let surroundings: PeerSurroundings
 
     private enum Phase {
@@ -96,7 +83,7 @@ final class PeerConnection: Sendable {
     }
     private let state: Mutex<State>
 
-    init(_ node: NodeID, lane: PeerLane, _ surroundings: PeerSurroundings) {
+    init(_ node: NodeID, lane: MethodLane, _ surroundings: PeerSurroundings) {
         (self.node, self.lane, self.surroundings) = (node, lane, surroundings)
         state = Mutex(State(queue: PeerMessageQueue(limits: surroundings.settings.queueLimits)))
     }

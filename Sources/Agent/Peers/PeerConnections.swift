@@ -4,6 +4,7 @@ import struct Containers.HeldFrames
 import ControlMessages
 import FoundationEssentials
 import ImageStore
+import Methods
 import NIO
 import Raft
 import SwiftProtobuf
@@ -110,7 +111,7 @@ final class PeerConnections: PeerLink {
 
     private struct Key: Hashable {
         let node: NodeID
-        let lane: PeerLane
+        let lane: MethodLane
     }
     /// Nil after the end.
     private let connections = Mutex<[Key: PeerConnection]?>([:])
@@ -151,8 +152,10 @@ final class PeerConnections: PeerLink {
     }
 
     var statistics: PeerStatistics { surroundings.counters.statistics }
+    var member: RaftMemberID { surroundings.member }
+    var lineage: UInt64 { surroundings.directory.lineage ?? 0 }
 
-    private func connection(to node: NodeID, _ lane: PeerLane) -> PeerConnection? {
+    private func connection(to node: NodeID, _ lane: MethodLane) -> PeerConnection? {
         guard node != self.node else { return nil }
         return connections.withLock { connections in
             let key = Key(node: node, lane: lane)
@@ -166,7 +169,7 @@ final class PeerConnections: PeerLink {
     }
 
     /// The connection to a node, made if need be; throws `RPCFailure`, always as not begun.
-    func client(of node: NodeID, _ lane: PeerLane, within timeout: Duration?) async throws -> RPCClient {
+    func client(of node: NodeID, _ lane: MethodLane, within timeout: Duration?) async throws -> RPCClient {
         guard let connection = connection(to: node, lane) else {
             let why =
                 if node == self.node {
@@ -196,58 +199,30 @@ final class PeerConnections: PeerLink {
         connection(to: node, .cluster)?.prepare()
     }
 
-    /// Takes note that a node has called us, so that it is soon tried again if it could not be reached.
     func heard(from node: NodeID) {
-        for lane in PeerLane.allCases {
+        for lane in MethodLane.allCases {
             connections.withLock { $0?[Key(node: node, lane: lane)] }?.heard()
         }
     }
 
     // MARK: Calls
 
-    private func call<Reply: SwiftProtobuf.Message>(
-        _ method: WireMethod,
-        _ request: some SwiftProtobuf.Message,
-        _ node: NodeID,
-        _ timeout: Duration
-    ) async throws -> Reply {
-        let end = ContinuousClock.now + timeout
-        let client = try await client(of: node, .cluster, within: timeout)
-        return try await client.call(method, request, timeout: end.remaining)
+    func call(
+        _ method: MethodFacts,
+        payload: ByteBuffer,
+        on node: NodeID,
+        until deadline: ContinuousClock.Instant?
+    ) async throws -> ByteBuffer {
+        let client = try await client(of: node, method.lane, within: deadline?.remaining)
+        return try await client.call(method.number, payload: payload, timeout: deadline?.remaining)
     }
 
-    func propose(_ commands: [[UInt8]], to node: NodeID, timeout: Duration) async throws -> ProposeAnswer {
-        let request = WireProposeRequest.with { request in
-            request.commands = commands.map { Data($0) }
-            request.lineage = surroundings.directory.lineage ?? 0
-        }
-        let reply: WireProposeReply = try await call(.propose, request, node, timeout)
-        return try ProposeAnswer(reply, commandCount: commands.count)
-    }
-
-    func exchange(_ gossip: [UInt8], with node: NodeID, timeout: Duration) async throws -> [UInt8] {
-        let request = WireGossipExchange.with { request in
-            request.state = Data(gossip)
-            request.lineage = surroundings.directory.lineage ?? 0
-        }
-        let reply: WireGossipExchange = try await call(.gossipExchange, request, node, timeout)
-        return [UInt8](reply.state)
-    }
-
-    func ping(_ node: NodeID, timeout: Duration) async throws -> PeerStanding {
-        let question = WirePeerPing.with { $0.member = surroundings.member.rawValue }
-        let reply: WirePeerPong = try await call(.peerPing, question, node, timeout)
-        return PeerStanding(reply)
-    }
-
-    func renew(_ request: [UInt8], from node: NodeID, timeout: Duration) async throws -> [UInt8] {
-        let wire = WireRenewRequest.with { $0.request = Data(request) }
-        let reply: WireRenewReply = try await call(.renew, wire, node, timeout)
-        return [UInt8](reply.certificates)
-    }
-
-    func join(_ request: JoinRequest, at address: PeerAddress, timeout: Duration) async throws -> JoinAnswer {
-        let end = ContinuousClock.now + timeout
+    func call(
+        _ method: MethodFacts,
+        payload: ByteBuffer,
+        at address: PeerAddress,
+        until deadline: ContinuousClock.Instant
+    ) async throws -> ByteBuffer {
         // Whoever answers there: its name is not known yet, its certificate is one of this cluster.
         let client = try await surroundings.connect(to: address)
         do {
@@ -257,72 +232,26 @@ final class PeerConnections: PeerLink {
                     "what answers at \(address.text()) is this agent itself: name another agent of the cluster to join"
                 )
             }
-            let reply: WireJoinReply = try await client.call(
-                .join,
-                request.wire,
-                timeout: end.remaining
-            )
+            let reply = try await client.call(method.number, payload: payload, timeout: deadline.remaining)
             await client.close()
-            return try JoinAnswer(reply)
+            return reply
         } catch {
             await client.close()
             throw error
         }
     }
 
-    func fetchCopy(
-        _ request: CopyRequest,
+    func stream(
+        _ method: MethodFacts,
+        payload: ByteBuffer,
         from node: NodeID,
-        receiving receive: @escaping @Sendable (CopyPiece) async throws -> Void
+        connectingWithin patience: Duration?,
+        until deadline: ContinuousClock.Instant?,
+        receive: @escaping @Sendable (ByteBuffer) async throws -> Void
     ) async throws {
-        let client = try await client(of: node, .copies, within: .seconds(10))
-        let wire = request.wire(lineage: surroundings.directory.lineage ?? 0)
-        for try await piece in client.stream(.copyFetch, wire, reply: WireCopyFetchReply.self) {
-            try await receive(CopyPiece(piece))
-        }
-    }
-
-    func offerCopy(
-        _ job: JobID,
-        _ generation: CheckpointGeneration,
-        to node: NodeID,
-        timeout: Duration
-    ) async throws {
-        let wire = WireCopyOfferRequest(job, generation, lineage: surroundings.directory.lineage ?? 0)
-        let _: WireCopyOfferReply = try await call(.copyOffer, wire, node, timeout)
-    }
-
-    func checkCopy(
-        _ job: JobID,
-        _ generation: CheckpointGeneration,
-        on node: NodeID,
-        receiving receive: @escaping @Sendable (CopyCheck) async throws -> Void
-    ) async throws {
-        let client = try await client(of: node, .copies, within: .seconds(10))
-        let wire = WireCopyCheckRequest.with {
-            ($0.job, $0.generation) = (job.rawValue, generation.rawValue)
-            $0.lineage = surroundings.directory.lineage ?? 0
-        }
-        for try await reply in client.stream(.copyCheck, wire, reply: WireCopyCheckReply.self) {
-            try await receive(CopyCheck(reply))
-        }
-    }
-
-    func forward(_ call: ForwardedCall, to node: NodeID, answering sink: any RPCSink) async throws {
-        func remaining() -> Duration? { call.deadline?.remaining }
-        let client = try await client(of: node, .users, within: remaining())
-        let payload: ByteBuffer
-        do {
-            payload = ByteBuffer(bytes: try call.wire.serializedBytes() as [UInt8])
-        } catch {
-            throw RPCFailure(.internal, "the call cannot be passed on to node \(node): \(error)", wasNotBegun: true)
-        }
-        if call.request.method.isStreamed {
-            for try await message in client.stream(.forward, payload: payload, timeout: remaining()) {
-                try await sink.send(message)
-            }
-        } else {
-            sink.reply(try await client.call(.forward, payload: payload, timeout: remaining()))
+        let client = try await client(of: node, method.lane, within: patience ?? deadline?.remaining)
+        for try await message in client.stream(method.number, payload: payload, timeout: deadline?.remaining) {
+            try await receive(message)
         }
     }
 
@@ -338,10 +267,9 @@ final class PeerConnections: PeerLink {
         return ended.count
     }
 
-    /// Closes the connections to a node that has left; a later request connects anew.
     func forget(_ node: NodeID) async {
         let ended = connections.withLock { connections in
-            PeerLane.allCases.compactMap { connections?.removeValue(forKey: Key(node: node, lane: $0)) }
+            MethodLane.allCases.compactMap { connections?.removeValue(forKey: Key(node: node, lane: $0)) }
         }
         for connection in ended { await connection.end() }
     }
@@ -361,43 +289,4 @@ final class PeerConnections: PeerLink {
 extension ContinuousClock.Instant {
     /// The time until then, at least zero.
     fileprivate var remaining: Duration { max(.zero, ContinuousClock.now.duration(to: self)) }
-}
-
-extension PeerConnections: MigrationLink {
-    func fetchMigration(
-        _ request: MigrationRequest,
-        from node: NodeID,
-        receiving receive: @escaping @Sendable (MigrationPart) async throws -> Void
-    ) async throws {
-        let client = try await client(of: node, .migrations, within: .seconds(10))
-        let wire = request.wire(lineage: surroundings.directory.lineage ?? 0)
-        for try await part in client.stream(.migrationFetch, wire, reply: WireMigrationFetchReply.self) {
-            try await receive(MigrationPart(part))
-        }
-    }
-
-    func fetchFrames(
-        _ request: MigrationRequest,
-        from node: NodeID,
-        receiving receive: @escaping @Sendable (HeldFrames) async throws -> Void
-    ) async throws {
-        let client = try await client(of: node, .migrations, within: .seconds(1))
-        let wire = WireMigrationFramesRequest.with { wire in
-            (wire.job, wire.number) = (request.job.rawValue, request.number)
-            wire.lineage = surroundings.directory.lineage ?? 0
-        }
-        for try await part in client.stream(.migrationFrames, wire, reply: WireMigrationFramesReply.self) {
-            try await receive(HeldFrames(part))
-        }
-    }
-
-    func fetchPages(_ request: PagesRequest, from node: NodeID) async throws -> [DumpPiece] {
-        let client = try await client(of: node, .migrations, within: .seconds(10))
-        let wire = request.wire(lineage: surroundings.directory.lineage ?? 0)
-        // The bound of bandwidth may hold an answer back for long; a line that is dead is found out by the connection.
-        let timeout = Duration.seconds(120)
-        return try PagesReply.pieces(
-            try await client.call(.migrationPages, wire, timeout: timeout, reply: WireMigrationPagesReply.self)
-        )
-    }
 }

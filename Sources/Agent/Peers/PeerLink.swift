@@ -1,13 +1,24 @@
 import AgentConfiguration
 import ClusterModel
+import ControlMessages
+import Methods
+import NIO
 import Raft
+import SwiftProtobuf
+import TLS
 import Transport
 
-/// How this agent talks to the others.
+/// How this agent talks to the others; it knows no method but by its declaration.
 ///
-/// `PeerConnections` does it over TLS; tests and simulations have a network in memory. What is thrown is an `RPCFailure`; its
+/// `PeerConnections` does it over TLS; the tests have a network in memory. What the link throws is an `RPCFailure`; its
 /// `wasNotBegun` says that the other agent has done nothing, so that the request may be sent again or elsewhere.
 protocol PeerLink: Sendable {
+    /// This agent's member of the Raft group.
+    var member: RaftMemberID { get }
+
+    /// The history of the cluster that this agent takes part in; 0 before it has joined one.
+    var lineage: UInt64 { get }
+
     /// Sends Raft messages to a member, in order, and forgets them.
     ///
     /// Never waits. Messages are lost when the member cannot be reached, the oldest ones when too many wait: Raft repeats what matters.
@@ -16,48 +27,83 @@ protocol PeerLink: Sendable {
     /// Connects to a member if there is no connection, so that the first message need not wait for it.
     func prepare(_ member: RaftMemberID)
 
-    /// Asks a node to put commands into the replicated log.
-    ///
-    /// After a failure that was begun it is not known whether they are in it.
-    func propose(_ commands: [[UInt8]], to node: NodeID, timeout: Duration) async throws -> ProposeAnswer
-
-    /// Asks whatever agent is at an address to make this one a member.
-    func join(_ request: JoinRequest, at address: PeerAddress, timeout: Duration) async throws -> JoinAnswer
-
-    /// Gives a node all that our gossip knows and takes what its gossip knows.
-    func exchange(_ gossip: [UInt8], with node: NodeID, timeout: Duration) async throws -> [UInt8]
-
-    /// Asks a node how it stands.
-    func ping(_ node: NodeID, timeout: Duration) async throws -> PeerStanding
-
-    /// Asks a node that has an issuer for this node's next certificate: gives it and those above it in PEM for a request in PEM.
-    func renew(_ request: [UInt8], from node: NodeID, timeout: Duration) async throws -> [UInt8]
-
-    /// Fetches a copy of a checkpoint from a node that has it, piece by piece; the next piece comes when `receive` has returned.
-    func fetchCopy(
-        _ request: CopyRequest,
-        from node: NodeID,
-        receiving receive: @escaping @Sendable (CopyPiece) async throws -> Void
-    ) async throws
-
-    /// Tells a node that a checkpoint is being written here, which it will probably be asked to keep.
-    func offerCopy(
-        _ job: JobID,
-        _ generation: CheckpointGeneration,
-        to node: NodeID,
-        timeout: Duration
-    ) async throws
-
-    /// Has a node read its own copy of a checkpoint and act on what it finds; `receive` hears from time to time how far it is, and last what it found.
-    func checkCopy(
-        _ job: JobID,
-        _ generation: CheckpointGeneration,
+    /// Sends a request to a node and gives its one reply; without a deadline it waits as long as that takes.
+    func call(
+        _ method: MethodFacts,
+        payload: ByteBuffer,
         on node: NodeID,
-        receiving receive: @escaping @Sendable (CopyCheck) async throws -> Void
+        until deadline: ContinuousClock.Instant?
+    ) async throws -> ByteBuffer
+
+    /// The same with whatever agent of the cluster is at an address, for one who knows no names yet.
+    func call(
+        _ method: MethodFacts,
+        payload: ByteBuffer,
+        at address: PeerAddress,
+        until deadline: ContinuousClock.Instant
+    ) async throws -> ByteBuffer
+
+    /// Sends a request to a node and hands over its replies; the next one comes when `receive` has returned.
+    ///
+    /// What `receive` throws ends the call and is thrown as it is.
+    func stream(
+        _ method: MethodFacts,
+        payload: ByteBuffer,
+        from node: NodeID,
+        connectingWithin patience: Duration?,
+        until deadline: ContinuousClock.Instant?,
+        receive: @escaping @Sendable (ByteBuffer) async throws -> Void
     ) async throws
 
-    /// Passes a call on to a node and its answer on to `sink`, message by message.
-    ///
-    /// Cancelling the task cancels the call there.
-    func forward(_ call: ForwardedCall, to node: NodeID, answering sink: any RPCSink) async throws
+    /// Takes note that a node has called us, so that it is soon tried again if it could not be reached.
+    func heard(from node: NodeID)
+
+    /// Closes the connections to a node that has left; a later request connects anew.
+    func forget(_ node: NodeID) async
+}
+
+extension PeerLink {
+    /// Calls a method that answers once; without a `timeout` it waits as long as the method's declaration says.
+    func call<Request, Reply>(
+        _ method: Method<Request, Reply>,
+        _ request: Request,
+        on node: NodeID,
+        timeout: Duration? = nil
+    ) async throws -> Reply {
+        let deadline = ContinuousClock.now + (timeout ?? method.timeout(request))
+        return try await method.reply(call(method.facts, payload: payload(method, request), on: node, until: deadline))
+    }
+
+    /// Calls a method that answers with a stream; the next reply comes when `receive` has returned.
+    func stream<Request, Reply>(
+        _ method: Method<Request, Reply>,
+        _ request: Request,
+        from node: NodeID,
+        connectingWithin patience: Duration = .seconds(10),
+        receive: @escaping @Sendable (Reply) async throws -> Void
+    ) async throws {
+        let payload = payload(method, request)
+        try await stream(method.facts, payload: payload, from: node, connectingWithin: patience, until: nil) {
+            try await receive(method.reply($0))
+        }
+    }
+
+    private func payload<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) -> ByteBuffer {
+        var request = request
+        if let field: WritableKeyPath<Request, UInt64> = method.lineage?.path { request[keyPath: field] = lineage }
+        return ByteBuffer(message: request)
+    }
+}
+
+extension Method {
+    /// Reads what another agent has answered.
+    func reply(_ bytes: ByteBuffer) throws -> Reply {
+        guard let reply = try? Reply(serializedBytes: bytes.readableBytesSpan) else {
+            throw RPCFailure(
+                .internal,
+                "the agent's answer is not a \(Reply.protoMessageName) message: the versions do not fit, upgrade the older side"
+            )
+        }
+        return reply
+    }
 }

@@ -12,8 +12,8 @@ import Transport
 
 /// What became of proposed commands.
 enum ProposeAnswer: Sendable, Equatable {
-    /// The outcome of each command, in order, opaque bytes; and the place of the last one in the log: whoever has applied it sees them.
-    case done(outcomes: [[UInt8]], index: UInt64)
+    /// They stand in the leader's log, the last one at `index`; what they bring about is known when that is applied.
+    case appended(term: UInt64, index: UInt64)
     /// Nothing was proposed; whom to ask, if that is known.
     case notLeader(leader: NodeID?, address: PeerAddress?)
 }
@@ -76,27 +76,10 @@ struct PeerStanding: Sendable, Equatable {
     var callerLeft = false
 }
 
-/// A call that is passed on for whoever asked.
-struct ForwardedCall: Sendable {
-    /// What the receiver must be to answer it.
-    enum Target: Sendable, Equatable {
-        /// The leader; another one refuses without having begun.
-        case leader
-        /// The node that has what the call is about; it answers itself.
-        case holder
-    }
-
-    /// The original request, with the identity of whoever asked.
-    var request: RPCRequest
-    var target: Target
-    /// When whoever asked stops waiting.
-    var deadline: ContinuousClock.Instant?
-}
-
 // MARK: Wire forms
 
 /// Reads an address that another agent sent.
-private func address(_ text: String, of what: String) throws -> PeerAddress {
+private func readAddress(_ text: String, of what: String) throws -> PeerAddress {
     do {
         return try PeerAddress(text)
     } catch {
@@ -105,12 +88,13 @@ private func address(_ text: String, of what: String) throws -> PeerAddress {
 }
 
 extension ProposeAnswer {
-    /// The answer as it travels.
-    var wire: WireProposeReply {
+    /// The answer to this many commands as it travels.
+    func wire(commandCount: Int) -> WireProposeReply {
         .with { reply in
             switch self {
-            case .done(let outcomes, let index):
-                reply.outcomes = outcomes.map { Data($0) }
+            case .appended(let term, let index):
+                let bytes = stride(from: 56, through: 0, by: -8).map { UInt8(truncatingIfNeeded: term >> $0) }
+                reply.outcomes = Array(repeating: Data(bytes), count: commandCount)
                 reply.index = index
             case .notLeader(let leader, let address):
                 reply.notLeader = true
@@ -131,10 +115,11 @@ extension ProposeAnswer {
             guard wire.outcomes.count == commandCount else {
                 throw RPCFailure(
                     .internal,
-                    "the leader told \(wire.outcomes.count) outcomes of \(commandCount) commands: upgrade the older agent"
+                    "the leader told \(wire.outcomes.count) terms of \(commandCount) commands: upgrade the older agent"
                 )
             }
-            self = .done(outcomes: wire.outcomes.map { [UInt8]($0) }, index: wire.index)
+            let term = wire.outcomes.first?.prefix(8).reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
+            self = .appended(term: term ?? 0, index: wire.index)
         }
     }
 }
@@ -170,7 +155,7 @@ extension JoinRequest {
             )
         }
         self.init(
-            address: try Agent.address(wire.address, of: "the node that wants to join"),
+            address: try readAddress(wire.address, of: "the node that wants to join"),
             member: RaftMemberID(rawValue: wire.member),
             capacity: VCPUCount(wire.capacityVcpus),
             memory: ByteCount(rawValue: Int64(clamping: wire.memoryBytes)),
@@ -207,7 +192,7 @@ extension JoinAnswer {
                 PeerMember(
                     node: NodeID(rawValue: member.node),
                     member: RaftMemberID(rawValue: member.member),
-                    address: try address(member.address, of: "node \(member.node)"),
+                    address: try readAddress(member.address, of: "node \(member.node)"),
                     isVoter: member.isVoter
                 )
             },
@@ -248,75 +233,5 @@ extension PeerStanding {
             time: Timestamp(seconds: seconds),
             callerLeft: wire.callerLeft
         )
-    }
-}
-
-extension CopyRequest {
-    /// The request as it travels.
-    func wire(lineage: UInt64) -> WireCopyFetchRequest {
-        .with { request in
-            request.job = job.rawValue
-            request.generation = generation.rawValue
-            request.indexSha256 = digest
-            request.offset = offset
-            request.urgent = isUrgent
-            request.held = held.map(\.rawValue)
-            request.growing = isGrowing
-            request.lineage = lineage
-        }
-    }
-
-    /// Reads a request; whether it makes sense is seen when what it names is not there.
-    init(_ wire: WireCopyFetchRequest) {
-        self.init(
-            job: JobID(rawValue: wire.job),
-            generation: CheckpointGeneration(rawValue: wire.generation),
-            digest: wire.indexSha256,
-            offset: wire.offset,
-            isUrgent: wire.urgent,
-            held: wire.held.prefix(1024).map(CheckpointGeneration.init(rawValue:)),
-            isGrowing: wire.growing
-        )
-    }
-}
-
-extension WireCopyOfferRequest {
-    /// The offer of a checkpoint that is being written by the caller.
-    init(_ job: JobID, _ generation: CheckpointGeneration, lineage: UInt64) {
-        self.init()
-        (self.job, self.generation, self.lineage) = (job.rawValue, generation.rawValue, lineage)
-    }
-}
-
-extension CopyPiece {
-    /// The piece as it travels.
-    var wire: WireCopyFetchReply {
-        .with { piece in
-            (piece.indexLength, piece.dataLength) = (indexLength, dataLength)
-            if !index.isEmpty { piece.index = Data(index) }
-            if !data.isEmpty { piece.data = Data(data) }
-        }
-    }
-
-    init(_ wire: WireCopyFetchReply) {
-        self.init(
-            indexLength: wire.indexLength,
-            dataLength: wire.dataLength,
-            index: [UInt8](wire.index),
-            data: [UInt8](wire.data)
-        )
-    }
-}
-
-extension ForwardedCall {
-    /// The call as it travels; its time limit is that of the carrying call.
-    var wire: WireForwardRequest {
-        .with { forward in
-            forward.method = UInt32(request.method.rawValue)
-            forward.payload = Data(request.payload.readableBytesView)
-            forward.identity = request.peer.uri
-            forward.organizationalUnit = request.peer.organizationalUnit
-            forward.target = target == .leader ? .leader : .holder
-        }
     }
 }

@@ -1,12 +1,13 @@
 import ClusterModel
 import ControlMessages
+import Methods
 import NIO
 import Synchronization
 import TLS
 import Transport
 
 /// Who leads, as far as this agent knows.
-enum LeaderView: Sendable, Equatable {
+enum KnownLeader: Sendable, Equatable {
     case here
     case at(NodeID)
     /// Nobody, with how many of the voters answer.
@@ -26,10 +27,13 @@ enum JobHolder: Sendable, Equatable {
 /// What the routing of calls must know of the cluster.
 protocol CallRouting: Sendable {
     /// Who leads now.
-    func leader() async -> LeaderView
+    func leader() async -> KnownLeader
 
     /// Whether this agent leads for certain and sees everything that was acknowledged to anybody before this call.
     func isUpToDate() async -> Bool
+
+    /// Throws an `RPCFailure` that names whom to upgrade, unless all nodes know this version of the state.
+    func require(version: Int) async throws
 
     /// Which node holds the job with this name or identity.
     func holder(ofJob reference: String) async -> JobHolder
@@ -44,47 +48,46 @@ protocol CallRouting: Sendable {
 /// round in circles: at most from the agent that was asked to the leader and from there to a job's node.
 struct RoutingHandler: RPCHandler {
     private let node: NodeID
-    private let local: any RPCHandler
-    private let peers: PeerService
+    private let routes: RouteTable
     private let link: any PeerLink
     private let routing: any CallRouting
     private let leaderPatience: Duration
 
-    /// Calls that this agent answers go to `local`, those of other agents to `peers`.
+    /// Calls that this agent answers go to `routes`.
     ///
     /// `leaderPatience` is how long a call waits for a leader before it is refused.
     init(
         node: NodeID,
-        local: any RPCHandler,
-        peers: PeerService,
+        routes: RouteTable,
         link: any PeerLink,
         routing: any CallRouting,
         leaderPatience: Duration = .seconds(2)
     ) {
-        (self.node, self.local, self.peers) = (node, local, peers)
+        (self.node, self.routes) = (node, routes)
         (self.link, self.routing, self.leaderPatience) = (link, routing, leaderPatience)
     }
 
-    func answerAtOnce(_ request: RPCRequest) -> ByteBuffer? {
-        if request.method.isBetweenPeers { return peers.answerAtOnce(request) }
-        return request.method.place == .here ? local.answerAtOnce(request) : nil
-    }
+    func answerAtOnce(_ request: RPCRequest) -> ByteBuffer? { routes.answerAtOnce(request) }
 
-    /// Receipts of Raft messages: they only bound what is under way.
-    ///
-    /// For a large delivery the next one may be waiting.
-    func mayWait(_ request: RPCRequest) -> Bool {
-        request.method == .raft && request.payload.readableBytes <= PeerSettings.patientByteLimit
+    func mayWait(_ request: RPCRequest) -> Bool { routes.mayWait(request) }
+
+    /// Whether a request, or the one that it carries, is answered for as long as somebody listens.
+    func isEndless(_ request: RPCRequest) -> Bool {
+        var request = request
+        if request.method == .forward, let forward = try? request.decode(WireForwardRequest.self),
+            let method = WireMethod(rawValue: Int(forward.method))
+        {
+            request = RPCRequest(method: method, payload: ByteBuffer(bytes: forward.payload), peer: request.peer)
+        }
+        return (try? routes.route(of: request.method))?.method.isEndless(request) ?? false
     }
 
     func handle(_ call: RPCCall) async throws {
-        if call.method == .forward {
-            try await answerForwarded(call)
-        } else {
-            // Before a stranger can make this agent ask another one.
-            if call.method.isBetweenPeers { _ = try peers.caller(call.request) }
-            try await route(call, .fromCaller)
-        }
+        if call.method == .forward { return try await answerForwarded(call) }
+        let method = try routes.route(of: call.method).method
+        // Before a stranger can make this agent ask another one.
+        if method.right == .node { _ = try call.request.callingNode() }
+        try await route(DeclaredCall(rpc: call, method: method), .fromCaller)
     }
 
     /// How a call came here.
@@ -93,22 +96,22 @@ struct RoutingHandler: RPCHandler {
         case passedOn(ForwardedCall.Target)
     }
 
-    private func route(_ call: RPCCall, _ arrival: Arrival) async throws {
+    private func route(_ call: DeclaredCall, _ arrival: Arrival) async throws {
         if arrival == .passedOn(.holder) { return try await answer(call) }
         switch call.method.place {
         case .here: try await answer(call)
         case .leader: try await askLeader(call, arrival, elseHere: false)
         case .leaderElseHere: try await askLeader(call, arrival, elseHere: true)
         case .namedNode(let elseHere):
-            let name = call.request.subject
+            let name = call.subject.name
             // A name that nobody has is for the handler, which says so.
-            if name.isEmpty || name == node.rawValue || !peers.knows(NodeID(rawValue: name)) {
+            if name.isEmpty || name == node.rawValue || !routes.directory.nodes.contains(NodeID(rawValue: name)) {
                 try await answer(call)
             } else {
                 try await askHolder(call, NodeID(rawValue: name), elseHere: elseHere)
             }
         case .checkpointHolder:
-            switch await routing.holder(ofCheckpoint: call.request.generation, of: call.request.subject) {
+            switch await routing.holder(ofCheckpoint: call.subject.generation, of: call.subject.name) {
             // What is wrong with the request is told by the handler.
             case .here, .nobody: try await answer(call)
             case .at(let holder): try await askHolder(call, holder, elseHere: false)
@@ -116,7 +119,7 @@ struct RoutingHandler: RPCHandler {
             case .unknown: try await answer(call)
             }
         case .jobsNode(let elseHere):
-            let reference = call.request.subject
+            let reference = call.subject.name
             switch reference.isEmpty ? .nobody : await routing.holder(ofJob: reference) {
             case .here: try await answer(call)
             case .at(let holder): try await askHolder(call, holder, elseHere: elseHere)
@@ -131,22 +134,23 @@ struct RoutingHandler: RPCHandler {
         }
     }
 
-    private func answer(_ call: RPCCall) async throws {
-        try await (call.method.isBetweenPeers ? peers.handle(call) : local.handle(call))
+    private func answer(_ call: DeclaredCall) async throws {
+        if let version = call.method.since { try await routing.require(version: version) }
+        try await routes.handle(call.rpc)
     }
 
-    private func askHolder(_ call: RPCCall, _ holder: NodeID, elseHere: Bool) async throws {
+    private func askHolder(_ call: DeclaredCall, _ holder: NodeID, elseHere: Bool) async throws {
         do {
-            try await link.forward(call.forwarded(to: .holder), to: holder, answering: call.sink)
+            try await link.forward(call.forwarded(to: .holder), to: holder, answering: call.rpc.sink)
         } catch let failure as RPCFailure where elseHere && call.mayBeAnsweredElsewhere(after: failure) {
             try await answer(call)
         }
     }
 
-    private func askLeader(_ call: RPCCall, _ arrival: Arrival, elseHere: Bool) async throws {
+    private func askLeader(_ call: DeclaredCall, _ arrival: Arrival, elseHere: Bool) async throws {
         let patienceEnd = ContinuousClock.now + leaderPatience
         // The same request each time, so that a submission is known again.
-        let repeatable = call.request.repeatable
+        let repeatable = call.method.repeated(call.rpc.request)
         while true {
             let refusal: RPCFailure
             switch await routing.leader() {
@@ -197,11 +201,11 @@ struct RoutingHandler: RPCHandler {
     ///
     /// A leader that hangs, or is cut off, would else keep its callers until the connection is given up, long after there is another. It may
     /// carry the call out all the same, later: that is why it must be repeatable.
-    private func pass(_ call: RPCCall, _ repeatable: RPCRequest?, to leader: NodeID) async throws {
+    private func pass(_ call: DeclaredCall, _ repeatable: RPCRequest?, to leader: NodeID) async throws {
         guard let repeatable else {
-            return try await link.forward(call.forwarded(to: .leader), to: leader, answering: call.sink)
+            return try await link.forward(call.forwarded(to: .leader), to: leader, answering: call.rpc.sink)
         }
-        let forwarded = ForwardedCall(request: repeatable, target: .leader, deadline: call.deadline)
+        let forwarded = ForwardedCall(request: repeatable, flow: .once, target: .leader, deadline: call.rpc.deadline)
         let held = HeldReply()
         do {
             try await withThrowingTaskGroup { group in
@@ -224,23 +228,24 @@ struct RoutingHandler: RPCHandler {
         } catch {
             // The answer may have come while it was given up.
             guard let bytes = held.bytes else { throw error }
-            return call.sink.reply(bytes)
+            return call.rpc.sink.reply(bytes)
         }
-        if let bytes = held.bytes { call.sink.reply(bytes) }
+        if let bytes = held.bytes { call.rpc.sink.reply(bytes) }
     }
 
     private func answerForwarded(_ call: RPCCall) async throws {
-        let sender = try peers.caller(call.request)
+        let sender = try call.request.callingNode()
         let forward = try call.decode(WireForwardRequest.self)
-        guard let method = WireMethod(rawValue: Int(forward.method)), WireMethod.allCases.contains(method) else {
+        let number = WireMethod(rawValue: Int(forward.method)) ?? .unspecified
+        guard let method = number == .forward ? Method.forward.facts : try? routes.route(of: number).method else {
             throw RPCFailure(
                 .unimplemented,
                 "node \(node) does not know method \(forward.method), which node \(sender) passed on: upgrade node \(node)",
                 wasNotBegun: true
             )
         }
-        guard !method.isBetweenPeers || method == .join else {
-            throw RPCFailure(.invalid, "node \(sender) passed on method \(method.rawValue), which is never passed on")
+        guard method.right != .node || method.place != .here else {
+            throw RPCFailure(.invalid, "node \(sender) passed on method \(forward.method), which is never passed on")
         }
         let identity: PeerIdentity
         do {
@@ -254,25 +259,31 @@ struct RoutingHandler: RPCHandler {
                 "node \(sender) passed on a call of \(identity) of cluster \(identity.cluster)"
             )
         }
-        let request = RPCRequest(method: method, payload: ByteBuffer(bytes: forward.payload), peer: identity)
+        let request = RPCRequest(method: number, payload: ByteBuffer(bytes: forward.payload), peer: identity)
         try await route(
-            RPCCall(request: request, deadline: call.deadline, sink: call.sink),
+            DeclaredCall(rpc: RPCCall(request: request, deadline: call.deadline, sink: call.sink), method: method),
             .passedOn(forward.target == .holder ? .holder : .leader)
         )
     }
 }
 
-extension RPCCall {
+/// A call with the declaration of its method.
+private struct DeclaredCall {
+    let rpc: RPCCall
+    let method: MethodFacts
+
+    var subject: MethodSubject { method.subject(rpc.request) }
+
     /// Whether a view that failed there may be answered from here.
     ///
     /// Looking twice does no harm, so it need not be known whether the other agent had begun before it went away; but what was already
     /// handed out of a stream cannot be taken back.
-    fileprivate func mayBeAnsweredElsewhere(after failure: RPCFailure) -> Bool {
-        failure.wasNotBegun || (failure.code == .unavailable && !method.isStreamed)
+    func mayBeAnsweredElsewhere(after failure: RPCFailure) -> Bool {
+        failure.wasNotBegun || (failure.code == .unavailable && method.flow == .once)
     }
 
     /// The call as it is passed on.
-    fileprivate func forwarded(to target: ForwardedCall.Target) -> ForwardedCall {
-        ForwardedCall(request: request, target: target, deadline: deadline)
+    func forwarded(to target: ForwardedCall.Target) -> ForwardedCall {
+        ForwardedCall(request: rpc.request, flow: method.flow, target: target, deadline: rpc.deadline)
     }
 }

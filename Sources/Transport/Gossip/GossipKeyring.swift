@@ -62,11 +62,15 @@ package struct GossipKeyring: Sendable, Equatable {
     /// - Returns: its number, one above the highest.
     /// - Throws: `GossipKeyringError` when the keyring is full; `TLSError` when there is no randomness.
     @discardableResult
-    package mutating func addRandomKey() throws -> UInt16 {
+    package mutating func addRandomKey() throws -> UInt16 { try addNext(SecureRandom.bytes(Self.keyByteCount)) }
+
+    /// As ``addRandomKey()``, with a key that the caller has drawn.
+    @discardableResult
+    package mutating func addNext(_ key: [UInt8]) throws(GossipKeyringError) -> UInt16 {
         let highest = keyNumbers.last ?? 0
         // The last number of all is followed by the lowest free one; 65,535 rotations later nobody remembers what it meant.
         let number = highest < .max ? highest + 1 : (1...UInt16.max).first { keys[$0] == nil } ?? 1
-        try add(try SecureRandom.bytes(Self.keyByteCount), number: number)
+        try add(key, number: number)
         return number
     }
 

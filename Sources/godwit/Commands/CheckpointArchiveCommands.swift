@@ -2,6 +2,7 @@ import ArgumentParser
 import ControlMessages
 import FoundationEssentials
 import Glibc
+import Methods
 
 /// `godwit checkpoint export`.
 struct CheckpointExport: GodwitCommand {
@@ -49,7 +50,7 @@ struct CheckpointExport: GodwitCommand {
         var target: ArchiveFile?
         var received: UInt64 = 0
         try await options.withConnection(in: surroundings) { connection in
-            try await connection.checkpointExport(question) { reply in
+            try await connection.stream(.checkpointExport, question) { reply in
                 if received == 0 {
                     (result.generation, result.totalBytes) = (reply.generation, reply.totalBytes)
                     if file != "-" {
@@ -181,7 +182,7 @@ struct CheckpointImport: GodwitCommand {
                         request.name = name ?? ""
                         if let into { request.into.nameOrID = into }
                     }
-                    let answer = try await connection.checkpointImport(request)
+                    let answer = try await connection.call(.checkpointImport, request)
                     if next.isEmpty { return answer }
                     offset += UInt64(piece.count)
                     piece = next

@@ -1,5 +1,6 @@
 import ArgumentParser
 import ControlMessages
+import Methods
 
 /// `godwit checkpoint`.
 struct CheckpointGroup: ParsableCommand {
@@ -51,7 +52,7 @@ struct CheckpointList: GodwitCommand {
         if let job { request.job.nameOrID = job }
         request.node = node ?? ""
         let question = request
-        let reply = try await options.withConnection(in: surroundings) { try await $0.checkpointList(question) }
+        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.checkpointList, question) }
         try options.print(reply, in: surroundings) { $0.checkpointList(reply.checkpoints) }
         return .success
     }
@@ -73,7 +74,7 @@ struct CheckpointShow: GodwitCommand {
         var request = WireCheckpointShowRequest()
         (request.job, request.generation) = (job.reference, which.generation ?? 0)
         let question = request
-        let reply = try await options.withConnection(in: surroundings) { try await $0.checkpointShow(question) }
+        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.checkpointShow, question) }
         try options.print(reply, in: surroundings) { $0.checkpointDetails(reply) }
         return .success
     }
@@ -104,7 +105,7 @@ struct CheckpointVerify: GodwitCommand {
         try await options.withConnection(in: surroundings) { connection in
             if isLive { surroundings.onInterrupt(LiveScreen.restoration) }
             var screen = LiveScreen(height: surroundings.output.height ?? 24)
-            try await connection.checkpointVerify(question) { reply in
+            try await connection.stream(.checkpointVerify, question) { reply in
                 last = reply
                 if isLive { try surroundings.output.send(screen.redraw(style.checkTable(reply))) }
             }
@@ -156,7 +157,9 @@ struct CheckpointRemove: GodwitCommand {
         var request = WireCheckpointRemoveRequest()
         (request.job, request.generation, request.force) = (job.reference, generation, force)
         let question = request
-        let reply = try await options.withConnection(in: surroundings) { try await $0.checkpointRemove(question) }
+        let reply = try await options.withConnection(in: surroundings) {
+            try await $0.call(.checkpointRemove, question)
+        }
         try options.print(reply, in: surroundings) { _ in
             let nodes = reply.nodes.joined(separator: ", ")
             return ["checkpoint \(generation) of \(job.job) is being deleted" + (nodes.isEmpty ? "" : " on \(nodes)")]

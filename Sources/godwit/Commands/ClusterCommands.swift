@@ -1,5 +1,6 @@
 import ArgumentParser
 import ControlMessages
+import Methods
 
 /// What `godwit status` says of itself, under both of its names.
 private let statusDiscussion = "Each problem is one line with its remedy. JSON: StatusReply."
@@ -50,7 +51,7 @@ struct ClusterStatus: GodwitCommand {
 extension ClusterOptions {
     fileprivate func printStatus(_ watching: WatchOptions, in surroundings: Surroundings) async throws -> ExitStatus {
         try await printRepeatedly(every: watching.period, in: surroundings) {
-            try await $0.status(WireStatusRequest())
+            try await $0.call(.status)
         } table: {
             $1.status($0)
         }
@@ -74,7 +75,7 @@ struct ClusterMembers: GodwitCommand {
 
     func run(in surroundings: Surroundings) async throws -> ExitStatus {
         try await options.printRepeatedly(every: watching.period, in: surroundings) {
-            try await $0.clusterMembers(WireClusterMembersRequest())
+            try await $0.call(.clusterMembers)
         } table: {
             $1.memberTable($0)
         }
@@ -95,7 +96,7 @@ struct ClusterVoters: GodwitCommand {
 
     func run(in surroundings: Surroundings) async throws -> ExitStatus {
         try await options.printRepeatedly(every: watching.period, in: surroundings) {
-            try await $0.clusterVoters(WireClusterVotersRequest())
+            try await $0.call(.clusterVoters)
         } table: {
             $1.consensus($0)
         }
@@ -141,7 +142,7 @@ struct ClusterEvents: GodwitCommand {
             do {
                 let question = request
                 try await options.withConnection(in: surroundings) { connection in
-                    try await connection.clusterEvents(question) { reply in
+                    try await connection.stream(.clusterEvents, question) { reply in
                         attempts = 0
                         for event in reply.events {
                             let isKnown =
@@ -192,7 +193,7 @@ struct KeyringList: GodwitCommand {
 
     func run(in surroundings: Surroundings) async throws -> ExitStatus {
         let reply = try await options.withConnection(in: surroundings) {
-            try await $0.keyringList(WireKeyringListRequest())
+            try await $0.call(.keyringList)
         }
         try options.print(reply, in: surroundings) { $0.keyTable(reply) }
         return .success
@@ -211,7 +212,7 @@ struct KeyringRotate: GodwitCommand {
 
     func run(in surroundings: Surroundings) async throws -> ExitStatus {
         let reply = try await options.withConnection(in: surroundings) {
-            try await $0.keyringRotate(WireKeyringRotateRequest())
+            try await $0.call(.keyringRotate)
         }
         try options.print(reply, in: surroundings) { _ in
             let message = oneLine(reply.message)

@@ -1,5 +1,6 @@
 import ArgumentParser
 import ControlMessages
+import Methods
 
 /// `godwit completions`.
 struct CompletionsCommand: GodwitCommand {
@@ -37,11 +38,11 @@ struct CompletionsCommand: GodwitCommand {
         asking.timeout = asking.timeout ?? .milliseconds(500)
         let found = try await asking.withConnection(in: surroundings) { connection in
             guard kind != .nodes else {
-                return try await connection.nodeList(WireNodeListRequest()).nodes.map(\.name)
+                return try await connection.call(.nodeList).nodes.map(\.name)
             }
             var request = WireJobListRequest()
             request.includeEnded = true
-            return try await connection.jobList(request).jobs.map(\.name)
+            return try await connection.call(.jobList, request).jobs.map(\.name)
         }
         let names = Set(found.map(printable)).sorted()
         if !names.isEmpty { try surroundings.output.send(names.joined(separator: "\n") + "\n") }

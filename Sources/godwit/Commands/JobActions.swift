@@ -1,6 +1,7 @@
 import ArgumentParser
 import ClusterModel
 import ControlMessages
+import Methods
 
 /// `godwit job checkpoint`.
 struct JobCheckpoint: GodwitCommand {
@@ -25,7 +26,7 @@ struct JobCheckpoint: GodwitCommand {
         try await options.withConnection(in: surroundings) { connection in
             let reply = try await options.withProgress("taking a checkpoint of", job, on: connection, in: surroundings)
             {
-                try await connection.jobCheckpoint(question)
+                try await connection.call(.jobCheckpoint, question)
             }
             try options.print(reply, in: surroundings) { style in
                 let checkpoint = reply.checkpoint
@@ -78,7 +79,7 @@ struct JobRestore: GodwitCommand {
         let question = request
         try await options.withConnection(in: surroundings) { connection in
             let reply = try await options.withProgress("restoring", job, on: connection, in: surroundings) {
-                try await connection.jobRestore(question)
+                try await connection.call(.jobRestore, question)
             }
             try options.print(reply, in: surroundings) { style in
                 // The message names the checkpoint.
@@ -155,7 +156,7 @@ struct JobResize: GodwitCommand {
             case .some(.none): request.memoryBytes = -1
             case nil: request.memoryBytes = 0
             }
-            let reply = try await connection.jobResize(request)
+            let reply = try await connection.call(.jobResize, request)
             try options.print(reply, in: surroundings) { style in
                 // Who did it knows that; behind it stands what was changed.
                 let message = oneLine(reply.message)
@@ -198,7 +199,7 @@ struct JobMigrate: GodwitCommand {
         let question = request
         try await options.withConnection(in: surroundings) { connection in
             let reply = try await options.withProgress("moving", job, on: connection, in: surroundings) {
-                try await connection.jobMigrate(question)
+                try await connection.call(.jobMigrate, question)
             }
             try options.print(reply, in: surroundings) { style in
                 let way = "from \(printable(reply.from)) to \(printable(reply.to))"
@@ -250,7 +251,7 @@ struct JobCancel: GodwitCommand {
         let question = request
         try await options.withConnection(in: surroundings) { connection in
             let reply = try await options.withProgress("cancelling", job, on: connection, in: surroundings) {
-                try await connection.jobCancel(question)
+                try await connection.call(.jobCancel, question)
             }
             try options.print(reply, in: surroundings) { _ in ["\(job.job) is \(printable(reply.state))"] }
         }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import ClusterModel
 import ControlMessages
+import Methods
 
 /// `godwit job`.
 struct JobGroup: ParsableCommand {
@@ -48,7 +49,7 @@ struct JobList: GodwitCommand {
         request.states = state
         let question = request
         try await options.printRepeatedly(every: watching.period, in: surroundings) {
-            try await $0.jobList(question)
+            try await $0.call(.jobList, question)
         } table: { reply, style in
             guard reply.jobs.isEmpty else { return style.jobTable(reply.jobs) }
             return [request.includeEnded ? "no jobs" : "no jobs; --all shows those that have ended"]
@@ -74,7 +75,7 @@ struct JobShow: GodwitCommand {
         request.job = job.reference
         let question = request
         try await options.printRepeatedly(every: watching.period, in: surroundings) {
-            try await $0.jobShow(question)
+            try await $0.call(.jobShow, question)
         } table: {
             $1.jobDetail($0)
         }
@@ -138,7 +139,7 @@ struct JobFollower {
             do {
                 let question = request
                 try await options.withConnection(in: surroundings) { connection in
-                    try await connection.jobWatch(question) { reply in
+                    try await connection.follow(.jobWatch, question) { reply in
                         attempts = 0
                         try picture.show(reply)
                         return job == nil || !picture.isOver
@@ -164,7 +165,9 @@ struct JobFollower {
         request.job.nameOrID = id
         let question = request
         var reply = WireJobShowReply()
-        do { reply = try await options.withConnection(in: surroundings) { try await $0.jobShow(question) } } catch let
+        do {
+            reply = try await options.withConnection(in: surroundings) { try await $0.call(.jobShow, question) }
+        } catch let
             failure as CommandFailure where failure.status == .unreachable
         {
             // Its agent may have stopped since; who waits for the job wants its fate.
@@ -279,7 +282,7 @@ struct JobExplain: GodwitCommand {
         request.job = job.reference
         request.limit = limit
         try await options.withConnection(in: surroundings) { connection in
-            let reply = try await connection.jobExplain(request)
+            let reply = try await connection.call(.jobExplain, request)
             try options.print(reply, in: surroundings) { $0.story(reply, tellsAll: all) }
             guard let figure else { return }
             let style = options.outputOptions.presentation(on: surroundings.output, in: surroundings)
@@ -344,7 +347,7 @@ struct JobLogs: GodwitCommand {
             do {
                 let question = request
                 try await options.withConnection(in: surroundings) { connection in
-                    try await connection.jobLogs(question) { reply in
+                    try await connection.stream(.jobLogs, question) { reply in
                         let lines = place.new(reply.lines)
                         // An agent that has nothing new to say is not better than none.
                         if !lines.isEmpty { attempts = 0 }
@@ -379,7 +382,7 @@ struct JobLogs: GodwitCommand {
         var request = WireJobShowRequest()
         request.job = job.reference
         let question = request
-        let reply = try? await options.withConnection(in: surroundings) { try await $0.jobShow(question) }
+        let reply = try? await options.withConnection(in: surroundings) { try await $0.call(.jobShow, question) }
         return reply?.job.hasEnded ?? false
     }
 

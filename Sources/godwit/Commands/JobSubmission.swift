@@ -1,8 +1,10 @@
 import ArgumentParser
 import ClusterModel
 import ControlMessages
-// Only for the type of `bytes` fields; SwiftProtobuf uses it anyway.
 import FoundationEssentials
+import Methods
+
+// Only for the type of `bytes` fields; SwiftProtobuf uses it anyway.
 
 /// A job document on the command line.
 struct DocumentArgument: ParsableArguments {
@@ -176,7 +178,7 @@ struct JobSubmit: GodwitCommand {
         func attempt() async throws -> WireJobSubmitReply {
             try await options.withConnection(in: surroundings) {
                 wasConnected = true
-                return try await $0.jobSubmit(request)
+                return try await $0.call(.jobSubmit, request)
             }
         }
         do {
@@ -200,7 +202,7 @@ struct JobSubmit: GodwitCommand {
         var question = WireJobPlanRequest()
         question.document = request.document
         let plan = question
-        let reply = try? await options.withConnection(in: surroundings) { try await $0.jobPlan(plan) }
+        let reply = try? await options.withConnection(in: surroundings) { try await $0.call(.jobPlan, plan) }
         return reply?.admission.verdict == .infeasible
     }
 
@@ -236,7 +238,7 @@ struct JobPlan: GodwitCommand {
             var request = WireJobPlanRequest()
             request.document = document
             let question = request
-            return try await options.withConnection(in: surroundings) { try await $0.jobPlan(question) }
+            return try await options.withConnection(in: surroundings) { try await $0.call(.jobPlan, question) }
         }
         try options.print(reply, in: surroundings) {
             $0.admissionLines(name: reply.name, reply.admission, node: reply.node)

@@ -1,5 +1,6 @@
 import ArgumentParser
 import ControlMessages
+import Methods
 
 /// `godwit node`.
 struct NodeGroup: ParsableCommand {
@@ -26,7 +27,7 @@ struct NodeList: GodwitCommand {
 
     func run(in surroundings: Surroundings) async throws -> ExitStatus {
         try await options.printRepeatedly(every: watching.period, in: surroundings) {
-            try await $0.nodeList(WireNodeListRequest())
+            try await $0.call(.nodeList)
         } table: {
             $1.nodeTable($0.nodes)
         }
@@ -54,8 +55,8 @@ struct NodeShow: GodwitCommand {
     func run(in surroundings: Surroundings) async throws -> ExitStatus {
         try await options.printRepeatedly(every: watching.period, in: surroundings) { connection in
             var request = WireNodeShowRequest()
-            request.node = node.isEmpty ? try await connection.status(WireStatusRequest()).leader : node
-            return try await connection.nodeShow(request)
+            request.node = node.isEmpty ? try await connection.call(.status).leader : node
+            return try await connection.call(.nodeShow, request)
         } table: {
             $1.nodeDetail($0)
         }
@@ -88,7 +89,7 @@ struct NodeCordon: GodwitCommand {
         var request = WireNodeCordonRequest()
         request.node = node.node
         let question = request
-        let reply = try await options.withConnection(in: surroundings) { try await $0.nodeCordon(question) }
+        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.nodeCordon, question) }
         try options.print(reply, in: surroundings) { style in
             let count = reply.node.runningJobs
             let rest = count == 0 ? "" : "; \(style.count(count, "job")) on it \(count == 1 ? "runs" : "run") on"
@@ -121,7 +122,7 @@ struct NodeDrain: GodwitCommand {
         request.node = node.node
         request.now = now
         let question = request
-        let reply = try await options.withConnection(in: surroundings) { try await $0.nodeDrain(question) }
+        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.nodeDrain, question) }
         try options.print(reply, in: surroundings) { style in
             guard reply.jobsLeaving > 0 else { return ["\(node.node) takes no new jobs and has none"] }
             return [
@@ -148,7 +149,7 @@ struct NodeUndrain: GodwitCommand {
         var request = WireNodeUndrainRequest()
         request.node = node.node
         let question = request
-        let reply = try await options.withConnection(in: surroundings) { try await $0.nodeUndrain(question) }
+        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.nodeUndrain, question) }
         try options.print(reply, in: surroundings) { _ in ["\(node.node) takes jobs again"] }
         return .success
     }
@@ -177,7 +178,7 @@ struct NodeLeave: GodwitCommand {
         var request = WireNodeLeaveRequest()
         (request.node, request.abandonCheckpoints) = (node.node, force)
         let question = request
-        let reply = try await options.withConnection(in: surroundings) { try await $0.nodeLeave(question) }
+        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.nodeLeave, question) }
         try options.print(reply, in: surroundings) { _ in ["\(node.node) has left the cluster, and its agent ends"] }
         return .success
     }
@@ -209,7 +210,7 @@ struct NodeRemove: GodwitCommand {
         var request = WireNodeRemoveRequest()
         (request.node, request.abandonCheckpoints, request.revoke) = (node.node, force, revoke)
         let question = request
-        let reply = try await options.withConnection(in: surroundings) { try await $0.nodeRemove(question) }
+        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.nodeRemove, question) }
         try options.print(reply, in: surroundings) { _ in
             [
                 reply.revoked

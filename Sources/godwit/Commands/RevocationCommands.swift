@@ -1,6 +1,7 @@
 import ArgumentParser
 import ClusterModel
 import ControlMessages
+import Methods
 import TLS
 
 /// `godwit ca revoke`.
@@ -50,7 +51,7 @@ struct AuthorityRevoke: GodwitCommand {
             } else if case .serial(let serial) = Revocation(serial: subject) {
                 request.serial = serial
             }
-            return try await connection.certificateRevoke(request)
+            return try await connection.call(.certificateRevoke, request)
         }
         try options.print(reply, in: surroundings) { style in
             let subject = printable(style.revocationSubject(reply.revocation))
@@ -67,11 +68,11 @@ struct AuthorityRevoke: GodwitCommand {
     private func identity(_ connection: any AgentConnection) async throws -> String? {
         if subject.hasPrefix("spiffe://") { return subject }
         if subject.hasPrefix("user/") {
-            return "spiffe://\(try await connection.status(WireStatusRequest()).cluster)/\(subject)"
+            return "spiffe://\(try await connection.call(.status).cluster)/\(subject)"
         }
         guard subject.hasPrefix("node/") else { return nil }
         let name = subject.dropFirst("node/".count)
-        let members = try await connection.clusterMembers(WireClusterMembersRequest()).members
+        let members = try await connection.call(.clusterMembers).members
         guard let member = members.first(where: { $0.node == name }) else {
             if let closest = closestText(to: String(name), among: members.map(\.node)) {
                 throw CommandFailure(.notFound, "there is no node '\(name)'; did you mean '\(closest)'?")
@@ -82,7 +83,7 @@ struct AuthorityRevoke: GodwitCommand {
                     + "that has left"
             )
         }
-        let cluster = try await connection.status(WireStatusRequest()).cluster
+        let cluster = try await connection.call(.status).cluster
         return "spiffe://\(cluster)/site/\(member.site)/node/\(name)"
     }
 }
@@ -99,7 +100,7 @@ struct AuthorityRevocations: GodwitCommand {
 
     func run(in surroundings: Surroundings) async throws -> ExitStatus {
         let reply = try await options.withConnection(in: surroundings) {
-            try await $0.revocationList(WireRevocationListRequest())
+            try await $0.call(.revocationList)
         }
         try options.print(reply, in: surroundings) { $0.revocationTable(reply.revocations) }
         return .success

@@ -1,5 +1,6 @@
 import ArgumentParser
 import ControlMessages
+import Methods
 import SwiftProtobuf
 
 /// Asks ArgumentParser to complete names of jobs by asking the agent.
@@ -96,7 +97,7 @@ extension ClusterOptions {
             var told = ""
             while true {
                 try await surroundings.sleep(.seconds(3))
-                let reason = withoutStop(oneLine(try await connection.jobShow(question).job.waitsFor))
+                let reason = withoutStop(oneLine(try await connection.call(.jobShow, question).job.waitsFor))
                 guard !reason.isEmpty, reason != told else { continue }
                 told = reason
                 surroundings.diagnostics.write("\(clearing)godwit: \(text) is held up: \(reason)\n")

@@ -1,5 +1,6 @@
 import ArgumentParser
 import ControlMessages
+import Methods
 
 /// `godwit top`.
 struct TopCommand: GodwitCommand {
@@ -21,8 +22,8 @@ struct TopCommand: GodwitCommand {
         try await options.printRepeatedly(every: watching.period, in: surroundings) { connection in
             var request = WireJobListRequest()
             request.includeEnded = false
-            if wantsNodes { nodes = try await connection.nodeList(WireNodeListRequest()).nodes }
-            var reply = try await connection.jobList(request)
+            if wantsNodes { nodes = try await connection.call(.nodeList).nodes }
+            var reply = try await connection.call(.jobList, request)
             // Ties in the order of names, so that lines do not jump.
             reply.jobs.sort {
                 ($1.usageVcpus, $1.memoryBytes, $0.name, $0.id) < ($0.usageVcpus, $0.memoryBytes, $1.name, $1.id)

@@ -1,6 +1,7 @@
 import ArgumentParser
 import ClusterModel
 import ControlMessages
+import Methods
 import TLS
 
 /// `godwit ca trust`.
@@ -43,7 +44,7 @@ struct TrustAdd: GodwitCommand {
         var request = WireAuthorityAddRequest()
         (request.pem, request.site) = (pem, site ?? "")
         let question = request
-        let reply = try await options.withConnection(in: surroundings) { try await $0.authorityAdd(question) }
+        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.authorityAdd, question) }
         try options.print(reply, in: surroundings) { _ in
             let scope = reply.authority.site.isEmpty ? "every site, and users" : "nodes of site \(reply.authority.site)"
             return ["\(printable(reply.authority.subject)) is trusted from now on for \(scope)"]
@@ -64,7 +65,7 @@ struct TrustList: GodwitCommand {
 
     func run(in surroundings: Surroundings) async throws -> ExitStatus {
         let reply = try await options.withConnection(in: surroundings) {
-            try await $0.authorityList(WireAuthorityListRequest())
+            try await $0.call(.authorityList)
         }
         try options.print(reply, in: surroundings) { $0.authorityTable(reply.authorities) }
         return .success
@@ -99,7 +100,7 @@ struct TrustRemove: GodwitCommand {
         var request = WireAuthorityRemoveRequest()
         (request.fingerprint, request.force) = (fingerprint, force)
         let question = request
-        let reply = try await options.withConnection(in: surroundings) { try await $0.authorityRemove(question) }
+        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.authorityRemove, question) }
         try options.print(reply, in: surroundings) { _ in
             let nodes = reply.authority.nodes.joined(separator: ", ")
             return [

@@ -3,6 +3,7 @@ import ControlAPI
 import ControlMessages
 import Glibc
 import LinuxSystem
+import Methods
 import NIO
 import TLS
 
@@ -106,7 +107,7 @@ struct BenchmarkAgents: Sendable {
         _ = try await context.eventually("\(count) nodes that are alive", every: .milliseconds(50)) {
             () async throws -> Bool? in
             guard let client = try? await connect(0) else { return nil }
-            let active = try? await client.nodeList().nodes.count { $0.state == "alive" }
+            let active = try? await client.call(.nodeList).nodes.count { $0.state == "alive" }
             await client.close()
             return active == count ? true : nil
         }

@@ -3,6 +3,7 @@ import ControlAPI
 import ControlMessages
 import Glibc
 import LinuxSystem
+import Methods
 import NIO
 import Transport
 
@@ -72,7 +73,7 @@ struct GodwitStore: ConsensusSide {
     func connect(_ member: Int) async throws -> any DurableWriter { Writer(client: try await agents.connect(member)) }
 
     func leaderOfAll() async throws -> Int? {
-        let reply = try await ask(0) { try await $0.clusterVoters() }
+        let reply = try await ask(0) { try await $0.call(.clusterVoters) }
         let voters = reply.members.filter { $0.role != "learner" }
         guard voters.count == Self.memberCount, let leader = agents.number(of: reply.leader) else { return nil }
         // A view may be an agent's own, when it knows of no leader.
@@ -80,13 +81,13 @@ struct GodwitStore: ConsensusSide {
             voters.allSatisfy({ (0..<1).contains($0.lastContactSeconds) && $0.matchIndex >= reply.commitIndex })
         else { return nil }
         for member in 0..<Self.memberCount {
-            guard try await ask(member, { try await $0.status() }).leader == reply.leader else { return nil }
+            guard try await ask(member, { try await $0.call(.status) }).leader == reply.leader else { return nil }
         }
         return leader
     }
 
     func keys() async throws -> Set<String> {
-        let list = try await ask(0) { try await $0.revocationList() }
+        let list = try await ask(0) { try await $0.call(.revocationList) }
         return Set(list.revocations.map { String($0.identity.dropFirst(Self.prefix.count)) })
     }
 

@@ -1,6 +1,7 @@
 import ControlAPI
 import ControlMessages
 import FoundationEssentials
+import Methods
 import Transport
 
 /// Somebody with a connection to an agent, who submits jobs and asks about them.
@@ -26,13 +27,13 @@ extension JobClient {
             """.utf8
         )
         request.allowInfeasible = true
-        return try await client.jobSubmit(request).id
+        return try await client.call(.jobSubmit, request).id
     }
 
     func summary(_ job: String) async throws -> WireJobSummary {
         var request = WireJobShowRequest()
         request.job.nameOrID = job
-        return try await client.jobShow(request).job
+        return try await client.call(.jobShow, request).job
     }
 
     /// Waits until a job's container runs.
@@ -51,14 +52,14 @@ extension JobClient {
         var request = WireJobCancelRequest()
         request.job.nameOrID = job
         request.graceSeconds = 1
-        _ = try await client.jobCancel(request)
+        _ = try await client.call(.jobCancel, request)
     }
 
     /// Takes a checkpoint of a job, which runs on.
     func checkpoint(_ job: String) async throws -> WireCheckpoint {
         var request = WireJobCheckpointRequest()
         request.job.nameOrID = job
-        return try await client.jobCheckpoint(request).checkpoint
+        return try await client.call(.jobCheckpoint, request).checkpoint
     }
 
     /// Stops a job at a checkpoint and restarts it from the store; returns the seconds from the request to restore it until it ran.
@@ -66,11 +67,11 @@ extension JobClient {
         var stop = WireJobCheckpointRequest()
         stop.job.nameOrID = job
         stop.stop = true
-        _ = try await client.jobCheckpoint(stop)
+        _ = try await client.call(.jobCheckpoint, stop)
         var request = WireJobRestoreRequest()
         request.job.nameOrID = job
         let asked = Gap.now
-        _ = try await client.jobRestore(request)
+        _ = try await client.call(.jobRestore, request)
         return try await gap("our restart", of: job, after: asked).end - asked
     }
 
@@ -84,7 +85,7 @@ extension JobClient {
         var request = WireJobLogsRequest()
         request.job.nameOrID = job
         var lines: [String] = []
-        for try await message in client.jobLogs(request) {
+        for try await message in client.stream(.jobLogs, request) {
             lines += message.lines.map { String(decoding: $0.text, as: UTF8.self) }
         }
         return lines

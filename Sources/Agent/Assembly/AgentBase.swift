@@ -1,0 +1,59 @@
+import ClusterModel
+import ClusterState
+import Logging
+import Storage
+import TLS
+
+/// What all capabilities of an agent share; opened first, since links and stores of checkpoints need the replica.
+struct AgentBase: Sendable {
+    let settings: AssemblySettings
+    let store: any StateStoring
+    let replica: Replica
+    let hub = ChangeHub()
+    let directory = PeerDirectory()
+    let refusals = PeerRefusals()
+    let raftLink = LateRaftLink()
+    let registry: MetricsRegistry
+    let metrics: AgentMetrics
+    let logger: Logger
+    let now: @Sendable () -> Timestamp
+    /// Whether this agent was the whole cluster when it started.
+    let isAlone: Bool
+
+    var node: NodeID { settings.facts.node }
+
+    /// Reads the log; `clock` counts the promises between members.
+    init(
+        _ settings: AssemblySettings,
+        store: any StateStoring,
+        registry: MetricsRegistry,
+        logger: Logger,
+        clock: @escaping @Sendable () -> ContinuousClock.Instant = { .now },
+        now: @escaping @Sendable () -> Timestamp
+    ) async throws {
+        (self.settings, self.store, self.registry, self.logger, self.now) = (settings, store, registry, logger, now)
+        metrics = AgentMetrics(registry: registry)
+        replica = try await Replica(
+            store: store,
+            link: raftLink,
+            founds: settings.seeds.isEmpty,
+            raft: settings.raft,
+            metrics: metrics,
+            logger: logger,
+            snapshotInterval: settings.snapshotInterval,
+            patience: settings.proposalPatience,
+            clock: clock
+        )
+        isAlone = await replica.isAlone
+        await replica.listen { [hub] jobs in hub.publish(jobs) }
+        directory.lineage = await replica.lineage
+        guard isAlone else { return }
+        if await replica.state.limits != settings.limits { try await replica.propose(.configure(settings.limits)) }
+        let steps = try CheckpointKeyDuty.steps(await replica.state, at: now()) { try SecureRandom.bytes($0) }
+        for case .propose(let command, let notice, let metadata) in steps {
+            if try await replica.propose(command).acceptance != nil, let notice {
+                logger.notice(notice, metadata: metadata)
+            }
+        }
+    }
+}

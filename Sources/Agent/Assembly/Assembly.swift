@@ -1,0 +1,81 @@
+import ClusterModel
+import ClusterState
+import ServiceLifecycle
+
+/// An agent, put together from its capabilities: `godwitd run` and the clusters of the tests both get theirs here.
+struct Assembly: Sendable {
+    /// In the order in which their services start.
+    let capabilities: [Capability]
+    let leader: LeaderLoop
+    let routes: RouteTable
+    /// Answers everything that arrives at the agent's port.
+    let handler: RoutingHandler
+    let gate: StartingGate
+    let fence: LeaderFence
+    let keeper: CopyKeeper
+    let controller: NodeController
+    let cluster: ClusterNode
+    let departure: DepartureService
+    let trust: TrustService?
+    let control: ControlService
+
+    /// Makes the parts; none of their services runs yet.
+    ///
+    /// An agent that is alone takes over its containers here and lets users in. One among others has to find them first.
+    init(_ base: AgentBase, _ boundaries: Boundaries) async throws {
+        let (parts, settings) = (Parts(base, boundaries), base.settings)
+        let desk = MigrationDesk(bytesPerSecond: settings.rates.migrations.rawValue, facts: boundaries.migrationFacts)
+        fence = await parts.fence()
+        keeper = parts.keeper()
+        controller = parts.controller(keeper, desk, fence)
+        let gossip = parts.gossip(controller)
+        let reign = parts.reign(gossip)
+        cluster = parts.cluster(reign, fence, gossip, keeper)
+        departure = parts.departure()
+        trust = parts.trust()
+
+        let listed: [Capability?] = [
+            .jobs(controller: controller),
+            .migrations(desk: desk),
+            .copies(keeper: keeper, sender: parts.sender()),
+            .cluster(cluster, departure: departure, voters: settings.voters, refusals: base.refusals),
+            .gossip(gossip),
+            parts.upkeep(),
+            trust.map(parts.certificates),
+        ]
+        let others = listed.compactMap(\.self)
+        control = parts.control(controller, reign, gossip, departure, keeper, reportingOn: others)
+        capabilities = others + [.control(control)]
+
+        leader = LeaderLoop(
+            capabilities.flatMap(\.duties),
+            reign: reign,
+            replica: base.replica,
+            hub: base.hub,
+            logger: base.logger
+        )
+        gate = StartingGate { base.refusals.problems }
+        routes = RouteTable(
+            capabilities.flatMap(\.routes),
+            directory: base.directory,
+            gate: gate,
+            metrics: base.metrics
+        )
+        handler = RoutingHandler(
+            node: base.node,
+            routes: routes,
+            link: boundaries.link,
+            routing: cluster,
+            leaderPatience: settings.leaderPatience
+        )
+        base.raftLink.connect(
+            PeerRaftLink(peers: boundaries.link) { [directory = base.directory] in directory.node(of: $0) }
+        )
+        guard base.isAlone else { return }
+        try await controller.open()
+        gate.open()
+    }
+
+    /// Everything that runs, in the order of starting; the leader stops before what it decides for.
+    var services: [any Service] { capabilities.flatMap(\.services) + [leader] }
+}

@@ -1,0 +1,34 @@
+import AgentConfiguration
+import ClusterModel
+import ClusterState
+import Placement
+import QoS
+import Raft
+
+/// What the configuration and the machine mean to the parts of an agent.
+struct AssemblySettings: Sendable {
+    var facts: NodeFacts
+    /// Agents to join through; without any, an empty log founds a cluster.
+    var seeds: [PeerAddress]
+    var controller: NodeControllerSettings
+    var raft = RaftConfiguration()
+    /// Entries of the log between two snapshots.
+    var snapshotInterval = 2000
+    /// How long a change may take before its fate is called unknown.
+    var proposalPatience = Duration.seconds(15)
+    /// How long a call waits for a leader.
+    var leaderPatience = Duration.seconds(2)
+    /// In force when the agent starts alone; a cluster keeps the limits that it has.
+    var limits = StateLimits()
+    var fencing = FencingConfiguration()
+    var voters = VoterPlan()
+    var mayVote = true
+    var policy = QoS::QoSConfiguration()
+    var copies = CopySettings()
+    /// What copies and moves may send in a second; zero is no bound.
+    var rates = (copies: ByteCount.zero, migrations: ByteCount.zero)
+    var gossip = GossipConfiguration.Profile.lan
+    var platform: NodePlatform?
+    /// The folder of the authority with which this agent renews certificates; nil on most agents.
+    var issuerFolder: String?
+}

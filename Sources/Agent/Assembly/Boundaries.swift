@@ -1,0 +1,20 @@
+import ClusterModel
+import NIO
+import TLS
+
+/// Where an agent touches its machine and the network; the tests put twins here.
+struct Boundaries: Sendable {
+    var host: any ContainerHost
+    var output: any LogSource
+    var images: any CheckpointStore
+    var link: any PeerLink
+    var lease: LeaseFile
+    var monitor: ResourceMonitor
+    var group: any EventLoopGroup
+    /// Whether the disk of the checkpoints is mounted.
+    var hasCheckpointDisk: @Sendable () -> Bool = { true }
+    /// What is known of a job's container before it is dumped.
+    var migrationFacts: @Sendable (JobID) -> MigrationFacts = { _ in MigrationFacts() }
+    /// The certificates and the connections that they vouch for; nil on a network in memory, which has neither.
+    var tls: (context: ReloadableTLSContext, server: LateServer, peers: PeerConnections)?
+}

@@ -1,0 +1,17 @@
+import ServiceLifecycle
+
+extension Capability {
+    /// Places jobs, and runs those of this node to their deadlines.
+    static func jobs(controller: NodeController) -> Capability {
+        Capability("jobs", duties: [PlacementDuty()], services: [ControllerService(controller: controller)])
+    }
+}
+
+/// Runs the node controller until the agent stops; containers go on.
+struct ControllerService: Service {
+    let controller: NodeController
+
+    func run() async throws {
+        await cancelWhenGracefulShutdown { await controller.run() }
+    }
+}

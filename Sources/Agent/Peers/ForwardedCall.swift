@@ -1,0 +1,62 @@
+import ClusterModel
+import ControlMessages
+import FoundationEssentials
+import Methods
+import NIO
+import SwiftProtobuf
+import TLS
+import Transport
+
+/// A call that is passed on for whoever asked.
+struct ForwardedCall: Sendable {
+    /// What the receiver must be to answer it.
+    enum Target: Sendable, Equatable {
+        /// The leader; another one refuses without having begun.
+        case leader
+        /// The node that has what the call is about; it answers itself.
+        case holder
+    }
+
+    /// The original request, with the identity of whoever asked.
+    var request: RPCRequest
+    /// That of the original method.
+    var flow: MethodFlow
+    var target: Target
+    /// When whoever asked stops waiting.
+    var deadline: ContinuousClock.Instant?
+}
+
+extension ForwardedCall {
+    /// The call as it travels; its time limit is that of the carrying call.
+    var wire: WireForwardRequest {
+        .with { forward in
+            forward.method = UInt32(request.method.rawValue)
+            forward.payload = Data(request.payload.readableBytesView)
+            forward.identity = request.peer.uri
+            forward.organizationalUnit = request.peer.organizationalUnit
+            forward.target = target == .leader ? .leader : .holder
+        }
+    }
+}
+
+extension Method<WireForwardRequest, Google_Protobuf_Empty> {
+    /// Carries a call to the agent that can answer it; the replies are those of the method that it carries.
+    static let forward = Self(.forward, place: .here, right: .node)
+}
+
+extension PeerLink {
+    /// Passes a call on to a node and its answer on to `sink`, message by message.
+    ///
+    /// Cancelling the task cancels the call there.
+    func forward(_ forwarded: ForwardedCall, to node: NodeID, answering sink: any RPCSink) async throws {
+        let (method, payload, deadline) = (
+            Method.forward.facts, ByteBuffer(message: forwarded.wire), forwarded.deadline
+        )
+        if forwarded.flow == .once {
+            return sink.reply(try await call(method, payload: payload, on: node, until: deadline))
+        }
+        try await stream(method, payload: payload, from: node, connectingWithin: nil, until: deadline) {
+            try await sink.send($0)
+        }
+    }
+}

@@ -1,0 +1,144 @@
+import AgentConfiguration
+import ClusterModel
+import LinuxSystem
+import Logging
+import NIO
+import ServiceLifecycle
+import TLS
+import Transport
+import UnixSignals
+
+/// An agent on a real machine: the assembly behind a port, with signals and the service manager.
+struct SystemAgent: Sendable {
+    private let configuration: AgentConfiguration
+    private let base: AgentBase
+    private let group: any EventLoopGroup
+    private let peers: PeerConnections
+    private let assembly: Assembly
+    private let server: RPCServer
+
+    init(
+        _ configuration: AgentConfiguration,
+        _ base: AgentBase,
+        host: SystemContainerHost,
+        monitor: ResourceMonitor,
+        group: any EventLoopGroup
+    ) async throws {
+        (self.configuration, self.base, self.group) = (configuration, base, group)
+        let images = try AgentProgram.checkpointStore(configuration, base.replica)
+        let tls = try ReloadableTLSContext(path: configuration.identity.bundle)
+        peers = PeerConnections(
+            node: base.node,
+            member: base.replica.member,
+            address: nil,
+            directory: base.directory,
+            software: "godwitd \(productVersion)",
+            group: group,
+            generator: SeededGenerator(seed: .random(in: .min ... .max)),
+            tls: { tls.client },
+            observe: { event in
+                base.refusals.note(event)
+                AgentProgram.log(event, base.logger)
+            }
+        )
+        let lateServer = LateServer()
+        let boundaries = Boundaries(
+            host: host,
+            output: host,
+            images: images,
+            link: peers,
+            lease: LeaseFile(configuration),
+            monitor: monitor,
+            group: group,
+            hasCheckpointDisk: { images.disk.absence() == nil },
+            migrationFacts: { host.migrationFacts(of: $0) },
+            tls: (tls, lateServer, peers)
+        )
+        assembly = try await Assembly(base, boundaries)
+        server = RPCServer(
+            configuration: AgentProgram.serverConfiguration(
+                configuration,
+                handler: assembly.handler,
+                logger: base.logger
+            ),
+            tls: tls.server,
+            group: group,
+            handler: assembly.handler
+        )
+        lateServer.connect(server)
+    }
+
+    /// Listens, finds its cluster and works until it is told to stop; says why if its node has left for good.
+    func run() async throws -> String? {
+        let address = try await server.start(host: configuration.listen.address, port: configuration.listen.port)
+        let reachable = try AgentProgram.advertisedAddress(
+            configuration,
+            port: address.port ?? configuration.listen.port
+        )
+        assembly.cluster.isReached(at: reachable)
+        let intake = Task(name: "cluster.intake") { await assembly.cluster.takeIn() }
+        defer { intake.cancel() }
+        let (node, cluster) = (base.node, base.settings.facts.cluster)
+        let notifier = NotifierService(ServiceNotifier(), logger: base.logger) {
+            let place = "node \(node) of cluster \(cluster) answers on \(reachable.text())"
+            return await base.replica.status.awaited(from: base.settings.seeds).map { "waits for \($0); \(place)" }
+                ?? place
+        }
+        if try await enter(telling: notifier) {
+            let running = ServiceGroup(
+                services: services + [notifier],
+                gracefulShutdownSignals: [.sigterm, .sigint],
+                logger: base.logger
+            )
+            base.logger.notice(
+                "agent.ready",
+                metadata: [
+                    "node": "\(node)", "cluster": "\(cluster)", "address": "\(address)", "version": "\(productVersion)",
+                ]
+            )
+            assembly.departure.onEnd { Task(name: "agent.end") { await running.triggerGracefulShutdown() } }
+            try await running.run()
+        } else {
+            await server.shutdown(grace: .zero)
+        }
+        await base.replica.close()
+        await peers.shutdown()
+        return assembly.departure.reason
+    }
+
+    /// Finds the other agents, takes over the node's containers and lets users in; false when the node was removed meanwhile.
+    private func enter(telling notifier: NotifierService) async throws -> Bool {
+        if base.isAlone { return true }
+        let waiting = Task(name: "service.notify") { await notifier.tellWaiting() }
+        // One whose certificate has expired is let in as soon as it has the next.
+        let trusting = Task(name: "cluster.trust") { await assembly.trust?.watch() }
+        defer {
+            waiting.cancel()
+            trusting.cancel()
+        }
+        let isMember = try await assembly.departure.begin {
+            try await assembly.cluster.enter(within: configuration.cluster.partitionTimeout)
+            try await assembly.controller.open()
+        }
+        if isMember { assembly.gate.open() }
+        return isMember
+    }
+
+    /// The last of these is the first to stop.
+    private var services: [any Service] {
+        var services = assembly.services
+        services.append(
+            ControlServerService(server: server, grace: configuration.shutdown.grace, replica: base.replica)
+        )
+        services.append(LeadershipService(replica: base.replica))
+        guard configuration.metrics.isEnabled else { return services }
+        let metrics = MetricsService(
+            host: configuration.metrics.address,
+            port: configuration.metrics.port,
+            group: group,
+            registry: base.registry,
+            problems: { await assembly.control.problems() }
+        )
+        return services + [metrics]
+    }
+}

@@ -1,0 +1,53 @@
+package import ControlMessages
+import TLS
+
+extension Method<WireCheckpointListRequest, WireCheckpointListReply> {
+    /// The checkpoints of one job, or of all.
+    package static let checkpointList = Self(
+        .checkpointList,
+        place: .leaderElseHere,
+        right: .user(.read),
+        repeated: { $0 }
+    )
+}
+
+extension Method<WireCheckpointShowRequest, WireCheckpointShowReply> {
+    /// One checkpoint of a job, and who has it.
+    package static let checkpointShow = Self(
+        .checkpointShow,
+        place: .leaderElseHere,
+        right: .user(.read),
+        repeated: { $0 }
+    )
+}
+
+extension Method<WireCheckpointVerifyRequest, WireCheckpointVerifyReply> {
+    /// Has every copy of a checkpoint read; the agent that is asked asks the holders.
+    package static let checkpointVerify = Self(.checkpointVerify, place: .here, right: .user(.submit), flow: .replies)
+}
+
+extension Method<WireCheckpointExportRequest, WireCheckpointExportReply> {
+    /// A checkpoint as a tar.
+    package static let checkpointExport = Self(
+        .checkpointExport,
+        place: .checkpointHolder,
+        right: .user(.submit),
+        flow: .replies,
+        subject: { MethodSubject($0.job.nameOrID, generation: $0.generation) }
+    )
+}
+
+extension Method<WireCheckpointImportRequest, WireCheckpointImportReply> {
+    /// One piece of a tar; all go to one agent, and with the last every region is checked, sealed and written.
+    package static let checkpointImport = Self(
+        .checkpointImport,
+        place: .here,
+        right: .user(.submit),
+        timeout: { $0.isLast ? .forMemory : .seconds(30) }
+    )
+}
+
+extension Method<WireCheckpointRemoveRequest, WireCheckpointRemoveReply> {
+    /// Removes a checkpoint from all nodes.
+    package static let checkpointRemove = Self(.checkpointRemove, place: .leader, right: .user(.submit))
+}

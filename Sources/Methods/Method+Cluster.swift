@@ -1,0 +1,38 @@
+package import ControlMessages
+import TLS
+
+extension Method<WireEchoRequest, WireEchoReply> {
+    /// Sends bytes and gets them back; the cheapest way to know that an agent is well.
+    package static let echo = Self(.echo, place: .here, right: .user(.read))
+}
+
+extension Method<WireStatusRequest, WireStatusReply> {
+    /// How the cluster is, in a few numbers.
+    package static let status = Self(.status, place: .here, right: .user(.read))
+}
+
+extension Method<WireClusterMembersRequest, WireClusterMembersReply> {
+    /// All nodes as the replicated state, consensus and gossip see them.
+    package static let clusterMembers = Self(.clusterMembers, place: .here, right: .user(.read), repeated: { $0 })
+}
+
+extension Method<WireClusterVotersRequest, WireClusterVotersReply> {
+    /// Who votes, who leads, and how far each is.
+    package static let clusterVoters = Self(
+        .clusterVoters,
+        place: .leaderElseHere,
+        right: .user(.read),
+        repeated: { $0 }
+    )
+}
+
+extension Method<WireClusterEventsRequest, WireClusterEventsReply> {
+    /// What happened to the cluster, oldest first.
+    package static let clusterEvents = Self(
+        .clusterEvents,
+        place: .here,
+        right: .user(.read),
+        flow: .replies,
+        isEndless: { $0.follow }
+    )
+}

@@ -1,0 +1,123 @@
+package import ControlMessages
+import TLS
+
+extension Method<WireJobSubmitRequest, WireJobSubmitReply> {
+    /// Submits a job.
+    package static let jobSubmit = Self(.jobSubmit, place: .leader, right: .user(.submit), repeated: { $0.withKey })
+}
+
+extension Method<WireJobPlanRequest, WireJobPlanReply> {
+    /// Says what would become of a job, without submitting it.
+    package static let jobPlan = Self(.jobPlan, place: .leader, right: .user(.read), repeated: { $0 })
+}
+
+extension Method<WireJobListRequest, WireJobListReply> {
+    /// Jobs, newest last.
+    package static let jobList = Self(.jobList, place: .leaderElseHere, right: .user(.read), repeated: { $0 })
+}
+
+extension Method<WireJobShowRequest, WireJobShowReply> {
+    /// Everything about one job; what it uses is known only where it runs.
+    package static let jobShow = Self(
+        .jobShow,
+        place: .jobsNode(elseHere: true),
+        right: .user(.read),
+        subject: { MethodSubject($0.job.nameOrID) },
+        repeated: { $0 }
+    )
+}
+
+extension Method<WireJobWatchRequest, WireJobWatchReply> {
+    /// Follows one job, or all, until the caller stops reading.
+    package static let jobWatch = Self(
+        .jobWatch,
+        place: .jobsNode(elseHere: true),
+        right: .user(.read),
+        flow: .replies,
+        subject: { MethodSubject($0.job.nameOrID) },
+        isEndless: { _ in true }
+    )
+}
+
+extension Method<WireJobExplainRequest, WireJobExplainReply> {
+    /// A job's story: its decisions and samples.
+    package static let jobExplain = Self(
+        .jobExplain,
+        place: .jobsNode(elseHere: true),
+        right: .user(.read),
+        subject: { MethodSubject($0.job.nameOrID) },
+        repeated: { $0 }
+    )
+}
+
+extension Method<WireJobLogsRequest, WireJobLogsReply> {
+    /// A job's output; what it wrote on other nodes can be had while its own is away.
+    package static let jobLogs = Self(
+        .jobLogs,
+        place: .jobsNode(elseHere: true),
+        right: .user(.read),
+        flow: .replies,
+        subject: { MethodSubject($0.job.nameOrID) },
+        isEndless: { $0.follow }
+    )
+}
+
+extension Method<WireJobCheckpointRequest, WireJobCheckpointReply> {
+    /// Takes a checkpoint now.
+    package static let jobCheckpoint = Self(
+        .jobCheckpoint,
+        place: .leader,
+        right: .user(.submit),
+        timeout: { _ in .forMemory }
+    )
+}
+
+extension Method<WireJobRestoreRequest, WireJobRestoreReply> {
+    /// Restores a job from a checkpoint.
+    package static let jobRestore = Self(
+        .jobRestore,
+        place: .leader,
+        right: .user(.submit),
+        timeout: { _ in .forMemory }
+    )
+}
+
+extension Method<WireJobResizeRequest, WireJobResizeReply> {
+    /// Changes what a job may use; only its node can do that at once.
+    package static let jobResize = Self(
+        .jobResize,
+        place: .jobsNode(elseHere: false),
+        right: .user(.submit),
+        subject: { MethodSubject($0.job.nameOrID) }
+    )
+}
+
+extension Method<WireJobMigrateRequest, WireJobMigrateReply> {
+    /// Moves a running job to another node.
+    package static let jobMigrate = Self(
+        .jobMigrate,
+        place: .leader,
+        right: .user(.submit),
+        timeout: { _ in .forMemory }
+    )
+}
+
+extension Method<WireJobCancelRequest, WireJobCancelReply> {
+    /// Ends a job; answered when it has ended, which may take all of its grace.
+    package static let jobCancel = Self(
+        .jobCancel,
+        place: .leader,
+        right: .user(.submit),
+        timeout: { .seconds(30) + .seconds($0.graceSeconds > 0 ? min($0.graceSeconds, 86_400) : 10) }
+    )
+}
+
+extension WireJobSubmitRequest {
+    /// The submission with a key, by which the cluster knows it again (`Submission.idempotencyKey`).
+    fileprivate var withKey: Self {
+        guard idempotencyKey.isEmpty else { return self }
+        var submission = self
+        submission.idempotencyKey = "agent-" + String(UInt128.random(in: .min ... .max), radix: 16)
+        return submission
+    }
+}

@@ -1,0 +1,47 @@
+package import ControlMessages
+import TLS
+
+extension Method<WireKeyringListRequest, WireKeyringListReply> {
+    /// The keys that gossip is sealed with, without their secrets.
+    package static let keyringList = Self(.keyringList, place: .leaderElseHere, right: .user(.admin), repeated: { $0 })
+}
+
+extension Method<WireKeyringRotateRequest, WireKeyringRotateReply> {
+    /// Makes a new key for gossip and retires the oldest.
+    package static let keyringRotate = Self(.keyringRotate, place: .leader, right: .user(.admin))
+}
+
+extension Method<WireCertificateRevokeRequest, WireCertificateRevokeReply> {
+    /// Refuses certificates from now on, everywhere.
+    package static let certificateRevoke = Self(
+        .certificateRevoke,
+        place: .leader,
+        right: .user(.admin),
+        repeated: { $0 }
+    )
+}
+
+extension Method<WireRevocationListRequest, WireRevocationListReply> {
+    /// What is refused although its authority vouches for it.
+    package static let revocationList = Self(
+        .revocationList,
+        place: .leaderElseHere,
+        right: .user(.read),
+        repeated: { $0 }
+    )
+}
+
+extension Method<WireAuthorityAddRequest, WireAuthorityAddReply> {
+    /// Trusts an authority besides those in the agents' identity files.
+    package static let authorityAdd = Self(.authorityAdd, place: .leader, right: .user(.admin))
+}
+
+extension Method<WireAuthorityRemoveRequest, WireAuthorityRemoveReply> {
+    /// Trusts an authority no longer, and shuts out whom it vouches for.
+    package static let authorityRemove = Self(.authorityRemove, place: .leader, right: .user(.admin))
+}
+
+extension Method<WireAuthorityListRequest, WireAuthorityListReply> {
+    /// Every authority that is trusted.
+    package static let authorityList = Self(.authorityList, place: .leaderElseHere, right: .user(.read))
+}

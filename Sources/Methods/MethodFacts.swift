@@ -1,0 +1,79 @@
+package import ControlMessages
+package import TLS
+package import Transport
+
+/// A ``Method`` without the types of its messages, for those who handle all methods alike.
+package struct MethodFacts: Sendable {
+    package let number: WireMethod
+    package let place: MethodPlace
+    package let right: MethodRight
+    package let flow: MethodFlow
+    package let lane: MethodLane
+    /// The version of the state that all nodes must know; nil when any will do.
+    package let since: Int?
+    /// The job or node that a request names.
+    package let subject: @Sendable (RPCRequest) -> MethodSubject
+    /// A request as it may be asked twice with the effect of once; nil when twice could do harm.
+    package let repeated: @Sendable (RPCRequest) -> RPCRequest?
+    /// Whether a request is answered for as long as somebody listens.
+    package let isEndless: @Sendable (RPCRequest) -> Bool
+}
+
+/// Where in the cluster a method is answered.
+package enum MethodPlace: Sendable, Equatable {
+    /// By whichever agent is asked.
+    case here
+    /// By the leader and by nobody else: what changes the cluster.
+    case leader
+    /// By the leader, so that everybody sees what was changed before; without one by whichever agent is asked, from what it has.
+    case leaderElseHere
+    /// By the node that holds the job that the request names, because what it asks for is only there.
+    ///
+    /// A job that no node holds is for the leader. `elseHere`: when that node cannot be reached, the agent that was asked answers from what
+    /// it has, instead of failing.
+    case jobsNode(elseHere: Bool)
+    /// By a node that has the files of the checkpoint that the request names: it alone can read them.
+    case checkpointHolder
+    /// By the node that the request names; `elseHere`: when it cannot be reached, by the agent that was asked.
+    case namedNode(elseHere: Bool)
+}
+
+/// Who may call a method.
+package enum MethodRight: Sendable, Equatable {
+    /// Users with at least this right, and nodes.
+    case user(UserRight)
+    /// Agents only, with the certificate of a node.
+    case node
+}
+
+/// How many messages a call has.
+package enum MethodFlow: Sendable, Equatable {
+    /// One request and one reply.
+    case once
+    /// One request and any number of replies.
+    case replies
+}
+
+/// What a connection between two agents carries.
+///
+/// Several connections, because a follower that reads a long log for a user must not make Raft wait, and a checkpoint neither of them.
+package enum MethodLane: Sendable, Hashable, CaseIterable {
+    /// What agents ask for themselves.
+    case cluster
+    /// What they pass on for users.
+    case users
+    /// Copies of checkpoints.
+    case copies
+    /// Jobs that stand still until they have moved.
+    case migrations
+}
+
+/// What a request is about.
+package struct MethodSubject: Sendable, Equatable {
+    /// A node's name, or a job's name or id; empty when the request names none.
+    package var name: String
+    /// A checkpoint of the job; 0 is the newest good one.
+    package var generation: UInt32
+
+    package init(_ name: String, generation: UInt32 = 0) { (self.name, self.generation) = (name, generation) }
+}

@@ -1,0 +1,66 @@
+package import NIO
+package import SwiftProtobuf
+package import Transport
+
+/// A method and what answers it.
+package struct Route: Sendable {
+    /// Throws when a request is of another history of the cluster than the agent's.
+    package typealias LineageCheck = (UInt64) throws -> Void
+
+    package let method: MethodFacts
+    /// Reads the request and answers it.
+    package let answer: @Sendable (RPCCall, LineageCheck) async throws -> Void
+    /// The same on the event loop; nil for a route that needs a task.
+    package var atOnce: (@Sendable (RPCRequest, LineageCheck) throws -> ByteBuffer)?
+    /// Whether what `atOnce` gave may wait for other answers that leave with it.
+    package var mayWait: @Sendable (RPCRequest) -> Bool = { _ in false }
+}
+
+extension Route {
+    /// Answers with one reply.
+    package init<Request, Reply>(
+        _ method: Method<Request, Reply>,
+        _ answer: @escaping @Sendable (Request, RPCCall) async throws -> Reply
+    ) {
+        precondition(method.facts.flow == .once, "\(method.facts.number) is declared as a stream")
+        self.method = method.facts
+        self.answer = { call, check in call.reply(try await answer(method.read(call.request, check), call)) }
+    }
+
+    /// Answers with any number of replies; returning ends the stream.
+    package init<Request, Reply>(
+        streaming method: Method<Request, Reply>,
+        _ answer: @escaping @Sendable (Request, Replies<Reply>) async throws -> Void
+    ) {
+        precondition(method.facts.flow == .replies, "\(method.facts.number) is not declared as a stream of replies")
+        self.method = method.facts
+        self.answer = { call, check in try await answer(method.read(call.request, check), Replies(call: call)) }
+    }
+
+    /// Answers on the event loop, in the order of arrival.
+    ///
+    /// `answer` must take microseconds. When it throws it must have changed nothing: it is called once more, from a task, to tell the caller.
+    package init<Request, Reply>(
+        atOnce method: Method<Request, Reply>,
+        _ answer: @escaping @Sendable (Request, RPCRequest) throws -> Reply
+    ) {
+        self.init(method) { try answer($0, $1.request) }
+        atOnce = { request, check in ByteBuffer(message: try answer(method.read(request, check), request)) }
+    }
+}
+
+/// Where the replies of a streamed call go.
+package struct Replies<Reply: Message>: Sendable {
+    package let call: RPCCall
+
+    /// Returns when the caller has room for the reply; throws `CancellationError` when nobody reads any more.
+    package func send(_ reply: Reply) async throws { try await call.send(reply) }
+}
+
+extension Method {
+    fileprivate func read(_ request: RPCRequest, _ check: Route.LineageCheck) throws -> Request {
+        let message: Request = try request.decode()
+        if let lineage { try check(message[keyPath: lineage.path]) }
+        return message
+    }
+}
