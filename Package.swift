@@ -75,26 +75,96 @@ let package = Package(
         ),
         .target(name: "GPU", dependencies: ["CNVML", "LinuxSystem", "ResourceSamples", "ClusterModel"]),
 
-        // MARK: Agent
+        // MARK: What capabilities are made of
         .target(name: "Methods", dependencies: ["TLS", "ControlMessages", "Transport", nio, protobuf]),
+        .target(name: "Telemetry", dependencies: ["ClusterModel", http, lifecycle, logging, metrics, nio]),
+        .target(
+            name: "Replication",
+            dependencies: [
+                "ClusterModel", "ClusterState", "Raft", "Transport", "Storage", "Telemetry", logging, metrics,
+            ]
+        ),
+        .target(
+            name: "Capabilities",
+            dependencies: ["ClusterModel", "ClusterState", "Raft", "TLS", "Methods", "Replication", lifecycle, logging]
+        ),
+        .target(
+            name: "Peers",
+            dependencies: [
+                "ClusterModel", "ClusterState", "Raft", "AgentConfiguration", "TLS", "ControlMessages", "Transport",
+                "Storage", "Containers", "Methods", "Telemetry", "Replication", "Capabilities", metrics, nio, protobuf,
+            ]
+        ),
+
+        // MARK: Capabilities
+        .target(
+            name: "Gossip",
+            dependencies: [
+                "ClusterModel", "WireFormat", "ClusterState", "SWIM", "ResourceSamples", "AgentConfiguration", "TLS",
+                "ControlMessages", "Transport", "Methods", "Telemetry", "Replication", "Capabilities", "Peers",
+                lifecycle, logging, metrics, nio, protobuf,
+            ]
+        ),
+        .target(
+            name: "Copies",
+            dependencies: [
+                "ClusterModel", "Checkpointing", "ClusterState", "Placement", "LinuxSystem", "ControlMessages",
+                "Transport", "ImageStore", "Methods", "Telemetry", "Replication", "Capabilities", "Peers", lifecycle,
+                logging, metrics, protobuf,
+            ]
+        ),
+        .target(
+            name: "Jobs",
+            dependencies: [
+                "ClusterModel", "QoS", "Checkpointing", "ClusterState", "Placement", "ResourceSamples",
+                "AgentConfiguration", "LinuxSystem", "ControlMessages", "Transport", "Storage", "Containers",
+                "ImageStore", "GPU", "Methods", "Telemetry", "Replication", "Capabilities", "Peers", "Copies",
+                lifecycle, logging, metrics, protobuf,
+            ]
+        ),
+        .target(
+            name: "Cluster",
+            dependencies: [
+                "ClusterModel", "ClusterState", "Placement", "Raft", "AgentConfiguration", "LinuxSystem", "TLS",
+                "Transport", "Containers", "Replication", "Capabilities", "Peers", "Gossip", "Jobs", lifecycle, logging,
+            ]
+        ),
+        .target(
+            name: "Certificates",
+            dependencies: [
+                "ClusterModel", "ClusterState", "TLS", "ControlMessages", "Transport", "Methods", "Telemetry",
+                "Replication", "Capabilities", "Peers", "Cluster", lifecycle, logging, metrics, protobuf,
+            ]
+        ),
+        .target(
+            name: "Control",
+            dependencies: [
+                "ClusterModel", "Checkpointing", "ClusterState", "Placement", "SWIM", "Raft", "ResourceSamples",
+                "LinuxSystem", "TLS", "ControlMessages", "Transport", "Storage", "ImageStore", "GPU", "Methods",
+                "Telemetry", "Replication", "Capabilities", "Peers", "Gossip", "Copies", "Jobs", "Cluster",
+                "Certificates", lifecycle, logging, metrics, nio, protobuf, yams,
+            ]
+        ),
+
+        // MARK: Agent and client
         .target(
             name: "Agent",
             dependencies: [
-                "ClusterModel", "QoS", "Checkpointing", "ClusterState", "Placement", "ResourceSamples",
-                "AgentConfiguration", "LinuxSystem", "TLS", "ControlMessages", "Transport", "Storage",
-                "Containers", "ImageStore", "GPU", "Raft", "SWIM", "WireFormat", "Methods",
-                http, lifecycle, logging, metrics, nio, protobuf, unixSignals, yams,
+                "ClusterModel", "QoS", "ClusterState", "Placement", "Raft", "ResourceSamples", "AgentConfiguration",
+                "LinuxSystem", "TLS", "Transport", "Storage", "Containers", "ImageStore", "GPU", "Telemetry",
+                "Replication", "Capabilities", "Peers", "Gossip", "Copies", "Jobs", "Cluster", "Certificates",
+                "Control", lifecycle, logging, metrics, nio, unixSignals,
             ]
         ),
         .target(
             name: "ControlAPI",
-            dependencies: ["Methods", "TLS", "ControlMessages", "Transport", nio, protobuf]
+            dependencies: ["TLS", "ControlMessages", "Transport", "Methods", nio, protobuf]
         ),
 
         // MARK: Programs
         .executableTarget(
             name: "godwitd",
-            dependencies: ["Agent", "AgentConfiguration", "ClusterModel", argumentParser]
+            dependencies: ["ClusterModel", "AgentConfiguration", "Agent", argumentParser]
         ),
         .executableTarget(
             name: "godwit",
@@ -187,11 +257,11 @@ let package = Package(
         .testTarget(
             name: "AgentTests",
             dependencies: [
-                "Agent", "AgentConfiguration", "Checkpointing", "ClusterModel", "ClusterState", "Containers",
-                "ControlAPI", "ControlMessages", "Methods", "GPU", "ImageStore", "LinuxSystem", "Placement", "QoS",
-                "Raft",
-                "ResourceSamples",
-                "Storage", "SWIM", "TLS", "Transport", logging, metrics, nio, protobuf,
+                "ClusterModel", "QoS", "Checkpointing", "ClusterState", "Placement", "SWIM", "Raft", "ResourceSamples",
+                "AgentConfiguration", "LinuxSystem", "TLS", "ControlMessages", "Transport", "Storage", "Containers",
+                "ImageStore", "GPU", "Methods", "Telemetry", "Replication", "Capabilities", "Peers", "Gossip", "Copies",
+                "Jobs", "Cluster", "Certificates", "Control", "Agent", "ControlAPI", lifecycle, logging, metrics, nio,
+                protobuf,
             ]
         ),
         .testTarget(

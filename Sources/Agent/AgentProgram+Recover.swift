@@ -5,6 +5,7 @@ import Glibc
 import LinuxSystem
 import NIO
 import Raft
+import Replication
 import Storage
 import Transport
 

@@ -1,19 +1,19 @@
 import AgentConfiguration
+import Capabilities
+import Cluster
 import ClusterModel
-import ClusterState
 import Containers
+import Control
 import GPU
+import Jobs
 import LinuxSystem
 import Logging
 import Metrics
 import NIO
-import Placement
 import ResourceSamples
-import ServiceLifecycle
 import Storage
 import TLS
-import Transport
-import UnixSignals
+import Telemetry
 
 // `godwitd run`: opens what the machine has, and runs the assembled agent on it.
 extension AgentProgram {
@@ -52,7 +52,7 @@ extension AgentProgram {
                 metadata: ["capability": "\(report.name)", "cost": "\(report.cost)", "remedy": "\(report.remedy)"]
             )
         }
-        let facts = NodeFacts(
+        let facts = OwnNode(
             cluster: cluster,
             site: site,
             node: node,

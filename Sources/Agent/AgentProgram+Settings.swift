@@ -1,11 +1,17 @@
 import AgentConfiguration
+import Capabilities
+import Cluster
 import ClusterModel
 import ClusterState
+import Copies
 import ImageStore
+import Jobs
 import LinuxSystem
 import Logging
+import Peers
 import Placement
 import QoS
+import Replication
 import ResourceSamples
 import Transport
 
@@ -13,7 +19,7 @@ import Transport
 extension AgentProgram {
     static func assemblySettings(
         _ configuration: AgentConfiguration,
-        _ facts: NodeFacts,
+        _ facts: OwnNode,
         devices: [Int],
         platform: NodePlatform?
     ) throws -> AssemblySettings {
@@ -42,7 +48,7 @@ extension AgentProgram {
 
     static func nodeSettings(
         _ configuration: AgentConfiguration,
-        _ facts: NodeFacts,
+        _ facts: OwnNode,
         devices: [Int],
         network: NodeNetwork?
     ) throws -> NodeControllerSettings {

@@ -1,20 +1,10 @@
 import AgentConfiguration
-import Checkpointing
 package import ClusterModel
-import ClusterState
 import Containers
+import Control
 import GPU
 import Glibc
-import ImageStore
 import LinuxSystem
-import Logging
-import Metrics
-import NIO
-import QoS
-import ServiceLifecycle
-import Storage
-import TLS
-import Transport
 
 /// The commands of `godwitd`.
 package enum AgentProgram {

@@ -1,5 +1,4 @@
 import ClusterModel
-import LinuxSystem
 
 /// `godwitd doctor` for people and for programs.
 enum DoctorReport {

@@ -1,9 +1,11 @@
 import AgentConfiguration
 import ClusterModel
 import ClusterState
+import Jobs
 import LinuxSystem
 import Logging
 import Raft
+import Replication
 import ServiceLifecycle
 import Storage
 import Transport

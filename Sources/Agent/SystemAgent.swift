@@ -1,10 +1,19 @@
 import AgentConfiguration
+import Capabilities
+import Certificates
+import Cluster
 import ClusterModel
+import Control
+import Copies
+import Jobs
 import LinuxSystem
 import Logging
 import NIO
+import Peers
+import Replication
 import ServiceLifecycle
 import TLS
+import Telemetry
 import Transport
 import UnixSignals
 

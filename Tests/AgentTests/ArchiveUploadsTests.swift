@@ -4,7 +4,7 @@ import ImageStore
 import Synchronization
 import Testing
 
-@testable import Agent
+@testable import Copies
 
 /// Tars that come in: in order, few at once, and none that nobody goes on with.
 struct ArchiveUploadsTests {

@@ -7,7 +7,9 @@ import Storage
 import Synchronization
 import Testing
 
-@testable import Agent
+@testable import Jobs
+@testable import Replication
+@testable import Telemetry
 
 /// One node under test: the real controller and replica between twins of disk, containers and checkpoints.
 ///

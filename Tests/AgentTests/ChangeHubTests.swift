@@ -1,7 +1,7 @@
 import ClusterModel
 import Testing
 
-@testable import Agent
+@testable import Replication
 
 /// Changes reach every subscriber; one that is slow costs a bounded amount and misses nothing.
 @Suite(.timeLimit(.minutes(5)))

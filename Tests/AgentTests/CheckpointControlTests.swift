@@ -8,7 +8,7 @@ import SwiftProtobuf
 import Testing
 import Transport
 
-@testable import Agent
+@testable import Replication
 
 /// `godwit checkpoint` among agents: any of them is asked, whoever has the files.
 @Suite(.timeLimit(.minutes(5)))

@@ -19,6 +19,15 @@ import TLS
 import Transport
 
 @testable import Agent
+@testable import Capabilities
+@testable import Cluster
+@testable import Control
+@testable import Copies
+@testable import Gossip
+@testable import Jobs
+@testable import Peers
+@testable import Replication
+@testable import Telemetry
 
 /// A cluster of agents under test: everything of an agent but containers, disks and sockets, which are twins.
 ///
@@ -212,7 +221,7 @@ final class ClusterAgent: Sendable {
         _ seeds: [PeerAddress],
         _ disk: DiskTrouble
     ) -> AssemblySettings {
-        let facts = NodeFacts(
+        let facts = OwnNode(
             cluster: ClusterID(rawValue: "flock"),
             site: SiteID(rawValue: "coast"),
             node: node,

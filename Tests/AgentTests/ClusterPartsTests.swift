@@ -13,7 +13,7 @@ import Synchronization
 import Testing
 import Transport
 
-@testable import Agent
+@testable import Cluster
 
 /// The fence: until when a node may run containers.
 @Suite(.timeLimit(.minutes(5)))

@@ -9,7 +9,9 @@ import SwiftProtobuf
 import Testing
 import Transport
 
-@testable import Agent
+@testable import Cluster
+@testable import Jobs
+@testable import Replication
 
 /// What Cluster.md promises, of agents that are whole but for containers, disks and sockets.
 @Suite(.timeLimit(.minutes(5)))

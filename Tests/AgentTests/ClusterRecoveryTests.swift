@@ -12,6 +12,9 @@ import Testing
 import Transport
 
 @testable import Agent
+@testable import Cluster
+@testable import Peers
+@testable import Replication
 
 /// After a majority of voters was lost for good, one log becomes a new cluster, and nothing of the old one is mistaken for it.
 @Suite(.timeLimit(.minutes(5)))

@@ -11,7 +11,10 @@ import Synchronization
 import TLS
 import Transport
 
-@testable import Agent
+@testable import Capabilities
+@testable import Control
+@testable import Jobs
+@testable import Peers
 
 /// The control plane of a bench, asked over TLS on the loopback by users with the three rights.
 final class ControlBench: Sendable {
@@ -27,7 +30,7 @@ final class ControlBench: Sendable {
         self.bench = bench
         let cluster = ClusterID(rawValue: "flock")
         authority = try CertificateAuthority.create(cluster: cluster, now: Self.wallClock)
-        let facts = NodeFacts(
+        let facts = OwnNode(
             cluster: cluster,
             site: SiteID(rawValue: "coast"),
             node: Bench.node,

@@ -9,7 +9,8 @@ import TLS
 import Testing
 import Transport
 
-@testable import Agent
+@testable import Control
+@testable import Replication
 
 /// What administrators do to nodes and authorities, asked over TLS.
 @Suite(.timeLimit(.minutes(5)))

@@ -7,7 +7,9 @@ import SwiftProtobuf
 import Testing
 import Transport
 
-@testable import Agent
+@testable import Capabilities
+@testable import Jobs
+@testable import Replication
 
 /// What is said of a job beforehand is what becomes of it.
 @Suite(.timeLimit(.minutes(5)))

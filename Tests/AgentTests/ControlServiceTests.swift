@@ -10,7 +10,10 @@ import TLS
 import Testing
 import Transport
 
-@testable import Agent
+@testable import Control
+@testable import Jobs
+@testable import Replication
+@testable import Telemetry
 
 /// What users may ask of an agent, and what they are told.
 @Suite(.timeLimit(.minutes(5)))
@@ -503,7 +506,7 @@ struct ControlServiceTests {
     @Test func jobsAreNotHeldAtMoreThanTheirNodeHasTogether() async throws {
         try await ControlBench.with { control in
             for name in ["one", "two"] { try await control.running(ControlBench.job(name)) }
-            let all = await control.bench.controller.settings.capacity.rawValue
+            let all = control.bench.controller.settings.capacity.rawValue
             func hold(_ name: String, at vcpus: Double) async -> RPCFailure? {
                 await control.failure {
                     _ = try await $0.call(

@@ -6,7 +6,10 @@ import LinuxSystem
 import Testing
 import Transport
 
-@testable import Agent
+@testable import Capabilities
+@testable import Copies
+@testable import Jobs
+@testable import Replication
 
 /// Checkpoints that outlive their node, among agents whose disks and containers are twins.
 @Suite(.timeLimit(.minutes(5)))

@@ -1,7 +1,7 @@
 import ClusterModel
 import Testing
 
-@testable import Agent
+@testable import Copies
 
 /// How long a node goes on trying to get a copy that no holder can give.
 final class CopyRetriesTests {

@@ -3,7 +3,7 @@ import ClusterModel
 import Synchronization
 import Testing
 
-@testable import Agent
+@testable import Copies
 
 /// Copies of a checkpoint on their way to several nodes.
 struct CopySenderTests {

@@ -7,7 +7,10 @@ import Synchronization
 import Testing
 import Transport
 
-@testable import Agent
+@testable import Cluster
+@testable import Peers
+@testable import Replication
+@testable import Telemetry
 
 /// A node that has left ends, and its machine is used again only when somebody says so.
 @Suite(.timeLimit(.minutes(5)))

@@ -2,7 +2,7 @@ import ClusterModel
 import Foundation
 import Testing
 
-@testable import Agent
+@testable import Control
 
 /// Documents of users become jobs, or every problem with its place; and jobs become documents again.
 struct DocumentShellTests {

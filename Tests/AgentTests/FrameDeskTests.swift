@@ -3,7 +3,7 @@ import Containers
 import Testing
 import Transport
 
-@testable import Agent
+@testable import Jobs
 
 /// Who gets what was held for a container that moves, and when.
 struct FrameDeskTests {

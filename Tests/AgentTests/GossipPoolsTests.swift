@@ -6,7 +6,8 @@ import Synchronization
 import Testing
 import Transport
 
-@testable import Agent
+@testable import Gossip
+@testable import Telemetry
 
 /// Agents of two sites on real UDP ports of this machine, in real time, sealed, with the settings that ship.
 @Suite(.timeLimit(.minutes(5)))

@@ -2,8 +2,6 @@ import ClusterModel
 import Storage
 import Synchronization
 
-@testable import Agent
-
 /// A store whose writes wait while the test says so.
 final class HeldStateStore: StateStoring {
     private let store: InMemoryStateStore

@@ -3,7 +3,7 @@ import ClusterModel
 import ImageStore
 import Synchronization
 
-@testable import Agent
+@testable import Copies
 
 /// Checkpoints without a disk; each generation can be damaged, and storing can be made to fail or to wait.
 final class InMemoryCheckpointStore: CheckpointStore {

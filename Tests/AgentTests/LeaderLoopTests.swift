@@ -8,7 +8,12 @@ import Synchronization
 import Testing
 import Transport
 
-@testable import Agent
+@testable import Capabilities
+@testable import Cluster
+@testable import Gossip
+@testable import Jobs
+@testable import Replication
+@testable import Telemetry
 
 /// What the leader does for all, with a clock that the test moves.
 @Suite(.timeLimit(.minutes(5)))

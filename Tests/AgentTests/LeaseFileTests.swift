@@ -5,7 +5,8 @@ import Glibc
 import LinuxSystem
 import Testing
 
-@testable import Agent
+@testable import Cluster
+@testable import Jobs
 
 /// What the agent writes is what the shims read (`FenceTests` of the containers proves that they do what it says).
 struct LeaseFileTests {

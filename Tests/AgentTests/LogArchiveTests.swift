@@ -5,7 +5,7 @@ import Foundation
 import Synchronization
 import Testing
 
-@testable import Agent
+@testable import Jobs
 
 /// The output of containers that are gone is kept, bounded, and removed with its job.
 @Suite(.timeLimit(.minutes(5)))

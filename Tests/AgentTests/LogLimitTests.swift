@@ -5,8 +5,6 @@ import SwiftProtobuf
 import Testing
 import Transport
 
-@testable import Agent
-
 /// What reading logs may cost the agent.
 @Suite struct LogLimitTests {
     @Test(.timeLimit(.minutes(5)))

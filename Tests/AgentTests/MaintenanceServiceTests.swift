@@ -3,6 +3,7 @@ import ClusterState
 import Testing
 
 @testable import Agent
+@testable import Replication
 
 /// Of a job that is forgotten nothing stays on the disk, whatever went wrong in between.
 @Suite(.timeLimit(.minutes(5)))

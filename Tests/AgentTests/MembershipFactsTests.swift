@@ -3,7 +3,7 @@ import Foundation
 import ResourceSamples
 import Testing
 
-@testable import Agent
+@testable import Gossip
 
 /// Facts are as `proto/gossip.md` says, fit their bound, and survive agents of other releases.
 struct MembershipFactsTests {

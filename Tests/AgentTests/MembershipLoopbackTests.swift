@@ -5,7 +5,8 @@ import SWIM
 import Testing
 import Transport
 
-@testable import Agent
+@testable import Gossip
+@testable import Telemetry
 
 /// Shells on real UDP ports of this machine, in real time.
 @Suite(.timeLimit(.minutes(5)))

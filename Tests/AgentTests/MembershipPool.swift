@@ -6,7 +6,8 @@ import Synchronization
 import Testing
 import Transport
 
-@testable import Agent
+@testable import Gossip
+@testable import Telemetry
 
 /// The network of one process: sealed datagrams and streams between shells, which can lose, double and be cut.
 ///

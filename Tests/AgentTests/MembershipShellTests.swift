@@ -5,7 +5,8 @@ import SWIM
 import Testing
 import Transport
 
-@testable import Agent
+@testable import Gossip
+@testable import Telemetry
 
 /// Shells find each other, notice who goes, and keep strangers out; time is virtual, all else is real.
 @Suite(.timeLimit(.minutes(5)))

@@ -10,6 +10,8 @@ import Testing
 import Transport
 
 @testable import Agent
+@testable import Peers
+@testable import Telemetry
 
 /// An assembled agent answers every method as its declaration says.
 @Suite(.timeLimit(.minutes(5)))

@@ -3,7 +3,7 @@ import CoreMetrics
 import Metrics
 import Testing
 
-@testable import Agent
+@testable import Telemetry
 
 /// Metrics as a Prometheus server reads them (text exposition format 0.0.4).
 struct MetricsRegistryTests {

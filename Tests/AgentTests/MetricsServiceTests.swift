@@ -2,7 +2,7 @@ import NIOCore
 import NIOPosix
 import Testing
 
-@testable import Agent
+@testable import Telemetry
 
 /// What Prometheus and a load balancer's check are answered.
 struct MetricsServiceTests {

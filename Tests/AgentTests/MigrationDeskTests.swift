@@ -4,8 +4,8 @@ import LinuxSystem
 import Testing
 import Transport
 
-@testable import Agent
 @testable import ClusterState
+@testable import Jobs
 
 /// What a destination hears that asks for a dump before it is there.
 @Suite(.timeLimit(.minutes(5)))

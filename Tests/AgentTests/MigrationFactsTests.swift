@@ -1,7 +1,7 @@
 import ClusterModel
 import Testing
 
-@testable import Agent
+@testable import Jobs
 
 /// What a destination is told before it takes a job, and what it needs.
 struct MigrationFactsTests {

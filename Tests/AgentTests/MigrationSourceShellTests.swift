@@ -4,7 +4,7 @@ import ClusterState
 import Logging
 import Testing
 
-@testable import Agent
+@testable import Jobs
 
 /// What the source's side of a move does to the node.
 struct MigrationSourceShellTests {

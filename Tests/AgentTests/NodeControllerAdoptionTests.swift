@@ -6,7 +6,7 @@ import ImageStore
 import QoS
 import Testing
 
-@testable import Agent
+@testable import Jobs
 
 /// An agent that starts takes over what it finds, whatever the one before it was doing.
 @Suite(.timeLimit(.minutes(5)))

@@ -3,7 +3,8 @@ import ClusterModel
 import ClusterState
 import Testing
 
-@testable import Agent
+@testable import Jobs
+@testable import Telemetry
 
 /// Containers that run before their memory has arrived are left alone until it has, and never go on without it.
 @Suite(.timeLimit(.minutes(5)))

@@ -4,7 +4,9 @@ import ClusterState
 import ImageStore
 import Testing
 
-@testable import Agent
+@testable import Jobs
+@testable import Replication
+@testable import Telemetry
 
 /// Checkpoints are taken without harm to the job, and restores bring back what is good, or say why not.
 @Suite(.timeLimit(.minutes(5)))

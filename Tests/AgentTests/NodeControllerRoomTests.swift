@@ -3,7 +3,8 @@ import ClusterState
 import Synchronization
 import Testing
 
-@testable import Agent
+@testable import Jobs
+@testable import Replication
 
 /// A job waits while the node has no room for it, says why, and starts when there is.
 @Suite(.timeLimit(.minutes(5)))

@@ -7,7 +7,8 @@ import Storage
 import Synchronization
 import Testing
 
-@testable import Agent
+@testable import Jobs
+@testable import Telemetry
 
 /// What is measured reaches the policy, the cgroups, and the history.
 @Suite(.timeLimit(.minutes(5)))

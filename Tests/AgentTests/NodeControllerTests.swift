@@ -3,7 +3,9 @@ import ClusterState
 import Storage
 import Testing
 
-@testable import Agent
+@testable import Jobs
+@testable import Replication
+@testable import Telemetry
 
 /// What a job may expect of the node that runs it, from its start to its end.
 @Suite(.timeLimit(.minutes(5)))

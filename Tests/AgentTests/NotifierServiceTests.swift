@@ -5,6 +5,7 @@ import Synchronization
 import Testing
 
 @testable import Agent
+@testable import Replication
 
 struct NotifierServiceTests {
     /// What systemd hears, and the sentence that the agent would say now.

@@ -1,7 +1,7 @@
 import Synchronization
 import Testing
 
-@testable import Agent
+@testable import Copies
 
 /// Answers reach an operation in their order, and its deadline wakes it when none come.
 @Suite(.timeLimit(.minutes(5)))

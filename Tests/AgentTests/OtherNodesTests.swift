@@ -7,7 +7,9 @@ import SwiftProtobuf
 import Testing
 import Transport
 
-@testable import Agent
+@testable import Control
+@testable import Jobs
+@testable import Replication
 
 /// Whichever agent is asked, the answer is whole: what only other nodes know is fetched there.
 @Suite(.timeLimit(.minutes(5)))

@@ -1,7 +1,7 @@
 import Dispatch
 import Testing
 
-@testable import Agent
+@testable import Jobs
 
 struct PathSearchTests {
     @Test func theFirstThatIsMissingIsNamed() async {

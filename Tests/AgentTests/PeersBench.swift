@@ -12,8 +12,10 @@ import TLS
 import Testing
 import Transport
 
-@testable import Agent
+@testable import Certificates
 @testable import Methods
+@testable import Peers
+@testable import Telemetry
 
 /// Agents that talk to each other over TLS on the loopback: the real connections and servers around a recording inside.
 final class PeersBench: Sendable {

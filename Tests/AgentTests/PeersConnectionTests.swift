@@ -9,7 +9,9 @@ import TLS
 import Testing
 import Transport
 
-@testable import Agent
+@testable import Capabilities
+@testable import Control
+@testable import Peers
 
 /// Agents reach exactly the agent they want, and Raft's messages keep their order and their bounds.
 @Suite(.timeLimit(.minutes(5)))
@@ -248,7 +250,7 @@ struct PeersConnectionTests {
 
     @Test func `Whose certificate has expired is called so, not silent`() async throws {
         try await PeersBench.with(["a", "b", "c"], expired: ["b"]) { _, agents in
-            let facts = NodeFacts(
+            let facts = OwnNode(
                 cluster: ClusterID(rawValue: "flock"),
                 site: SiteID(rawValue: "coast"),
                 node: agents[0].node,

@@ -3,7 +3,7 @@ import ClusterModel
 import Raft
 import Testing
 
-@testable import Agent
+@testable import Peers
 
 /// The directory believes the better source, and is bounded.
 struct PeersDirectoryTests {

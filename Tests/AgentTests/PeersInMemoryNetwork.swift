@@ -10,7 +10,7 @@ import Synchronization
 import TLS
 import Transport
 
-@testable import Agent
+@testable import Peers
 
 /// Agents that talk to each other without sockets: the twin of `PeerConnections`.
 ///

@@ -10,7 +10,7 @@ import TLS
 import Testing
 import Transport
 
-@testable import Agent
+@testable import Peers
 
 /// The network in memory keeps the promises of the one over TLS, as far as tests and simulations lean on them.
 @Suite(.timeLimit(.minutes(5)))

@@ -1,7 +1,7 @@
 import ClusterModel
 import Testing
 
-@testable import Agent
+@testable import Peers
 
 /// Messages that wait keep their order, and the oldest make room.
 struct PeersMessageQueueTests {

@@ -9,7 +9,7 @@ import TLS
 import Testing
 import Transport
 
-@testable import Agent
+@testable import Peers
 
 /// A user may ask any agent: the call reaches the one that can answer it, as if it had been asked itself.
 @Suite(.timeLimit(.minutes(5)))

@@ -6,7 +6,7 @@ import Synchronization
 import Testing
 import Transport
 
-@testable import Agent
+@testable import Jobs
 
 /// What a container that has moved still lacks comes from the node that it left: every page as it was, or an error.
 struct RemoteMemoryTests {

@@ -2,7 +2,7 @@ import ClusterModel
 import TLS
 import Testing
 
-@testable import Agent
+@testable import Certificates
 
 /// A certificate is replaced half-way through its life, without a crowd at the issuer, and what fails is tried again in time.
 struct RenewalPlanTests {

@@ -11,7 +11,11 @@ import TLS
 import Testing
 import Transport
 
-@testable import Agent
+@testable import Certificates
+@testable import Cluster
+@testable import Peers
+@testable import Replication
+@testable import Telemetry
 
 /// A node gets its next certificate from an issuer of the cluster over TLS on the loopback, and nobody gets another's.
 @Suite(.timeLimit(.minutes(5)))

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Agent
+@testable import Telemetry
 
 /// What repeats is told a few times and then counted.
 struct RepeatedLinesTests {

@@ -4,8 +4,6 @@ import Methods
 import Testing
 import Transport
 
-@testable import Agent
-
 /// What becomes of a submission whose answer was lost on the way.
 @Suite struct RepeatedSubmissionTests {
     @Test(.timeLimit(.minutes(5)))

@@ -5,7 +5,9 @@ import Storage
 import Synchronization
 import Testing
 
-@testable import Agent
+@testable import Peers
+@testable import Replication
+@testable import Telemetry
 
 /// Several replicas are one state: what one acknowledges all have, and the loss of a few costs nothing.
 @Suite(.timeLimit(.minutes(5)))

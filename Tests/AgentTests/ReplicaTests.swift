@@ -4,7 +4,8 @@ import Storage
 import Synchronization
 import Testing
 
-@testable import Agent
+@testable import Replication
+@testable import Telemetry
 
 /// The only way to change the state: durable first, visible afterwards, never half.
 @Suite(.timeLimit(.minutes(5)))

@@ -1,10 +1,13 @@
 import Checkpointing
 import ClusterModel
+import struct Containers.HeldFrames
+import ImageStore
 import LinuxSystem
 import ResourceSamples
 import Synchronization
 
-@testable import Agent
+@testable import Copies
+@testable import Jobs
 
 /// The containers of a node without a kernel: they exist, stand still, use CPU by the test's clock and end when the test says so.
 ///
@@ -492,4 +495,59 @@ final class Gate: Sendable {
         }
         for one in waiting { one.resume() }
     }
+}
+
+// Simulated containers have no network, and no memory that could follow them.
+extension ContainerHost {
+    func lockNetwork(_ key: ContainerKey) async throws {}
+    func handOverNetwork(_ key: ContainerKey) async throws -> HeldFrames { HeldFrames() }
+    func cutNetwork(_ key: ContainerKey) async throws {}
+    func inject(_ held: HeldFrames, into key: ContainerKey) async throws {}
+    func announce(_ key: ContainerKey) async throws {}
+    func unlockNetwork(_ key: ContainerKey) async throws {}
+
+    /// It never does.
+    func mayHaveRun(_ key: ContainerKey) -> Bool { false }
+
+    /// As for a checkpoint.
+    func prepareMigration(
+        _ key: ContainerKey,
+        specification: JobSpecification,
+        isLazy: Bool
+    ) async throws -> CheckpointFolders {
+        try await prepareCheckpoint(key, specification: specification)
+    }
+
+    /// Only where containers can run before their memory is there.
+    func dumpLazily(
+        _ key: ContainerKey,
+        into folders: CheckpointFolders,
+        specification: JobSpecification
+    ) async throws -> any HeldMemory {
+        throw RestoreProblem.unavailable(reason: lazyRestoreObstacle ?? "it dumps all memory")
+    }
+
+    /// All of it is there.
+    func lacksMemory(_ folders: CheckpointFolders) -> Bool { false }
+
+    /// Containers in memory have no agent that comes after.
+    func markHeld(_ folders: CheckpointFolders, move: UInt64) throws {}
+
+    /// Nothing was left.
+    func heldFolders(_ key: ContainerKey) -> CheckpointFolders? { nil }
+
+    /// No archive.
+    func hasLayer(_ folders: CheckpointFolders) -> Bool { false }
+
+    /// None is known.
+    func dumpedMemory(in images: String) throws -> DumpedMemory {
+        throw RestoreProblem.unavailable(reason: "it dumps all memory")
+    }
+
+    /// Everything is here.
+    func prepareArrival(
+        _ specification: JobSpecification,
+        of job: JobID,
+        _ facts: MigrationFacts
+    ) async throws {}
 }

@@ -2,7 +2,7 @@ import Foundation
 import Logging
 import Testing
 
-@testable import Agent
+@testable import Telemetry
 
 /// One line for each message, for people or for programs.
 struct StructuredLogHandlerTests {

@@ -4,7 +4,7 @@ import ImageStore
 import LinuxSystem
 import Testing
 
-@testable import Agent
+@testable import Copies
 
 /// What `checkpoints.spaceLimit` leaves for copies of others, on a disk.
 struct SystemCheckpointStoreTests {

@@ -10,6 +10,7 @@ import Logging
 import Testing
 
 @testable import Agent
+@testable import Jobs
 
 /// What the configuration says reaches those who run containers, and how a container ended is told as it was.
 struct SystemContainerHostTests {

@@ -8,7 +8,10 @@ import TLS
 import Testing
 import Transport
 
-@testable import Agent
+@testable import Certificates
+@testable import Gossip
+@testable import Replication
+@testable import Telemetry
 
 /// What the cluster decides about authorities is in force on the next look: for new connections and for those that are open.
 @Suite(.timeLimit(.minutes(5)))

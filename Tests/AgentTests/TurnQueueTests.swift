@@ -2,7 +2,7 @@ import Storage
 import Synchronization
 import Testing
 
-@testable import Agent
+@testable import Jobs
 
 /// One caller is let in at a time, in order, and none is lost.
 @Suite(.timeLimit(.minutes(5)))

@@ -2,7 +2,7 @@ import Synchronization
 import Testing
 import Transport
 
-@testable import Agent
+@testable import Jobs
 
 /// Who waits is woken, gives up in time, and leaves no place behind.
 @Suite(.timeLimit(.minutes(5)))

@@ -4,7 +4,8 @@ import ControlMessages
 import SwiftProtobuf
 import Testing
 
-@testable import Agent
+@testable import Control
+@testable import Jobs
 
 /// Records as they travel: what people and programs read in lists, watches and explanations.
 struct WireJobsTests {

@@ -1,6 +1,7 @@
-import Agent
 import ClusterModel
 import Testing
+
+@testable import Control
 
 private func read(_ text: String) throws -> DocumentNode { try YAMLDocument.read(Array(text.utf8)) }
 

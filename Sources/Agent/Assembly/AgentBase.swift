@@ -1,8 +1,13 @@
+import Capabilities
 import ClusterModel
 import ClusterState
+import Copies
 import Logging
+import Peers
+import Replication
 import Storage
 import TLS
+import Telemetry
 
 /// What all capabilities of an agent share; opened first, since links and stores of checkpoints need the replica.
 struct AgentBase: Sendable {

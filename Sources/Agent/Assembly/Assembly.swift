@@ -1,5 +1,12 @@
+import Capabilities
+import Certificates
+import Cluster
 import ClusterModel
-import ClusterState
+import Control
+import Copies
+import Gossip
+import Jobs
+import Peers
 import ServiceLifecycle
 
 /// An agent, put together from its capabilities: `godwitd run` and the clusters of the tests both get theirs here.

@@ -1,13 +1,16 @@
 import AgentConfiguration
+import Capabilities
 import ClusterModel
 import ClusterState
+import Copies
+import Jobs
 import Placement
 import QoS
 import Raft
 
 /// What the configuration and the machine mean to the parts of an agent.
 struct AssemblySettings: Sendable {
-    var facts: NodeFacts
+    var facts: OwnNode
     /// Agents to join through; without any, an empty log founds a cluster.
     var seeds: [PeerAddress]
     var controller: NodeControllerSettings

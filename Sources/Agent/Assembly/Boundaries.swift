@@ -1,5 +1,11 @@
+import Certificates
+import Cluster
 import ClusterModel
+import Control
+import Copies
+import Jobs
 import NIO
+import Peers
 import TLS
 
 /// Where an agent touches its machine and the network; the tests put twins here.

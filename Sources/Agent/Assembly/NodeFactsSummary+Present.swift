@@ -1,17 +1,14 @@
-import AgentConfiguration
+import Capabilities
 import ClusterModel
-import ClusterState
-import ImageStore
-import LinuxSystem
-import Logging
-import QoS
+import Control
+import Gossip
+import Jobs
 import ResourceSamples
-import Transport
 
 extension NodeFactsSummary {
     /// What this node tells the others about itself.
     static func present(
-        _ facts: NodeFacts,
+        _ facts: OwnNode,
         _ controller: NodeController,
         _ monitor: ResourceMonitor,
         startedAt: Timestamp

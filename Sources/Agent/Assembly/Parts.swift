@@ -1,6 +1,16 @@
+import Capabilities
+import Certificates
+import Cluster
 import ClusterModel
 import ClusterState
+import Control
+import Copies
+import Gossip
+import Jobs
+import Peers
+import Replication
 import TLS
+import Telemetry
 
 /// Makes each part of an agent from what all share and from the parts that it needs.
 struct Parts: Sendable {

@@ -1,0 +1,46 @@
+package import Methods
+package import ServiceLifecycle
+
+/// One thing that an agent can do, with all that it takes; an agent is a list of these.
+package struct Capability: Sendable {
+    /// One word, in lower case.
+    let name: String
+    /// The methods that it answers.
+    package let routes: [Route]
+    /// What the leader does for it; every reign begins with these values.
+    package let duties: [any LeaderDuty]
+    /// What runs on every agent, in the order of starting; they stop in the reverse one.
+    package let services: [any Service]
+    /// What is wrong with it now, for `godwit status`: one line each, with the remedy.
+    let problems: @Sendable () async -> [String]
+
+    package init(
+        _ name: String,
+        routes: [Route] = [],
+        duties: [any LeaderDuty] = [],
+        services: [any Service] = [],
+        problems: @escaping @Sendable () async -> [String] = { [] }
+    ) {
+        (self.name, self.routes, self.duties) = (name, routes, duties)
+        (self.services, self.problems) = (services, problems)
+    }
+}
+
+extension [Capability] {
+    /// What is wrong with any of them, in their order.
+    package func problems() async -> [String] {
+        var lines: [String] = []
+        for capability in self { lines += await capability.problems() }
+        return lines
+    }
+}
+
+/// Does something again and again until the agent stops, with a pause after each time.
+package func repeatUntilShutdown(every period: Duration, _ body: @escaping @Sendable () async -> Void) async {
+    await cancelWhenGracefulShutdown {
+        while !Task.isCancelled {
+            await body()
+            try? await Task.sleep(for: period)
+        }
+    }
+}

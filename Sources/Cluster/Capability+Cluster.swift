@@ -1,0 +1,21 @@
+package import Capabilities
+package import Peers
+package import Placement
+
+extension Capability {
+    /// Makes this agent one of many: joining, voting, the right to run, and leaving.
+    package static func cluster(
+        _ node: ClusterNode,
+        departure: DepartureService,
+        voters: VoterPlan,
+        refusals: PeerRefusals
+    ) -> Capability {
+        Capability(
+            "cluster",
+            routes: GroupRoutes(delegate: node, directory: node.directory) { node.peers.heard(from: $0) }.routes,
+            duties: [AnnouncementDuty(), LossDuty(), VoterDuty(cluster: node.facts.cluster, plan: voters)],
+            services: [node, departure],
+            problems: { refusals.problems }
+        )
+    }
+}

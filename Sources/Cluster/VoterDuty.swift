@@ -1,0 +1,92 @@
+import Capabilities
+import ClusterModel
+import ClusterState
+import Placement
+import Raft
+import Replication
+import TLS
+
+/// Chooses who votes, by `VoterPlan`.
+struct VoterDuty: LeaderDuty {
+    let name = "voters"
+    private let cluster: ClusterID
+    private let plan: VoterPlan
+    /// Since when members have answered without a break, as this leader saw it.
+    private var seen: [RaftMemberID: ContinuousClock.Instant] = [:]
+    /// A member that has not answered Raft for so long does not answer: four heartbeats of a learner.
+    private let answerLimit: Duration = .seconds(2)
+
+    init(cluster: ClusterID, plan: VoterPlan) { (self.cluster, self.plan) = (cluster, plan) }
+
+    mutating func steps(_ view: LeaderView) -> [LeaderStep] {
+        let (status, state, moment) = (view.group, view.state, view.steady)
+        guard !status.membership.isJoint, status.applied >= status.committed else { return [] }
+        let gone = Set(state.nodes.filter { $0.state == .left }.map(\.member))
+        let records = Dictionary(state.nodes.filter { $0.state != .left }.map { ($0.member, $0) }) { first, _ in first }
+        let peers = Dictionary(uniqueKeysWithValues: status.peers.map { ($0.id, $0) })
+        var members: [VoterMember] = []
+        for member in status.membership.members {
+            let (record, peer) = (records[member.rawValue], peers[member])
+            members.append(
+                VoterMember(
+                    node: record?.node ?? NodeID(rawValue: "member-\(member)"),
+                    member: member.rawValue,
+                    site: record?.site ?? SiteID(rawValue: "unknown"),
+                    role: record?.role ?? .worker,
+                    isVoter: status.membership.isVoter(member),
+                    standing: standing(
+                        of: member,
+                        peer,
+                        hasLeft: record == nil && gone.contains(member.rawValue),
+                        record: record,
+                        in: view
+                    ),
+                    isCaughtUp: member == status.member || peer.map { $0.match + 1000 >= status.lastIndex } ?? false,
+                    isAnswering: peer.map { $0.contact.duration(to: moment) < answerLimit } ?? false,
+                    mayVote: record?.label(NodeOffer.noVote.key) != NodeOffer.noVote.value
+                )
+            )
+        }
+        seen = seen.filter { number, _ in status.membership.contains(number) }
+        let advice = plan.next(members, leader: status.member.rawValue)
+        guard let step = advice.step else { return [] }
+        let change: MembershipChange =
+            switch step {
+            // Several at once go through a joint membership, which the leader leaves by itself.
+            case .promote(let members): MembershipChange(members.map { .voter(RaftMemberID(rawValue: $0)) })
+            case .demote(let members): MembershipChange(members.map { .learner(RaftMemberID(rawValue: $0)) })
+            case .remove(let member): MembershipChange([.remove(RaftMemberID(rawValue: member))])
+            }
+        return [.changeMembers(change, reason: advice.reason)]
+    }
+
+    private func identity(of record: NodeRecord) -> PeerIdentity {
+        .node(cluster: cluster, site: record.site, node: record.node, role: record.role)
+    }
+
+    /// How long a member has answered without a break, or has not.
+    private mutating func standing(
+        of member: RaftMemberID,
+        _ peer: PeerStatus?,
+        hasLeft: Bool,
+        record: NodeRecord?,
+        in view: LeaderView
+    ) -> VoterMember.Standing {
+        let moment = view.steady
+        if member == view.group.member { return .live(.seconds(86_400)) }
+        if hasLeft { return .left }
+        if view.shutOut.contains(member) { return .shutOut }
+        guard let peer else { return .silent(.zero) }
+        let silence = peer.contact.duration(to: moment)
+        guard silence < answerLimit else {
+            seen[member] = nil
+            // Who has been heard well after a revocation has a new certificate; connections end within seconds of one.
+            let revoked = record.flatMap { view.state.revocation(of: .identity(identity(of: $0).uri))?.time }
+            let isRevoked = revoked.map { silence + .seconds(5) >= view.now - $0 } ?? false
+            return isRevoked ? .shutOut : .silent(silence)
+        }
+        let since = seen[member] ?? moment
+        seen[member] = since
+        return .live(since.duration(to: moment))
+    }
+}

@@ -1,0 +1,99 @@
+import Capabilities
+import ClusterModel
+import ClusterState
+import ControlMessages
+import Gossip
+import Jobs
+import Replication
+
+// What lists, watches and single questions show of jobs, with what this agent cannot know at the moment.
+extension ControlService {
+    func summary(_ record: JobRecord) async -> WireJobSummary {
+        let standing = await controller.standing(of: record.id)
+        return await summaries([record], standing.map { [record.id: $0] } ?? [:])[0]
+    }
+
+    /// What lists and watches show of jobs, in their order.
+    func summaries(_ records: [JobRecord], _ standings: [JobID: JobStanding]) async -> [WireJobSummary] {
+        let moment = now()
+        let (unsure, held) = (await unsure(of: records), await heldUp(records))
+        return records.map { record in
+            var summary = record.wireSummary(standing: standings[record.id], now: moment)
+            summary.waitsFor = held[record.id] ?? ""
+            guard let reason = unsure[record.id] else { return summary }
+            (summary.state, summary.message) = ("unknown", reason)
+            (summary.allocationVcpus, summary.usageVcpus, summary.memoryBytes) = (0, 0, 0)
+            (summary.predictedEndUnixSeconds, summary.slackSeconds, summary.condition) = (0, 0, "")
+            return summary
+        }
+    }
+
+    /// What holds up the start of jobs, or what was asked of them, where something does.
+    private func heldUp(_ records: [JobRecord]) async -> [JobID: String] {
+        func isBusy(_ record: JobRecord) -> Bool {
+            record.state.mayHaveContainer && (record.state != .running || record.request != nil)
+        }
+        let holders = Set(records.filter(isBusy).compactMap(\.node)).subtracting([node.node])
+        let silent = holders.isEmpty ? [] : await silent(among: holders)
+        var reasons: [JobID: String] = [:]
+        for record in records {
+            if record.state == .queued { reasons[record.id] = record.message }
+            guard isBusy(record), let holder = record.node, silent.contains(holder) else { continue }
+            reasons[record.id] = "Node \(holder), where it is, does not answer."
+        }
+        return reasons
+    }
+
+    /// Those of these other nodes that do not answer: who leads knows it of itself, the rest from gossip.
+    private func silent(among holders: Set<NodeID>) async -> Set<NodeID> {
+        let contacts = await leader?.lastContacts(with: holders) ?? [:]
+        guard !contacts.isEmpty else { return await gossip?.suspects().intersection(holders) ?? [] }
+        let moment = replica.clock()
+        return holders.filter { holder in contacts[holder].map { isSilent(since: $0, at: moment) } ?? false }
+    }
+
+    /// Whether a node has not been heard for half of the time after which it ends its jobs.
+    private func isSilent(since contact: ContinuousClock.Instant, at moment: ContinuousClock.Instant) -> Bool {
+        contact.duration(to: moment) > fencing.partitionTimeout / 2
+    }
+
+    /// Whether this agent leads and has not heard from a node for so long that nothing can be asked of it now.
+    func isSilent(_ holder: NodeID) async -> Bool {
+        guard holder != node.node, let contact = await leader?.lastContact(with: holder) else { return false }
+        return isSilent(since: contact, at: replica.clock())
+    }
+
+    /// Those of these jobs whose containers have ended as far as this node can tell, and who runs them now it cannot know; each with the reason.
+    ///
+    /// A node that hears no leader for the partition timeout ends its jobs, and so does one that the leader does not hear.
+    func unsure(of records: [JobRecord]) async -> [JobID: String] {
+        let state = await replica.state
+        guard !state.nodes.isEmpty else { return [:] }
+        let status = await replica.status
+        let (moment, limit) = (replica.clock(), fencing.partitionTimeout)
+        let leaderless = status.isLeader ? .zero : status.lastLeaderContact?.duration(to: moment) ?? .zero
+        let ended = await controller.endedOutOfTouch(among: records)
+        let contacts = await leader?.lastContacts(with: Set(records.compactMap(\.node))) ?? [:]
+        var reasons: [JobID: String] = [:]
+        for record in records where record.state.mayHaveContainer {
+            guard let holder = record.node else { continue }
+            if holder == node.node {
+                guard let endedByItself = ended[record.id] else { continue }
+                reasons[record.id] =
+                    endedByItself
+                    ? "It has ended on node \(holder), which has lost contact with the cluster and could not report it yet."
+                    : "Node \(holder) stopped it after losing contact with the cluster; another node may be running it now."
+            } else if leaderless > limit {
+                let silence = "This agent has heard no leader for \(leaderless.text)"
+                reasons[record.id] =
+                    "It was on node \(holder). \(silence), so it cannot tell whether the job still runs."
+            } else if record.specification.onPartition != .continue,
+                let silence = contacts[holder]?.duration(to: moment), silence > limit
+            {
+                reasons[record.id] =
+                    "Node \(holder) has not answered for \(silence.text), so it should have stopped the job."
+            }
+        }
+        return reasons
+    }
+}

@@ -1,0 +1,110 @@
+package import ClusterModel
+import ControlMessages
+import FoundationEssentials
+import Methods
+import Peers
+import SwiftProtobuf
+
+extension Method<WireCopyFetchRequest, WireCopyFetchReply> {
+    /// Fetches a copy of a checkpoint from a node that has it.
+    static let copyFetch = Self(
+        .copyFetch,
+        place: .here,
+        right: .node,
+        flow: .replies,
+        lane: .copies,
+        lineage: .field(\.lineage)
+    )
+}
+
+extension Method<WireCopyOfferRequest, WireCopyOfferReply> {
+    /// Tells a node that a checkpoint is being written here, which it will probably be asked to keep.
+    static let copyOffer = Self(.copyOffer, place: .here, right: .node, lane: .cluster, lineage: .field(\.lineage))
+}
+
+extension Method<WireCopyCheckRequest, WireCopyCheckReply> {
+    /// Has a node read its own copy of a checkpoint and act on what it finds.
+    static let copyCheck = Self(
+        .copyCheck,
+        place: .here,
+        right: .node,
+        flow: .replies,
+        lane: .copies,
+        lineage: .field(\.lineage)
+    )
+}
+
+extension PeerLink {
+    /// Fetches a copy piece by piece; the next piece comes when `receive` has returned.
+    func fetchCopy(
+        _ request: CopyRequest,
+        from node: NodeID,
+        receiving receive: @escaping @Sendable (CopyPiece) async throws -> Void
+    ) async throws {
+        try await stream(.copyFetch, request.wire, from: node) { try await receive(CopyPiece($0)) }
+    }
+
+    func offerCopy(_ job: JobID, _ generation: CheckpointGeneration, to node: NodeID, timeout: Duration) async throws {
+        let request = WireCopyOfferRequest.with { ($0.job, $0.generation) = (job.rawValue, generation.rawValue) }
+        _ = try await call(.copyOffer, request, on: node, timeout: timeout)
+    }
+
+    /// Has a node check its copy; `receive` hears from time to time how far it is, and last what it found.
+    package func checkCopy(
+        _ job: JobID,
+        _ generation: CheckpointGeneration,
+        on node: NodeID,
+        receiving receive: @escaping @Sendable (CopyCheck) async throws -> Void
+    ) async throws {
+        let request = WireCopyCheckRequest.with { ($0.job, $0.generation) = (job.rawValue, generation.rawValue) }
+        try await stream(.copyCheck, request, from: node) { try await receive(CopyCheck($0)) }
+    }
+}
+
+extension CopyRequest {
+    /// The request as it travels.
+    var wire: WireCopyFetchRequest {
+        .with { request in
+            request.job = job.rawValue
+            request.generation = generation.rawValue
+            request.indexSha256 = digest
+            request.offset = offset
+            request.urgent = isUrgent
+            request.held = held.map(\.rawValue)
+            request.growing = isGrowing
+        }
+    }
+
+    /// Reads a request; whether it makes sense is seen when what it names is not there.
+    init(_ wire: WireCopyFetchRequest) {
+        self.init(
+            job: JobID(rawValue: wire.job),
+            generation: CheckpointGeneration(rawValue: wire.generation),
+            digest: wire.indexSha256,
+            offset: wire.offset,
+            isUrgent: wire.urgent,
+            held: wire.held.prefix(1024).map(CheckpointGeneration.init(rawValue:)),
+            isGrowing: wire.growing
+        )
+    }
+}
+
+extension CopyPiece {
+    /// The piece as it travels.
+    var wire: WireCopyFetchReply {
+        .with { piece in
+            (piece.indexLength, piece.dataLength) = (indexLength, dataLength)
+            if !index.isEmpty { piece.index = Data(index) }
+            if !data.isEmpty { piece.data = Data(data) }
+        }
+    }
+
+    init(_ wire: WireCopyFetchReply) {
+        self.init(
+            indexLength: wire.indexLength,
+            dataLength: wire.dataLength,
+            index: [UInt8](wire.index),
+            data: [UInt8](wire.data)
+        )
+    }
+}

@@ -1,0 +1,18 @@
+package import Capabilities
+import ServiceLifecycle
+
+extension Capability {
+    /// Places jobs, and runs those of this node to their deadlines.
+    package static func jobs(controller: NodeController) -> Capability {
+        Capability("jobs", duties: [PlacementDuty()], services: [ControllerService(controller: controller)])
+    }
+}
+
+/// Runs the node controller until the agent stops; containers go on.
+struct ControllerService: Service {
+    let controller: NodeController
+
+    func run() async throws {
+        await cancelWhenGracefulShutdown { await controller.run() }
+    }
+}

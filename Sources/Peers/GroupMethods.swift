@@ -1,0 +1,67 @@
+package import AgentConfiguration
+package import ClusterModel
+import ControlMessages
+import FoundationEssentials
+import Methods
+import NIO
+package import Raft
+import SwiftProtobuf
+import Transport
+
+// What the members of the Raft group ask each other; `GroupRoutes` answers.
+
+extension Method<WireRaftDelivery, WireRaftReceipt> {
+    /// Delivers Raft messages.
+    static let raft = Self(.raft, place: .here, right: .node, lane: .cluster, lineage: .field(\.lineage))
+}
+
+extension Method<WireProposeRequest, WireProposeReply> {
+    /// Hands commands to the leader, or asks it for the right to run containers.
+    static let propose = Self(.propose, place: .here, right: .node, lane: .cluster, lineage: .field(\.lineage))
+}
+
+extension Method<WireJoinRequest, WireJoinReply> {
+    /// Makes the caller a member.
+    static let join = Self(.join, place: .leader, right: .node, lane: .cluster)
+}
+
+extension Method<WirePeerPing, WirePeerPong> {
+    /// Asks how an agent stands.
+    static let peerPing = Self(.peerPing, place: .here, right: .node, lane: .cluster)
+}
+
+extension PeerLink {
+    /// Asks a node to put commands, at least one, into the replicated log.
+    ///
+    /// After a failure that was begun it is not known whether they are in it.
+    func propose(_ commands: [[UInt8]], to node: NodeID, timeout: Duration) async throws -> ProposeAnswer {
+        precondition(!commands.isEmpty, "a request without commands asks for the right to run")
+        let request = WireProposeRequest.with { $0.commands = commands.map { Data($0) } }
+        return try await ProposeAnswer(
+            call(.propose, request, on: node, timeout: timeout),
+            commandCount: commands.count
+        )
+    }
+
+    /// Asks the leader to renew this node's right to run containers.
+    ///
+    /// - Returns: the end of the leader's log, which must be applied before the right counts; nil when it is not given.
+    package func renewRightToRun(from leader: NodeID, timeout: Duration) async throws -> LogIndex? {
+        // Every release understands a proposal without commands so.
+        let reply = try await call(.propose, WireProposeRequest(), on: leader, timeout: timeout)
+        return reply.notLeader ? nil : reply.index
+    }
+
+    /// Asks whatever agent is at an address to make this one a member.
+    package func join(_ request: JoinRequest, at address: PeerAddress, timeout: Duration) async throws -> JoinAnswer {
+        let (method, payload) = (Method.join, ByteBuffer(message: request.wire))
+        return try await JoinAnswer(
+            method.reply(call(method.facts, payload: payload, at: address, until: .now + timeout))
+        )
+    }
+
+    /// Asks a node how it stands.
+    package func ping(_ node: NodeID, timeout: Duration) async throws -> PeerStanding {
+        try await PeerStanding(call(.peerPing, .with { $0.member = member.rawValue }, on: node, timeout: timeout))
+    }
+}

@@ -1,0 +1,98 @@
+import AgentConfiguration
+package import ClusterModel
+import struct Containers.HeldFrames
+import ControlMessages
+import FoundationEssentials
+package import Methods
+import NIO
+package import Raft
+import SwiftProtobuf
+package import TLS
+import Transport
+
+/// What an agent does with what the other members of its group ask it.
+package protocol PeerDelegate: Sendable {
+    /// Takes in Raft messages, in order; called on an event loop, so it must hand them on and never wait.
+    ///
+    /// They were acknowledged when it returns, so what it keeps them in needs a bound; what is beyond it may be dropped. The sender is believed to be
+    /// this member. That each message says the same is for the receiver to check, who reads them.
+    func receive(_ messages: [[UInt8]], from member: RaftMemberID)
+
+    /// Puts commands into the replicated log if this agent leads.
+    func propose(_ commands: [[UInt8]]) async -> ProposeAnswer
+
+    /// Renews a node's right to run containers, once this agent has made sure that it leads; gives the end of its log, or nil.
+    func renewRightToRun(of node: NodeID) async -> LogIndex?
+
+    /// Makes an agent a member; only called while this agent leads, as far as it knows.
+    ///
+    /// `identity` is a node's, by its certificate.
+    func join(_ request: JoinRequest, from identity: PeerIdentity) async throws -> JoinAnswer
+
+    /// Whether a node's member was taken out of the cluster for good; called on an event loop, so it must not wait.
+    func hasLeft(_ node: NodeID, member: RaftMemberID) -> Bool
+
+    /// How this agent stands; called on an event loop, so it must not wait.
+    func standing() -> PeerStanding
+}
+
+/// Answers what the members of the Raft group ask each other.
+package struct GroupRoutes: Sendable {
+    private let delegate: any PeerDelegate
+    private let directory: PeerDirectory
+    private let heard: @Sendable (NodeID) -> Void
+
+    /// `heard` is told, on an event loop, of each node that sent Raft messages.
+    package init(
+        delegate: any PeerDelegate,
+        directory: PeerDirectory,
+        heard: @escaping @Sendable (NodeID) -> Void = { _ in }
+    ) {
+        (self.delegate, self.directory, self.heard) = (delegate, directory, heard)
+    }
+
+    /// Raft messages and pings are answered in the order in which they arrive, without a task.
+    package var routes: [Route] {
+        var raft = Route(atOnce: .raft, deliver)
+        // Receipts only bound what is under way; behind a large delivery the next one may be waiting.
+        raft.mayWait = { $0.payload.readableBytes <= PeerSettings.patientByteLimit }
+        return [
+            raft,
+            Route(atOnce: .peerPing, pong),
+            Route(.propose, propose),
+            Route(.join) { try await delegate.join(JoinRequest($0), from: $1.peer).wire },
+        ]
+    }
+
+    private func propose(_ request: WireProposeRequest, _ call: RPCCall) async throws -> WireProposeReply {
+        guard !request.commands.isEmpty else {
+            let index = await delegate.renewRightToRun(of: try call.request.callingNode())
+            return .with { ($0.notLeader, $0.index) = (index == nil, index ?? 0) }
+        }
+        return await delegate.propose(request.commands.map { [UInt8]($0) }).wire(commandCount: request.commands.count)
+    }
+
+    private func deliver(_ delivery: WireRaftDelivery, _ request: RPCRequest) throws -> WireRaftReceipt {
+        let node = try request.callingNode()
+        let member = RaftMemberID(rawValue: delivery.fromMember)
+        guard member.rawValue != 0 else { throw RPCFailure(.invalid, "a delivery of Raft messages names no member") }
+        if let owner = directory.node(of: member), owner != node {
+            throw RPCFailure(
+                .forbidden,
+                "node \(node) speaks for Raft member \(member), which is node \(owner): if its disk was copied from there, remove the state "
+                    + "folder of node \(node), and it joins as a new member"
+            )
+        }
+        directory.learn(node, member: member, address: try? PeerAddress(delivery.fromAddress), from: .contact)
+        heard(node)
+        delegate.receive(delivery.messages.map { [UInt8]($0) }, from: member)
+        return WireRaftReceipt()
+    }
+
+    private func pong(_ ping: WirePeerPing, _ request: RPCRequest) throws -> WirePeerPong {
+        let node = try request.callingNode()
+        var standing = delegate.standing()
+        standing.callerLeft = ping.member != 0 && delegate.hasLeft(node, member: RaftMemberID(rawValue: ping.member))
+        return standing.wire(nonce: ping.nonce)
+    }
+}

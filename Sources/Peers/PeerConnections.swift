@@ -1,0 +1,292 @@
+package import AgentConfiguration
+package import ClusterModel
+import struct Containers.HeldFrames
+import ControlMessages
+import FoundationEssentials
+package import Methods
+package import NIO
+package import Raft
+import Synchronization
+package import TLS
+package import Transport
+
+/// What is worth a log line about the connections to other agents.
+package enum PeerEvent: Sendable {
+    case connected(NodeID)
+    /// The first failure after a connection that worked; those that follow are only counted.
+    case unreachable(NodeID, RPCFailure)
+    /// The node answers, and takes no Raft messages from us; told once for a connection.
+    case refused(NodeID, RPCFailure)
+    /// A certificate, the node's or ours, is in the way of a connection; told for the first attempts only.
+    case certificateRefused(NodeID, RPCFailure)
+}
+
+/// Which nodes take no Raft messages from this agent, or no connection because of a certificate, and why: for people.
+package final class PeerRefusals: Sendable {
+    /// Who is not asked again may have let this agent in long since: so long a refusal is told.
+    private static let life = Duration.seconds(60)
+    private let refusals = Mutex<[NodeID: (text: String, at: ContinuousClock.Instant)]>([:])
+
+    package init() {}
+
+    /// Takes note of what happened; a new connection may be welcome again.
+    package func note(_ event: PeerEvent) {
+        refusals.withLock { refusals in
+            switch event {
+            case .refused(let node, let failure):
+                refusals[node] = ("Node \(node) refuses this agent: \(failure.message).", .now)
+            case .certificateRefused(let node, let failure):
+                refusals[node] = ("Node \(node) cannot be reached: \(failure.message).", .now)
+            case .connected(let node): refusals[node] = nil
+            case .unreachable: break
+            }
+        }
+    }
+
+    /// Says nothing more about a node that has left.
+    package func forget(_ node: NodeID) { refusals.withLock { $0[node] = nil } }
+
+    /// A sentence for each node, by name.
+    package var problems: [String] {
+        refusals.withLock { refusals in
+            refusals = refusals.filter { $0.value.at.duration(to: .now) < Self.life }
+            return refusals.sorted { $0.key < $1.key }.map(\.value.text)
+        }
+    }
+}
+
+/// What the connections to other agents have done since the agent began.
+struct PeerStatistics: Sendable, Equatable {
+    /// Raft messages that arrived.
+    var messagesSent: UInt64 = 0
+    /// Raft messages that made room for newer ones.
+    var messagesDropped: UInt64 = 0
+    /// Raft messages for members that could not be reached, or that nobody knows.
+    var messagesUnreachable: UInt64 = 0
+    /// Raft messages that were on the way when a connection ended, or that were refused.
+    var messagesLost: UInt64 = 0
+    /// Calls that carried Raft messages.
+    var deliveries: UInt64 = 0
+    var connections: UInt64 = 0
+    var failedConnections: UInt64 = 0
+}
+
+/// Counts from any thread.
+final class PeerCounters: Sendable {
+    /// One number that only grows.
+    final class Counter: Sendable {
+        private let number = Atomic<UInt64>(0)
+        var value: UInt64 { number.load(ordering: .relaxed) }
+        func add(_ count: Int) {
+            if count > 0 { number.wrappingAdd(UInt64(count), ordering: .relaxed) }
+        }
+    }
+
+    let (sent, dropped, unreachable, lost) = (Counter(), Counter(), Counter(), Counter())
+    let (deliveries, connected, failed) = (Counter(), Counter(), Counter())
+
+    /// All numbers now.
+    var statistics: PeerStatistics {
+        PeerStatistics(
+            messagesSent: sent.value,
+            messagesDropped: dropped.value,
+            messagesUnreachable: unreachable.value,
+            messagesLost: lost.value,
+            deliveries: deliveries.value,
+            connections: connected.value,
+            failedConnections: failed.value
+        )
+    }
+}
+
+/// The connections of this agent to all others.
+///
+/// At most one connection to a node for what agents ask, one for what they pass on for users, and one for copies of checkpoints; made when
+/// something is to be said, kept open, made again after a pause that grows with each failure. Nothing is sent before the certificate at the other end
+/// has shown the node that was wanted.
+package final class PeerConnections: PeerLink {
+    /// This agent's node: it has no connection to itself.
+    let node: NodeID
+    private let surroundings: PeerSurroundings
+
+    private struct Key: Hashable {
+        let node: NodeID
+        let lane: MethodLane
+    }
+    /// Nil after the end.
+    private let connections = Mutex<[Key: PeerConnection]?>([:])
+
+    /// Prepares to connect; nothing is connected yet.
+    ///
+    /// `address` is where the others reach this agent. `tls` gives the context of a client with the node's present certificate,
+    /// each time one is needed. `generator` draws the pauses between attempts. `observe` may be called on an event loop and must
+    /// not wait.
+    package init(
+        node: NodeID,
+        member: RaftMemberID,
+        address: PeerAddress?,
+        directory: PeerDirectory,
+        software: String,
+        group: any EventLoopGroup,
+        settings: PeerSettings = PeerSettings(),
+        generator: SeededGenerator,
+        now: @escaping @Sendable () -> ContinuousClock.Instant = { .now },
+        tls: @escaping @Sendable () throws -> TLSContext,
+        observe: @escaping @Sendable (PeerEvent) -> Void = { _ in }
+    ) {
+        self.node = node
+        let chance = Mutex(generator)
+        surroundings = PeerSurroundings(
+            directory: directory,
+            member: member,
+            address: address?.text() ?? "",
+            tls: tls,
+            software: software,
+            group: group,
+            settings: settings,
+            counters: PeerCounters(),
+            now: now,
+            chance: { chance.withLock { $0.unit() } },
+            observe: observe
+        )
+    }
+
+    var statistics: PeerStatistics { surroundings.counters.statistics }
+    package var member: RaftMemberID { surroundings.member }
+    package var lineage: UInt64 { surroundings.directory.lineage ?? 0 }
+
+    private func connection(to node: NodeID, _ lane: MethodLane) -> PeerConnection? {
+        guard node != self.node else { return nil }
+        return connections.withLock { connections in
+            let key = Key(node: node, lane: lane)
+            if let connection = connections?[key] { return connection }
+            // Names come from users too: only nodes that somebody told of, which are bounded, get a connection.
+            guard connections != nil, !surroundings.directory.addresses(of: node).isEmpty else { return nil }
+            let connection = PeerConnection(node, lane: lane, surroundings)
+            connections?[key] = connection
+            return connection
+        }
+    }
+
+    /// The connection to a node, made if need be; throws `RPCFailure`, always as not begun.
+    func client(of node: NodeID, _ lane: MethodLane, within timeout: Duration?) async throws -> RPCClient {
+        guard let connection = connection(to: node, lane) else {
+            let why =
+                if node == self.node {
+                    "node \(node) is this agent itself"
+                } else if connections.withLock({ $0 == nil }) {
+                    "this agent is stopping: ask another agent"
+                } else {
+                    "node \(quoted(node.rawValue)) cannot be reached: nobody has told its address"
+                }
+            throw RPCFailure(.unavailable, why, wasNotBegun: true)
+        }
+        return try await connection.client(within: timeout)
+    }
+
+    // MARK: Raft
+
+    package func send(_ messages: [[UInt8]], to member: RaftMemberID) {
+        guard let node = surroundings.directory.node(of: member), let connection = connection(to: node, .cluster) else {
+            surroundings.counters.unreachable.add(messages.count)
+            return
+        }
+        connection.send(messages)
+    }
+
+    package func prepare(_ member: RaftMemberID) {
+        guard let node = surroundings.directory.node(of: member) else { return }
+        connection(to: node, .cluster)?.prepare()
+    }
+
+    package func heard(from node: NodeID) {
+        for lane in MethodLane.allCases {
+            connections.withLock { $0?[Key(node: node, lane: lane)] }?.heard()
+        }
+    }
+
+    // MARK: Calls
+
+    package func call(
+        _ method: MethodFacts,
+        payload: ByteBuffer,
+        on node: NodeID,
+        until deadline: ContinuousClock.Instant?
+    ) async throws -> ByteBuffer {
+        let client = try await client(of: node, method.lane, within: deadline?.remaining)
+        return try await client.call(method.number, payload: payload, timeout: deadline?.remaining)
+    }
+
+    package func call(
+        _ method: MethodFacts,
+        payload: ByteBuffer,
+        at address: PeerAddress,
+        until deadline: ContinuousClock.Instant
+    ) async throws -> ByteBuffer {
+        // Whoever answers there: its name is not known yet, its certificate is one of this cluster.
+        let client = try await surroundings.connect(to: address)
+        do {
+            if case .node(_, _, node, _) = client.peer {
+                throw RPCFailure(
+                    .invalid,
+                    "what answers at \(address.text()) is this agent itself: name another agent of the cluster to join"
+                )
+            }
+            let reply = try await client.call(method.number, payload: payload, timeout: deadline.remaining)
+            await client.close()
+            return reply
+        } catch {
+            await client.close()
+            throw error
+        }
+    }
+
+    package func stream(
+        _ method: MethodFacts,
+        payload: ByteBuffer,
+        from node: NodeID,
+        connectingWithin patience: Duration?,
+        until deadline: ContinuousClock.Instant?,
+        receive: @escaping @Sendable (ByteBuffer) async throws -> Void
+    ) async throws {
+        let client = try await client(of: node, method.lane, within: patience ?? deadline?.remaining)
+        for try await message in client.stream(method.number, payload: payload, timeout: deadline?.remaining) {
+            try await receive(message)
+        }
+    }
+
+    // MARK: End
+
+    /// Closes the connections to peers whose certificates fulfil the condition; whoever needs one connects anew, and the handshake judges.
+    ///
+    /// - Returns: how many there were.
+    package func disconnect(where condition: (CertificateSummary) -> Bool) async -> Int {
+        let clients = connections.withLock { $0?.values.compactMap(\.openClient) ?? [] }
+        let ended = clients.filter { $0.certificate.map(condition) ?? false }
+        for client in ended { await client.close() }
+        return ended.count
+    }
+
+    package func forget(_ node: NodeID) async {
+        let ended = connections.withLock { connections in
+            MethodLane.allCases.compactMap { connections?.removeValue(forKey: Key(node: node, lane: $0)) }
+        }
+        for connection in ended { await connection.end() }
+    }
+
+    /// Closes all connections for good.
+    package func shutdown() async {
+        let ended = connections.withLock { connections in
+            defer { connections = nil }
+            return connections ?? [:]
+        }
+        await withDiscardingTaskGroup { group in
+            for (_, connection) in ended { group.addTask { await connection.end() } }
+        }
+    }
+}
+
+extension ContinuousClock.Instant {
+    /// The time until then, at least zero.
+    fileprivate var remaining: Duration { max(.zero, ContinuousClock.now.duration(to: self)) }
+}

@@ -1,0 +1,107 @@
+package import AgentConfiguration
+package import ClusterModel
+package import Methods
+package import NIO
+package import Raft
+import SwiftProtobuf
+import Transport
+
+/// How this agent talks to the others; it knows no method but by its declaration.
+///
+/// `PeerConnections` does it over TLS; the tests have a network in memory. What the link throws is an `RPCFailure`; its
+/// `wasNotBegun` says that the other agent has done nothing, so that the request may be sent again or elsewhere.
+package protocol PeerLink: Sendable {
+    /// This agent's member of the Raft group.
+    var member: RaftMemberID { get }
+
+    /// The history of the cluster that this agent takes part in; 0 before it has joined one.
+    var lineage: UInt64 { get }
+
+    /// Sends Raft messages to a member, in order, and forgets them.
+    ///
+    /// Never waits. Messages are lost when the member cannot be reached, the oldest ones when too many wait: Raft repeats what matters.
+    func send(_ messages: [[UInt8]], to member: RaftMemberID)
+
+    /// Connects to a member if there is no connection, so that the first message need not wait for it.
+    func prepare(_ member: RaftMemberID)
+
+    /// Sends a request to a node and gives its one reply; without a deadline it waits as long as that takes.
+    func call(
+        _ method: MethodFacts,
+        payload: ByteBuffer,
+        on node: NodeID,
+        until deadline: ContinuousClock.Instant?
+    ) async throws -> ByteBuffer
+
+    /// The same with whatever agent of the cluster is at an address, for one who knows no names yet.
+    func call(
+        _ method: MethodFacts,
+        payload: ByteBuffer,
+        at address: PeerAddress,
+        until deadline: ContinuousClock.Instant
+    ) async throws -> ByteBuffer
+
+    /// Sends a request to a node and hands over its replies; the next one comes when `receive` has returned.
+    ///
+    /// What `receive` throws ends the call and is thrown as it is.
+    func stream(
+        _ method: MethodFacts,
+        payload: ByteBuffer,
+        from node: NodeID,
+        connectingWithin patience: Duration?,
+        until deadline: ContinuousClock.Instant?,
+        receive: @escaping @Sendable (ByteBuffer) async throws -> Void
+    ) async throws
+
+    /// Takes note that a node has called us, so that it is soon tried again if it could not be reached.
+    func heard(from node: NodeID)
+
+    /// Closes the connections to a node that has left; a later request connects anew.
+    func forget(_ node: NodeID) async
+}
+
+extension PeerLink {
+    /// Calls a method that answers once; without a `timeout` it waits as long as the method's declaration says.
+    package func call<Request, Reply>(
+        _ method: Method<Request, Reply>,
+        _ request: Request,
+        on node: NodeID,
+        timeout: Duration? = nil
+    ) async throws -> Reply {
+        let deadline = ContinuousClock.now + (timeout ?? method.timeout(request))
+        return try await method.reply(call(method.facts, payload: payload(method, request), on: node, until: deadline))
+    }
+
+    /// Calls a method that answers with a stream; the next reply comes when `receive` has returned.
+    package func stream<Request, Reply>(
+        _ method: Method<Request, Reply>,
+        _ request: Request,
+        from node: NodeID,
+        connectingWithin patience: Duration = .seconds(10),
+        receive: @escaping @Sendable (Reply) async throws -> Void
+    ) async throws {
+        let payload = payload(method, request)
+        try await stream(method.facts, payload: payload, from: node, connectingWithin: patience, until: nil) {
+            try await receive(method.reply($0))
+        }
+    }
+
+    private func payload<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) -> ByteBuffer {
+        var request = request
+        if let field: WritableKeyPath<Request, UInt64> = method.lineage?.path { request[keyPath: field] = lineage }
+        return ByteBuffer(message: request)
+    }
+}
+
+extension Method {
+    /// Reads what another agent has answered.
+    func reply(_ bytes: ByteBuffer) throws -> Reply {
+        guard let reply = try? Reply(serializedBytes: bytes.readableBytesSpan) else {
+            throw RPCFailure(
+                .internal,
+                "the agent's answer is not a \(Reply.protoMessageName) message: the versions do not fit, upgrade the older side"
+            )
+        }
+        return reply
+    }
+}

@@ -1,0 +1,292 @@
+package import AgentConfiguration
+package import ClusterModel
+import ControlMessages
+import FoundationEssentials
+package import Raft
+import SwiftProtobuf
+import Transport
+
+// What agents ask each other, as values; `proto/peer.proto` says what each field promises.
+
+/// What became of proposed commands.
+package enum ProposeAnswer: Sendable, Equatable {
+    /// They stand in the leader's log, the last one at `index`; what they bring about is known when that is applied.
+    case appended(term: UInt64, index: UInt64)
+    /// Nothing was proposed; whom to ask, if that is known.
+    case notLeader(leader: NodeID?, address: PeerAddress?)
+}
+
+/// An agent that wants to become a member of the cluster.
+///
+/// Node, site and role are not among it: they are what its certificate says.
+package struct JoinRequest: Sendable, Equatable {
+    /// The most labels, and the longest, in bytes.
+    static let labelLimits = (count: 64, byteCount: 256)
+
+    /// Where the others reach it.
+    package var address: PeerAddress
+    package var member: RaftMemberID
+    /// What it has for jobs.
+    package var capacity: VCPUCount
+    package var memory: ByteCount
+    /// GPUs.
+    package var deviceCount: Int
+    /// Of the agent.
+    package var version: String
+    /// Within `labelLimits`.
+    package var labels: [String: String] = [:]
+
+    package init(
+        address: PeerAddress,
+        member: RaftMemberID,
+        capacity: VCPUCount,
+        memory: ByteCount,
+        deviceCount: Int,
+        version: String,
+        labels: [String: String] = [:]
+    ) {
+        self.address = address
+        self.member = member
+        self.capacity = capacity
+        self.memory = memory
+        self.deviceCount = deviceCount
+        self.version = version
+        self.labels = labels
+    }
+}
+
+/// A member of the Raft group and where it is.
+package struct PeerMember: Sendable, Equatable {
+    package var node: NodeID
+    package var member: RaftMemberID
+    package var address: PeerAddress
+    /// False for a learner.
+    package var isVoter: Bool
+
+    package init(node: NodeID, member: RaftMemberID, address: PeerAddress, isVoter: Bool) {
+        self.node = node
+        self.member = member
+        self.address = address
+        self.isVoter = isVoter
+    }
+}
+
+/// What an agent is told that has become a member.
+package struct JoinAnswer: Sendable, Equatable {
+    /// The new one included; at most `Raft.Membership.memberLimit`.
+    package var members: [PeerMember]
+    package var leader: NodeID?
+    /// Keys of the gossip, opaque.
+    package var keyring: [UInt8]
+    /// Log index of the entry that made it a member.
+    package var index: UInt64
+    /// The history that it takes part in from now on; see `ClusterState.lineage`.
+    package var lineage: UInt64 = 0
+
+    package init(members: [PeerMember], leader: NodeID? = nil, keyring: [UInt8], index: UInt64, lineage: UInt64 = 0) {
+        self.members = members
+        self.leader = leader
+        self.keyring = keyring
+        self.index = index
+        self.lineage = lineage
+    }
+}
+
+/// How an agent stands, as it says itself.
+package struct PeerStanding: Sendable, Equatable {
+    /// Nil: it is in no Raft group yet.
+    package var member: RaftMemberID?
+    /// The latest Raft term that it knows.
+    package var term: UInt64
+    /// Whether it believes that it leads; no quorum was asked.
+    package var leads: Bool
+    package var leader: NodeID?
+    /// Log index of the last entry applied.
+    package var applied: UInt64
+    /// Of the agent.
+    package var version: String
+    /// Its wall clock.
+    package var time: Timestamp
+    /// Whether it knows that the one who asked was taken out of the cluster for good.
+    package var callerLeft = false
+
+    package init(
+        member: RaftMemberID? = nil,
+        term: UInt64,
+        leads: Bool,
+        leader: NodeID? = nil,
+        applied: UInt64,
+        version: String,
+        time: Timestamp,
+        callerLeft: Bool = false
+    ) {
+        self.member = member
+        self.term = term
+        self.leads = leads
+        self.leader = leader
+        self.applied = applied
+        self.version = version
+        self.time = time
+        self.callerLeft = callerLeft
+    }
+}
+
+// MARK: Wire forms
+
+/// Reads an address that another agent sent.
+private func readAddress(_ text: String, of what: String) throws -> PeerAddress {
+    do {
+        return try PeerAddress(text)
+    } catch {
+        throw RPCFailure(.invalid, "the address of \(what) cannot be read: \(error.message)")
+    }
+}
+
+extension ProposeAnswer {
+    /// The answer to this many commands as it travels.
+    func wire(commandCount: Int) -> WireProposeReply {
+        .with { reply in
+            switch self {
+            case .appended(let term, let index):
+                let bytes = stride(from: 56, through: 0, by: -8).map { UInt8(truncatingIfNeeded: term >> $0) }
+                reply.outcomes = Array(repeating: Data(bytes), count: commandCount)
+                reply.index = index
+            case .notLeader(let leader, let address):
+                reply.notLeader = true
+                reply.leader = leader?.rawValue ?? ""
+                reply.leaderAddress = address?.text() ?? ""
+            }
+        }
+    }
+
+    /// Reads an answer to this many commands; throws `RPCFailure`.
+    init(_ wire: WireProposeReply, commandCount: Int) throws {
+        if wire.notLeader {
+            self = .notLeader(
+                leader: wire.leader.isEmpty ? nil : NodeID(rawValue: wire.leader),
+                address: try? PeerAddress(wire.leaderAddress)
+            )
+        } else {
+            guard wire.outcomes.count == commandCount else {
+                throw RPCFailure(
+                    .internal,
+                    "the leader told \(wire.outcomes.count) terms of \(commandCount) commands: upgrade the older agent"
+                )
+            }
+            let term = wire.outcomes.first?.prefix(8).reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
+            self = .appended(term: term ?? 0, index: wire.index)
+        }
+    }
+}
+
+extension JoinRequest {
+    /// The request as it travels.
+    var wire: WireJoinRequest {
+        .with { request in
+            request.address = address.text()
+            request.member = member.rawValue
+            request.capacityVcpus = capacity.rawValue
+            request.memoryBytes = UInt64(max(0, memory.rawValue))
+            request.deviceCount = UInt32(clamping: deviceCount)
+            request.version = version
+            request.labels = labels
+        }
+    }
+
+    /// Reads a request; throws `RPCFailure` with code `invalid`.
+    init(_ wire: WireJoinRequest) throws {
+        guard wire.member != 0 else { throw RPCFailure(.invalid, "the request to join names no Raft member") }
+        guard wire.capacityVcpus.isFinite, wire.capacityVcpus >= 0 else {
+            throw RPCFailure(.invalid, "the request to join offers \(wire.capacityVcpus) vCPUs")
+        }
+        let limits = Self.labelLimits
+        guard wire.labels.count <= limits.count,
+            wire.labels.allSatisfy({ $0.key.utf8.count <= limits.byteCount && $0.value.utf8.count <= limits.byteCount })
+        else {
+            throw RPCFailure(
+                .invalid,
+                "the request to join has more than \(limits.count) labels, or one of more than \(limits.byteCount) bytes: the two agents' "
+                    + "versions do not fit, upgrade the older one"
+            )
+        }
+        self.init(
+            address: try readAddress(wire.address, of: "the node that wants to join"),
+            member: RaftMemberID(rawValue: wire.member),
+            capacity: VCPUCount(wire.capacityVcpus),
+            memory: ByteCount(rawValue: Int64(clamping: wire.memoryBytes)),
+            deviceCount: Int(wire.deviceCount),
+            version: String(wire.version.prefix(64)),
+            labels: wire.labels
+        )
+    }
+}
+
+extension JoinAnswer {
+    /// The answer as it travels.
+    var wire: WireJoinReply {
+        .with { reply in
+            reply.members = members.map { member in
+                .with { wire in
+                    wire.node = member.node.rawValue
+                    wire.member = member.member.rawValue
+                    wire.address = member.address.text()
+                    wire.isVoter = member.isVoter
+                }
+            }
+            reply.leader = leader?.rawValue ?? ""
+            reply.keyring = Data(keyring)
+            reply.index = index
+            reply.lineage = lineage
+        }
+    }
+
+    /// Reads an answer; throws `RPCFailure`.
+    init(_ wire: WireJoinReply) throws {
+        self.init(
+            members: try wire.members.map { member in
+                PeerMember(
+                    node: NodeID(rawValue: member.node),
+                    member: RaftMemberID(rawValue: member.member),
+                    address: try readAddress(member.address, of: "node \(member.node)"),
+                    isVoter: member.isVoter
+                )
+            },
+            leader: wire.leader.isEmpty ? nil : NodeID(rawValue: wire.leader),
+            keyring: [UInt8](wire.keyring),
+            index: wire.index,
+            lineage: wire.lineage
+        )
+    }
+}
+
+extension PeerStanding {
+    /// The answer to a ping as it travels.
+    func wire(nonce: UInt64) -> WirePeerPong {
+        .with { pong in
+            pong.nonce = nonce
+            pong.member = member?.rawValue ?? 0
+            pong.term = term
+            pong.leads = leads
+            pong.leader = leader?.rawValue ?? ""
+            pong.applied = applied
+            pong.version = version
+            pong.timeUnixSeconds = time.seconds
+            pong.callerLeft = callerLeft
+        }
+    }
+
+    init(_ wire: WirePeerPong) {
+        // Another machine's number: it may be anything.
+        let seconds = wire.timeUnixSeconds.isFinite ? min(max(wire.timeUnixSeconds, -9e9), 9e9) : 0
+        self.init(
+            member: wire.member == 0 ? nil : RaftMemberID(rawValue: wire.member),
+            term: wire.term,
+            leads: wire.leads,
+            leader: wire.leader.isEmpty ? nil : NodeID(rawValue: wire.leader),
+            applied: wire.applied,
+            version: wire.version,
+            time: Timestamp(seconds: seconds),
+            callerLeft: wire.callerLeft
+        )
+    }
+}

@@ -1,0 +1,64 @@
+package import ClusterModel
+package import Raft
+package import Replication
+import Synchronization
+import Transport
+
+/// A replica's link over the connections between agents.
+package struct PeerRaftLink: RaftLink {
+    let peers: any PeerLink
+    /// Which node a member is on.
+    let node: @Sendable (RaftMemberID) -> NodeID?
+    /// How long a leader may take to answer that it has proposals in its log; it does not wait for others for that.
+    let timeout: Duration = .seconds(5)
+
+    package init(peers: any PeerLink, node: @escaping @Sendable (RaftMemberID) -> NodeID?) {
+        self.peers = peers
+        self.node = node
+    }
+
+    package func send(_ messages: [Raft.Message]) {
+        // One call for each receiver, in order.
+        var order: [RaftMemberID] = []
+        var byReceiver: [RaftMemberID: [[UInt8]]] = [:]
+        var writer = MessageWriter()
+        for message in messages {
+            if byReceiver[message.to] == nil { order.append(message.to) }
+            byReceiver[message.to, default: []].append(writer.encode(message))
+        }
+        for receiver in order { peers.send(byReceiver[receiver] ?? [], to: receiver) }
+    }
+
+    package func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> LogPlace {
+        guard let node = node(leader) else { throw .notTaken("the node of the leader, member \(leader), is not known") }
+        let answer: ProposeAnswer
+        do { answer = try await peers.propose(proposals, to: node, timeout: timeout) } catch {
+            if let failure = error as? RPCFailure, failure.wasNotBegun {
+                throw .notTaken("\(node) cannot be reached: \(failure)")
+            }
+            throw .unknown("\(node) has not answered: \(error)")
+        }
+        switch answer {
+        case .appended(let term, let index): return LogPlace(term: term, lastIndex: index)
+        case .notLeader(let other, _):
+            throw .notTaken(other.map { "\(node) does not lead, \($0) does" } ?? "\(node) does not lead")
+        }
+    }
+}
+
+/// A link that is made after the replica that uses it; messages before that are lost, as any may be.
+package final class LateRaftLink: RaftLink {
+    private let link = Mutex<(any RaftLink)?>(nil)
+
+    package init() {}
+
+    /// Connects it.
+    package func connect(_ other: any RaftLink) { link.withLock { $0 = other } }
+
+    package func send(_ messages: [Raft.Message]) { link.withLock { $0 }?.send(messages) }
+
+    package func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> LogPlace {
+        guard let link = link.withLock({ $0 }) else { throw .notTaken("this agent is just starting") }
+        return try await link.propose(proposals, to: leader)
+    }
+}

@@ -1,0 +1,41 @@
+import ClusterModel
+package import ClusterState
+import Replication
+import Storage
+package import Transport
+
+extension RPCFailure {
+    /// Says that there is no such node, and which one was probably meant.
+    package static func noNode(_ name: String, _ state: ClusterState) -> RPCFailure {
+        let closest = closestText(to: name, among: state.nodes.filter { $0.state != .left }.map(\.node.rawValue))
+        let remedy = closest.map { "did you mean '\($0)'?" } ?? "`godwit node list` shows every node"
+        return RPCFailure(.notFound, "there is no node '\(name)'; \(remedy)")
+    }
+
+    /// The refusal of a command as it travels.
+    package init(_ refusal: Refusal) {
+        let code: Code =
+            switch refusal.code {
+            case .notFound: .notFound
+            case .conflict, .stale: .conflict
+            case .invalid: .invalid
+            case .exhausted: .exhausted
+            }
+        self.init(code, refusal.message)
+    }
+
+    /// What a caller is told of an error that refuses its call; nil for one that nobody expects.
+    init?(refusing error: any Error) {
+        switch error {
+        case let failure as RPCFailure: self = failure
+        case let refusal as Refusal: self.init(refusal)
+        case let error as ReplicationError: self.init(.unavailable, "\(error)")
+        case let error as StorageError:
+            self.init(
+                error.code == .full ? .exhausted : .unavailable,
+                "the change was not made, nothing is lost: \(error)"
+            )
+        default: return nil
+        }
+    }
+}

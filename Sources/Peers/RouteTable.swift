@@ -1,0 +1,103 @@
+package import ClusterModel
+import ControlMessages
+import CoreMetrics
+package import Methods
+package import NIO
+import TLS
+package import Telemetry
+package import Transport
+
+/// The routes of an agent: answers a call here, after the checks that its method's declaration asks for.
+package struct RouteTable: RPCHandler {
+    let directory: PeerDirectory
+    private let routes: [WireMethod: Route]
+    private let gate: StartingGate?
+    private let metrics: AgentMetrics
+
+    /// Takes at most one route for each method; `gate` keeps users out while the agent starts.
+    package init(_ routes: [Route], directory: PeerDirectory, gate: StartingGate? = nil, metrics: AgentMetrics) {
+        self.routes = Dictionary(uniqueKeysWithValues: routes.map { ($0.method.number, $0) })
+        (self.directory, self.gate, self.metrics) = (directory, gate, metrics)
+    }
+
+    /// The route of a method; throws `RPCFailure` with code `unimplemented` when there is none.
+    func route(of number: WireMethod) throws -> Route {
+        guard let route = routes[number] else {
+            throw RPCFailure(
+                .unimplemented,
+                "this agent (\(productVersion)) does not know method \(number.rawValue); upgrade the agent"
+            )
+        }
+        return route
+    }
+
+    package func answerAtOnce(_ request: RPCRequest) -> ByteBuffer? {
+        guard let route = routes[request.method], route.method.place == .here, let answer = route.atOnce else {
+            return nil
+        }
+        do {
+            try admit(request, to: route.method)
+            return try answer(request) { try requireLineage($0, of: request.callingNode()) }
+        } catch {
+            // What is wrong is found again, and told, by `handle`.
+            return nil
+        }
+    }
+
+    package func mayWait(_ request: RPCRequest) -> Bool { routes[request.method]?.mayWait(request) ?? false }
+
+    package func handle(_ call: RPCCall) async throws {
+        let route = try route(of: call.method)
+        let isOfUser = route.method.right != .node
+        if isOfUser { metrics.requests.increment() }
+        do {
+            try admit(call.request, to: route.method)
+            try await route.answer(call) { try requireLineage($0, of: call.request.callingNode()) }
+        } catch {
+            guard let failure = RPCFailure(refusing: error) else { throw error }
+            if isOfUser { metrics.requestsRefused.increment() }
+            throw failure
+        }
+    }
+
+    private func admit(_ request: RPCRequest, to method: MethodFacts) throws {
+        switch method.right {
+        case .node: _ = try request.callingNode()
+        case .user(let right):
+            try gate?.requireOpen()
+            try request.require(right)
+        }
+    }
+
+    /// Keeps out what was said to another history of the cluster than the one that this agent takes part in.
+    private func requireLineage(_ theirs: UInt64, of node: NodeID) throws {
+        guard let ours = directory.lineage else {
+            throw RPCFailure(.unavailable, "this agent has not joined a cluster yet; try again", wasNotBegun: true)
+        }
+        guard ours != theirs else { return }
+        let remedy =
+            "stop its agent, move its log aside (the folder 'state' within folders.state), and start it with --join: it joins as a new member"
+        throw RPCFailure(
+            .conflict,
+            theirs == 0
+                ? "the cluster was begun anew with `godwitd recover` since node \(node) was part of it; on node \(node), \(remedy)"
+                : "node \(node) and this one are of two different histories of the cluster, because `godwitd recover` was used; on the node "
+                    + "that is to give way, \(remedy)",
+            wasNotBegun: true
+        )
+    }
+}
+
+extension RPCRequest {
+    /// The node that calls; throws `RPCFailure` with code `forbidden` for a user.
+    package func callingNode() throws -> NodeID {
+        guard let node = peer.node else {
+            throw RPCFailure(
+                .forbidden,
+                "\(peer) may not use method \(method.rawValue): agents ask it each other, with the certificate of a node; "
+                    + "use `godwit`, which asks what users may ask"
+            )
+        }
+        return node
+    }
+}

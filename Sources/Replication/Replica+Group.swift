@@ -1,0 +1,68 @@
+package import ClusterModel
+import ClusterState
+import CoreMetrics
+package import Raft
+
+// How the group stands, and changes of its members and its leader.
+extension Replica {
+    /// Whether this member is the whole group, so that nobody else need be asked or can be.
+    package var isAlone: Bool { node.membership.isOnly(member) }
+
+    /// Which history of the cluster this log belongs to; nil while it is empty.
+    package var lineage: UInt64? { node.membership.isEmpty ? nil : state.lineage }
+
+    /// The term that this member leads; nil when it does not lead.
+    package var leadingTerm: Term? { node.isLeader ? node.term : nil }
+
+    /// The last entry of this member's log, committed or not.
+    package var lastIndex: LogIndex { node.lastIndex }
+
+    /// How the group stands, as this member sees it.
+    package var status: ReplicaStatus {
+        ReplicaStatus(
+            member: member,
+            term: node.term,
+            leader: node.leader,
+            membership: node.membership,
+            isAlone: isAlone,
+            applied: applied,
+            committed: node.commitIndex,
+            lastIndex: node.lastIndex,
+            lastLeaderContact: [node.lastLeaderContact, ledUntil].compactMap(\.self).max(),
+            peers: node.peers,
+            standstill: standstill
+        )
+    }
+
+    /// Takes messages of other members.
+    package func receive(_ messages: [Raft.Message]) {
+        guard standstill == nil, !isClosed else { return }
+        let now = clock()
+        for message in messages { node.receive(message, now: now) }
+        pump()
+    }
+
+    /// Begins a change of the group's members; it is carried out when the entry of the returned index is committed.
+    ///
+    /// `term` is that of the leader that decided on it; in another one nothing is changed.
+    package func changeMembership(_ change: MembershipChange, in term: Term? = nil) throws(MembershipError) -> LogIndex
+    {
+        if let term, leadingTerm != term { throw .notLeader(node.leader) }
+        let index = try node.changeMembership(change, now: clock())
+        pump()
+        return index
+    }
+
+    /// Hands leadership to another voter, as before a planned stop; returns when it is handed over or cannot be.
+    package func handOver() async {
+        guard node.isLeader, node.membership.voters.count > 1 else { return }
+        do throws(TransferError) { try node.transferLeadership(now: clock()) } catch { return }
+        pump()
+        let deadline = clock() + raft.electionTimeout * 2
+        // A task of its own: in one that is cancelled a sleep is none, and the messages that hand it over would not be taken in.
+        let handing = Task(name: "replica.handover") {
+            while node.isLeader, clock() < deadline { try? await Task.sleep(for: .milliseconds(5)) }
+        }
+        await handing.value
+    }
+}

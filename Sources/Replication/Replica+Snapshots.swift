@@ -1,0 +1,48 @@
+package import ClusterModel
+import CoreMetrics
+import Logging
+import Raft
+import Storage
+
+// What is stored beside the log: the history of decisions, and snapshots.
+extension Replica {
+    /// Writes what no write of the log has taken along a moment later.
+    func scheduleHistory() {
+        guard historyTimer == nil else { return }
+        historyTimer = Task(name: "replica.history") {
+            try? await Task.sleep(for: .milliseconds(200))
+            historyTimer = nil
+            if !Task.isCancelled { try? await history.write() }
+        }
+    }
+
+    /// The decisions about a job, or about all, that were made here so far; oldest first.
+    package func decisions(of job: JobID?, after sequence: UInt64 = 0, limit: Int) async throws -> [NumberedDecision] {
+        // A disk that takes nothing more still shows what it has.
+        try? await history.write()
+        await history.settled()
+        return try await store.decisions(of: job, after: sequence, limit: limit)
+    }
+
+    /// Replaces the log by a snapshot; a failure is logged and tried again later, since the log still holds everything.
+    package func saveSnapshot() async {
+        wantsSnapshot = true
+        pump()
+        while isWorking { await withCheckedContinuation { workWaiters.append($0) } }
+    }
+
+    func takeSnapshot() async {
+        wantsSnapshot = false
+        guard applied > pace.index, let metadata = node.snapshotMetadata(at: applied) else { return }
+        do {
+            try await history.write()
+            let snapshot = Raft.Snapshot(metadata: metadata, data: try StateCoding.encode(state))
+            try await store.save(ReplicaDisk.stored(snapshot), keeping: isAlone ? 0 : ReplicaDisk.keptEntries)
+            _ = node.compact(to: snapshot, keeping: isAlone ? 0 : ReplicaDisk.keptBytes)
+            pace.noteSaved(snapshot)
+        } catch {
+            pace.noteFailure(at: applied)
+            logger.warning("state.snapshot.failed", metadata: ["error": "\(error)"])
+        }
+    }
+}
