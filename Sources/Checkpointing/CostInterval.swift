@@ -2,8 +2,9 @@ package import ClusterModel
 
 /// The interval between automatic checkpoints of a job that gives none: what loses least, by what a checkpoint costs and how often containers are lost.
 ///
-/// The interval is Daly's (`CheckpointSchedule.dalyInterval`). What it rests on is measured as far as there is something to measure: the cost at the
-/// newest checkpoint, the losses over the life of the job. Both are blended with what is true of most, so that the first hours are not left to chance.
+/// The interval is Daly's. What it rests on is measured as far as there is something to measure: the cost at the newest
+/// checkpoint, the losses over the life of the job. Both are blended with what is true of most, so that the first hours
+/// are not left to chance.
 package struct CostInterval: Sendable, Equatable {
     /// Between the ends of two checkpoints; within `bounds`.
     package var interval: Duration
@@ -51,7 +52,7 @@ package struct CostInterval: Sendable, Equatable {
         // As if one loss had been seen in the expected time before the job began: a Gamma prior with one event.
         let seen = Self.expectedTimeBetweenLosses + max(.zero, running)
         meanTimeBetweenLosses = seen / (1 + self.losses)
-        let best = CheckpointSchedule.dalyInterval(cost: cost, meanTimeBetweenFailures: meanTimeBetweenLosses)
+        let best = Self.dalyInterval(cost: cost, meanTimeBetweenFailures: meanTimeBetweenLosses)
         interval = min(max(best, Self.bounds.lowerBound), Self.bounds.upperBound)
     }
 
@@ -65,5 +66,24 @@ package struct CostInterval: Sendable, Equatable {
         return
             "Checkpoints are taken every \(interval.text), since the job gives no interval: one \(measured) \(cost.text) from it, and a "
             + "container is expected to be lost every \(meanTimeBetweenLosses.text) (\(seen))."
+    }
+
+    /// The interval that loses least time to checkpoints and to work done again.
+    ///
+    /// J. T. Daly, "A higher order estimate of the optimum checkpoint interval for restart dumps", 2006, equation 37:
+    /// the square root of J. W. Young (1974) with two further terms; where a checkpoint costs more than twice the
+    /// time between failures, that time itself.
+    ///
+    /// - Parameters:
+    ///   - cost: What one checkpoint takes from the job; above zero.
+    ///   - meanTimeBetweenFailures: Above zero.
+    /// - Returns: The interval between the ends of two checkpoints.
+    package static func dalyInterval(cost: Duration, meanTimeBetweenFailures: Duration) -> Duration {
+        let (cost, mean) = (cost.inSeconds, meanTimeBetweenFailures.inSeconds)
+        guard cost > 0, mean > 0 else { return meanTimeBetweenFailures }
+        guard cost < 2 * mean else { return meanTimeBetweenFailures }
+        let ratio = cost / (2 * mean)
+        let interval = (2 * cost * mean).squareRoot() * (1 + ratio.squareRoot() / 3 + ratio / 9) - cost
+        return .seconds(interval)
     }
 }

@@ -48,4 +48,13 @@ struct CostIntervalTests {
         let text = try #require(Self.choose(losses: 1)).reason
         #expect(text.contains("0.40 s") && text.contains("1 was lost or restored so far"), "\(text)")
     }
+
+    @Test("Daly's interval: equation 37 of the paper, and its limit")
+    func daly() {
+        let interval = CostInterval.dalyInterval(cost: .seconds(300), meanTimeBetweenFailures: .seconds(86400))
+        // sqrt(2 * 300 * 86400) = 7200; ratio 1/576: 7200 * (1 + 1/72 + 1/5184) - 300 = 7001.39
+        #expect(abs(interval.inSeconds - 7001.389) < 0.01)
+        let hopeless = CostInterval.dalyInterval(cost: .seconds(100), meanTimeBetweenFailures: .seconds(40))
+        #expect(hopeless == .seconds(40))
+    }
 }
