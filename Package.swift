@@ -44,7 +44,14 @@ let package = Package(
         // MARK: Protocols and policies (pure)
         .target(name: "QoS", dependencies: ["ClusterModel"]),
         .target(name: "Checkpointing", dependencies: ["ClusterModel"]),
-        .target(name: "ClusterState", dependencies: ["ClusterModel"]),
+        .target(name: "StateCore", dependencies: ["ClusterModel"]),
+        .target(name: "TrustRules", dependencies: ["ClusterModel", "StateCore"]),
+        .target(name: "NodeRules", dependencies: ["ClusterModel", "StateCore"]),
+        .target(name: "JobRules", dependencies: ["ClusterModel", "StateCore", "NodeRules"]),
+        .target(
+            name: "ClusterState",
+            dependencies: ["ClusterModel", "StateCore", "TrustRules", "NodeRules", "JobRules"]
+        ),
         .target(name: "Placement", dependencies: ["ClusterModel", "QoS", "ClusterState"]),
         .target(name: "SWIM", dependencies: ["ClusterModel", "WireFormat"]),
         .target(name: "Raft", dependencies: ["ClusterModel", "WireFormat"]),

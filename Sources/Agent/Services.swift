@@ -61,7 +61,7 @@ struct MaintenanceService: Service {
     /// Forgets jobs whose time is over, with all that is left of them, and thins the history.
     func pass() async {
         do {
-            let outcome = try await replica.propose(.prune(time: now()))
+            let outcome = try await replica.propose(.job(.prune(time: now())))
             for job in outcome.acceptance?.pruned ?? [] { await forget(job) }
             // Left by an agent that ended between the two steps, or by a deletion that failed. Listed before the state is read: a
             // job that comes meanwhile is known by then.

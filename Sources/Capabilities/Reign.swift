@@ -134,7 +134,7 @@ package actor Reign {
         defer { condemned.remove(other) }
         let silence = fencing.lossDelay.text
         let outcome = try await replica.propose(
-            .nodeLost(node: other, reason: "it has not answered the leader for \(silence)", time: now()),
+            .node(.nodeLost(node: other, reason: "it has not answered the leader for \(silence)", time: now())),
             in: term
         )
         if let refusal = outcome.refusal {

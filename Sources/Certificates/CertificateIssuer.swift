@@ -123,7 +123,9 @@ package struct CertificateIssuer: Sendable {
             metadata: ["node": "\(asking)", "expires": "\(certificate.notAfter)", "serial": "\(certificate.serial)"]
         )
         do {
-            let outcome = try await replica.propose(.auditEntry(by: "node:\(node)", what: sentence, time: now()))
+            let outcome = try await replica.propose(
+                .trust(.auditEntry(by: "node:\(node)", what: sentence, time: now()))
+            )
             // While some node runs a version without this entry, the log alone has it.
             if let refusal = outcome.refusal {
                 logger.info("certificate.renewal.unaudited", metadata: ["reason": "\(refusal)"])

@@ -35,24 +35,26 @@ extension ClusterNode: PeerDelegate {
         guard await replica.isUpToDate() else { throw RPCFailure(.unavailable, "this agent does not lead; try again") }
         // Until the first other node comes, an agent alone needs no list of nodes.
         if await replica.state.node(facts.node) == nil {
-            try await accepted(.registerNode(registration(isReady: true, version: replica.state.version)))
+            try await accepted(.node(.registerNode(registration(isReady: true, version: replica.state.version))))
         }
         try await accepted(
-            .registerNode(
-                NodeRegistration(
-                    node: node,
-                    member: request.member.rawValue,
-                    site: site,
-                    role: role,
-                    address: request.address.text(),
-                    vcpus: request.capacity,
-                    memory: request.memory,
-                    deviceCount: request.deviceCount,
-                    takesJobs: role == .worker,
-                    labels: request.labels.map { JobSpecification.Label(key: $0.key, value: $0.value) },
-                    version: request.version,
-                    isReady: false,
-                    time: now()
+            .node(
+                .registerNode(
+                    NodeRegistration(
+                        node: node,
+                        member: request.member.rawValue,
+                        site: site,
+                        role: role,
+                        address: request.address.text(),
+                        vcpus: request.capacity,
+                        memory: request.memory,
+                        deviceCount: request.deviceCount,
+                        takesJobs: role == .worker,
+                        labels: request.labels.map { JobSpecification.Label(key: $0.key, value: $0.value) },
+                        version: request.version,
+                        isReady: false,
+                        time: now()
+                    )
                 )
             )
         )

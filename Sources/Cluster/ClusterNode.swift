@@ -239,7 +239,7 @@ package final class ClusterNode: CallRouting, Service {
         if let record = state.node(facts.node), record.state == .left, record.member == wanted.member { return }
         guard !state.nodes.isEmpty else { return }
         do {
-            if let refusal = try await replica.propose(.registerNode(wanted)).refusal {
+            if let refusal = try await replica.propose(.node(.registerNode(wanted))).refusal {
                 logger.error("node.registration.refused", metadata: ["reason": "\(refusal)"])
             }
         } catch {

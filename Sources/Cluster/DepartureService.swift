@@ -90,11 +90,11 @@ package final class DepartureService: Service {
                     + "show \(node) --watch` shows when none is left"
             )
         }
-        if !record.isCordoned { try await accepted(.cordon(node: node, by: user, time: now())) }
+        if !record.isCordoned { try await accepted(.node(.cordon(node: node, by: user, time: now()))) }
         do {
             try await handOver(to: others)
             try await accepted(
-                .nodeLeft(NodeDeparture(node: node, abandonsCheckpoints: abandonsCheckpoints, time: now()))
+                .node(.nodeLeft(NodeDeparture(node: node, abandonsCheckpoints: abandonsCheckpoints, time: now())))
             )
         } catch let error as ReplicationError where error.isUnknown {
             // The others may have gone on without this member before it heard of its own leaving.
@@ -102,7 +102,7 @@ package final class DepartureService: Service {
                 throw RPCFailure(.unavailable, "whether node \(node) has left is not known: \(error)")
             }
         } catch {
-            if !record.isCordoned { _ = try? await replica.propose(.undrain(node: node, by: user, time: now())) }
+            if !record.isCordoned { _ = try? await replica.propose(.node(.undrain(node: node, by: user, time: now()))) }
             throw error
         }
         logger.notice("node.leaving", metadata: ["by": "\(user)"])

@@ -10,7 +10,7 @@ struct AnnouncementDuty: LeaderDuty {
         guard !isTold, !view.state.nodes.isEmpty else { return [] }
         isTold = true
         let sentence = "Node \(view.node) leads the cluster."
-        return [.propose(.auditEntry(by: "node:\(view.node)", what: sentence, time: view.now))]
+        return [.propose(.trust(.auditEntry(by: "node:\(view.node)", what: sentence, time: view.now)))]
     }
 }
 

@@ -347,7 +347,7 @@ extension ControlService {
                 by: user(call),
                 time: moment
             )
-            _ = try await propose(.importCheckpoint(imported))
+            _ = try await propose(.checkpoint(.importCheckpoint(imported)))
         } catch {
             // A refusal is certain; after anything else the files stay until nobody has counted them for a while.
             if error is Refusal { try? await checkpoints.images.remove(job: job, generation: generation) }
@@ -377,7 +377,7 @@ extension ControlService {
             by: user(call),
             time: now()
         )
-        let acceptance = try await propose(.removeCheckpoint(removal))
+        let acceptance = try await propose(.checkpoint(.removeCheckpoint(removal)))
         var reply = WireCheckpointRemoveReply()
         reply.nodes = holders.map(\.rawValue)
         reply.message = acceptance.decisions.map(\.decision.sentence).joined(separator: " ")

@@ -186,7 +186,7 @@ extension ControlService {
     // MARK: Acts of administrators
 
     func cordon(_ request: WireNodeCordonRequest, _ call: RPCCall) async throws -> WireNodeCordonReply {
-        let record = try await act(on: request.node) { .cordon(node: $0, by: user(call), time: now()) }
+        let record = try await act(on: request.node) { .node(.cordon(node: $0, by: user(call), time: now())) }
         var reply = WireNodeCordonReply()
         reply.node = wire(record, await replica.state)
         return reply
@@ -194,7 +194,7 @@ extension ControlService {
 
     func drain(_ request: WireNodeDrainRequest, _ call: RPCCall) async throws -> WireNodeDrainReply {
         let record = try await act(on: request.node) {
-            .drain(node: $0, restartsJobs: request.now, by: user(call), time: now())
+            .node(.drain(node: $0, restartsJobs: request.now, by: user(call), time: now()))
         }
         let state = await replica.state
         var reply = WireNodeDrainReply()
@@ -205,7 +205,7 @@ extension ControlService {
     }
 
     func undrain(_ request: WireNodeUndrainRequest, _ call: RPCCall) async throws -> WireNodeUndrainReply {
-        let record = try await act(on: request.node) { .undrain(node: $0, by: user(call), time: now()) }
+        let record = try await act(on: request.node) { .node(.undrain(node: $0, by: user(call), time: now())) }
         var reply = WireNodeUndrainReply()
         reply.node = wire(record, await replica.state)
         return reply
@@ -253,7 +253,7 @@ extension ControlService {
             by: user(call),
             time: now()
         )
-        _ = try await propose(.setKeyring(next))
+        _ = try await propose(.trust(.setKeyring(next)))
         var reply = WireKeyringRotateReply()
         reply.id = UInt32(number)
         reply.message =
@@ -280,7 +280,7 @@ extension ControlService {
             time: now(),
             reason: request.reason.isEmpty ? nil : request.reason
         )
-        _ = try await propose(.revoke(revocation))
+        _ = try await propose(.trust(.revoke(revocation)))
         var reply = WireCertificateRevokeReply()
         reply.revocation = wire(revocation)
         return reply

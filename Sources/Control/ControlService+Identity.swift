@@ -33,12 +33,14 @@ extension ControlService {
             }
         }
         _ = try await propose(
-            .nodeLeft(
-                NodeDeparture(
-                    node: id,
-                    by: user(call),
-                    abandonsCheckpoints: request.abandonCheckpoints,
-                    time: now()
+            .node(
+                .nodeLeft(
+                    NodeDeparture(
+                        node: id,
+                        by: user(call),
+                        abandonsCheckpoints: request.abandonCheckpoints,
+                        time: now()
+                    )
                 )
             )
         )
@@ -50,7 +52,7 @@ extension ControlService {
             try await takeVote(of: id, isForced: true)
             let identity = PeerIdentity.node(cluster: node.cluster, site: record.site, node: id, role: record.role)
             _ = try await propose(
-                .revoke(ClusterState::Revocation(.identity(identity.uri), by: user(call), time: now()))
+                .trust(.revoke(ClusterState::Revocation(.identity(identity.uri), by: user(call), time: now())))
             )
             reply.revoked = true
         }
@@ -117,7 +119,7 @@ extension ControlService {
                 "the agent that answers lives on this authority: bound to a site it would shut others out"
             )
         }
-        _ = try await propose(.trust(authority))
+        _ = try await propose(.trust(.trust(authority)))
         var reply = WireAuthorityAddReply()
         reply.authority = try wire(authority)
         return reply
@@ -158,7 +160,7 @@ extension ControlService {
         }
         var reply = WireAuthorityRemoveReply()
         reply.authority = try wire(authority)
-        _ = try await propose(.distrust(fingerprint: authority.fingerprint, by: user(call), time: now()))
+        _ = try await propose(.trust(.distrust(fingerprint: authority.fingerprint, by: user(call), time: now())))
         return reply
     }
 

@@ -65,10 +65,12 @@ extension ControlService {
             admission: admission
         )
         // Submission and first start are one write to the disk when there is room at once.
-        var commands: [Command] = [.submit(submission)]
+        var commands: [Command] = [.job(.submit(submission))]
         let memory = specification.resources.memory
         if let place = forecast.place {
-            commands.append(.assign(job: submission.id, node: place.record.node, reason: place.reason, time: moment))
+            commands.append(
+                .job(.assign(job: submission.id, node: place.record.node, reason: place.reason, time: moment))
+            )
         } else if await replica.state.nodes.isEmpty, controller.constraintObstacle(specification) == nil,
             await controller.claimRoom(for: submission.id, specification, memoryLimit: memory) == nil
         {
@@ -215,7 +217,7 @@ extension ControlService {
     func cancel(_ request: WireJobCancelRequest, _ call: RPCCall) async throws -> WireJobCancelReply {
         let record = try await ownJob(request.job, call)
         let grace: Duration = request.graceSeconds > 0 ? .seconds(min(request.graceSeconds, 86400)) : .seconds(10)
-        _ = try await propose(.requestCancel(job: record.id, grace: grace, by: user(call), time: now()))
+        _ = try await propose(.job(.requestCancel(job: record.id, grace: grace, by: user(call), time: now())))
         let ended = try await wait(for: record.id) { $0.state.isFinal }
         var reply = WireJobCancelReply()
         reply.state = ended.state.rawValue
@@ -234,7 +236,7 @@ extension ControlService {
         let before = record.lastGeneration
         let lastDecision = await replica.state.lastDecision
         _ = try await propose(
-            .requestCheckpoint(job: record.id, stops: request.stop, by: user(call), time: now())
+            .checkpoint(.requestCheckpoint(job: record.id, stops: request.stop, by: user(call), time: now()))
         )
         let after = try await wait(for: record.id) { current in
             guard current.state.mayHaveContainer || current.state == .suspended else { return true }
@@ -259,7 +261,7 @@ extension ControlService {
             request.fromBeginning
             ? .beginning : request.generation == 0 ? nil : CheckpointGeneration(rawValue: request.generation)
         _ = try await propose(
-            .requestRestore(job: record.id, generation: generation, by: user(call), time: asked)
+            .checkpoint(.requestRestore(job: record.id, generation: generation, by: user(call), time: asked))
         )
         // A restore that was under way already is the one that was asked for.
         let next = record.state == .restoring ? record.incarnation : record.nextIncarnation
@@ -321,7 +323,7 @@ extension ControlService {
         // What holds then: without a limit by hand that of the job's document.
         let memory = resize.memory == .zero ? record.specification.resources.memory : resize.memory
         try await requireRoom(for: resize, of: record)
-        let acceptance = try await propose(.requestResize(resize))
+        let acceptance = try await propose(.job(.requestResize(resize)))
         let (took, problem) = await controller.applyNow(record.id, memory: memory)
         let after = await replica.state.job(record.id) ?? record
         if let problem {

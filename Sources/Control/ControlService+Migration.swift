@@ -107,7 +107,7 @@ extension ControlService {
         let order = MigrationOrder(job: record.id, to: to, by: user, reason: reason, time: now())
         let number = (record.lastMigration ?? 0) + 1
         return (
-            .beginMigration(order),
+            .migration(.beginMigration(order)),
             BegunMove(number: number, from: from, to: to, reason: choice.reason, lastDecision: state.lastDecision)
         )
     }

@@ -45,14 +45,18 @@ package struct CheckpointKeyDuty: LeaderDuty {
         let gossipKey = sending ?? GossipKeyring.firstNumber
         var steps: [LeaderStep] = []
         if let number = state.nextCheckpointKey(gossipKey: gossipKey) {
-            let secret = SecretBytes(try secret(ClusterState.checkpointKeyByteCount))
+            let secret = SecretBytes(try secret(CheckpointKeys.byteCount))
             let key = CheckpointKey(number: number, secret: secret, gossipKey: gossipKey, time: time)
             steps.append(
-                .propose(.addCheckpointKey(key), notice: "checkpoint.key.made", metadata: ["number": "\(number)"])
+                .propose(
+                    .trust(.addCheckpointKey(key)),
+                    notice: "checkpoint.key.made",
+                    metadata: ["number": "\(number)"]
+                )
             )
         }
         let surplus = state.surplusCheckpointKeys(at: time)
-        if !surplus.isEmpty { steps.append(.propose(.dropCheckpointKeys(numbers: surplus, time: time))) }
+        if !surplus.isEmpty { steps.append(.propose(.trust(.dropCheckpointKeys(numbers: surplus, time: time)))) }
         return steps
     }
 }

@@ -79,7 +79,7 @@ extension CopyKeeper {
         let reason = "Its files are gone from the store."
         for key in found.intersection(missing).sorted(by: { ($0.job, $0.generation) < ($1.job, $1.generation) }) {
             await propose(
-                .copyDamaged(job: key.job, generation: key.generation, node: node, reason: reason, time: now())
+                .copy(.copyDamaged(job: key.job, generation: key.generation, node: node, reason: reason, time: now()))
             )
         }
         missing = found
@@ -156,7 +156,9 @@ extension CopyKeeper {
             return true
         }
         try? await images.markDamaged(job: key.job, generation: key.generation, reason: reason)
-        await propose(.checkpointDamaged(job: key.job, generation: key.generation, reason: reason, time: now()))
+        await propose(
+            .checkpoint(.checkpointDamaged(job: key.job, generation: key.generation, reason: reason, time: now()))
+        )
         return false
     }
 

@@ -266,14 +266,14 @@ package actor CopyKeeper: CopySource, Service {
             metadata: ["job": "\(key.job)", "generation": "\(key.generation)", "reason": "\(reason)"]
         )
         await propose(
-            .copyDeclined(job: key.job, generation: key.generation, node: node, reason: reason, time: now())
+            .copy(.copyDeclined(job: key.job, generation: key.generation, node: node, reason: reason, time: now()))
         )
     }
 
     /// Says that the files are here; when nobody wants to know any more, they go.
     private func tellHeld(_ key: Key) async {
         let outcome = await propose(
-            .copyHeld(job: key.job, generation: key.generation, node: node, time: now())
+            .copy(.copyHeld(job: key.job, generation: key.generation, node: node, time: now()))
         )
         guard let refusal = outcome?.refusal, await replica.state.job(key.job)?.checkpoint(key.generation) == nil else {
             return
@@ -358,7 +358,7 @@ package actor CopyKeeper: CopySource, Service {
             return true
         }
         let outcome = await propose(
-            .copyDamaged(job: job, generation: generation, node: node, reason: reason, time: now())
+            .copy(.copyDamaged(job: job, generation: generation, node: node, reason: reason, time: now()))
         )
         guard outcome?.acceptance != nil else {
             // Where the leader had just taken it off this node, the others' copies are none the worse; what is seen here may be a moment old.

@@ -19,7 +19,7 @@ struct KeyringDuty: LeaderDuty {
         let version = (view.state.keyring?.version ?? 0) + 1
         let stored = StoredKeyring(version: version, secret: SecretBytes(keyring.encoded()), time: view.now)
         let metadata: Logger.Metadata = ["version": "\(version)", "keys": "\(keyring.keyNumbers.count)"]
-        return [.propose(.setKeyring(stored), notice: "keyring.changed", metadata: metadata)]
+        return [.propose(.trust(.setKeyring(stored)), notice: "keyring.changed", metadata: metadata)]
     }
 
     private func next(_ view: LeaderView) throws -> GossipKeyring? {

@@ -153,6 +153,6 @@ extension NodeController {
     }
 
     private func note(_ kind: Decision.Kind, _ sentence: String, of key: ContainerKey) async {
-        await report([.note([Decision(time: now(), job: key.job, kind: kind, sentence: sentence)])])
+        await report([.job(.note([Decision(time: now(), job: key.job, kind: kind, sentence: sentence)]))])
     }
 }

@@ -21,7 +21,7 @@ extension NodeController {
         guard arrivals[key] == nil else { return }
         operate(.checkpoint, on: record.id) { [self] in
             let outcome = await report([
-                .beginCheckpoint(job: key.job, incarnation: key.incarnation, time: now())
+                .checkpoint(.beginCheckpoint(job: key.job, incarnation: key.incarnation, time: now()))
             ])
             guard outcome.first?.acceptance != nil, let begun = await replica.state.job(key.job),
                 let open = begun.openCheckpoint
@@ -57,7 +57,7 @@ extension NodeController {
             },
             onRecord: { [self] stored in
                 let entry = catalogEntry(stored, completedIterations: record.completedIterations)
-                await report([.checkpointRecorded(job: key.job, entry: entry, time: now())])
+                await report([.checkpoint(.checkpointRecorded(job: key.job, entry: entry, time: now()))])
             }
         )
         operations[key.job]?.containerEnded = { shell.containerEnded() }
@@ -72,12 +72,14 @@ extension NodeController {
             metrics.checkpointsFailed.increment()
             logger.warning("checkpoint.failed", metadata: ["job": "\(key.job)", "reason": "\(failure)"])
             await report([
-                .checkpointFailed(
-                    job: key.job,
-                    generation: open.generation,
-                    reason: failure.reason,
-                    isInterrupted: isStopping && failure.cause == .cancelled,
-                    time: now()
+                .checkpoint(
+                    .checkpointFailed(
+                        job: key.job,
+                        generation: open.generation,
+                        reason: failure.reason,
+                        isInterrupted: isStopping && failure.cause == .cancelled,
+                        time: now()
+                    )
                 )
             ])
         }
@@ -270,7 +272,7 @@ extension NodeController {
             damagedHere.insert(job)
             return
         }
-        await report([.checkpointDamaged(job: job, generation: generation, reason: reason, time: now())])
+        await report([.checkpoint(.checkpointDamaged(job: job, generation: generation, reason: reason, time: now()))])
     }
 
     private func isStillWanted(_ key: ContainerKey) async -> Bool {
@@ -282,7 +284,7 @@ extension NodeController {
         let sentence =
             "Checkpoint \(generation) cannot be restored yet: \(reason). It is tried again until that works or the job is cancelled."
         logger.warning("restore.postponed", metadata: ["container": "\(key)", "reason": "\(reason)"])
-        await report([.note([Decision(time: now(), job: key.job, kind: .warned, sentence: sentence)])])
+        await report([.job(.note([Decision(time: now(), job: key.job, kind: .warned, sentence: sentence)]))])
     }
 
     /// Waits, unless the job is to be stopped.
@@ -313,15 +315,17 @@ extension NodeController {
     ) async {
         logger.warning("restore.failed", metadata: ["container": "\(key)", "reason": "\(reason)"])
         await report([
-            .restoreFailed(
-                RestoreFailure(
-                    job: key.job,
-                    incarnation: key.incarnation,
-                    generation: generation,
-                    reason: reason,
-                    isDamaged: false,
-                    isOutside: isOutside ? true : nil,
-                    time: now()
+            .checkpoint(
+                .restoreFailed(
+                    RestoreFailure(
+                        job: key.job,
+                        incarnation: key.incarnation,
+                        generation: generation,
+                        reason: reason,
+                        isDamaged: false,
+                        isOutside: isOutside ? true : nil,
+                        time: now()
+                    )
                 )
             )
         ])
@@ -337,7 +341,7 @@ extension NodeController {
             })
         else { return }
         let entry = catalogEntry(complete, completedIterations: record.completedIterations)
-        await report([.checkpointRecorded(job: record.id, entry: entry, time: now())])
+        await report([.checkpoint(.checkpointRecorded(job: record.id, entry: entry, time: now()))])
     }
 
     /// A checkpoint that was not complete is none; a user's request for it is tried again.
@@ -346,12 +350,14 @@ extension NodeController {
             let open = current.openCheckpoint
         else { return }
         await report([
-            .checkpointFailed(
-                job: record.id,
-                generation: open.generation,
-                reason: "the agent ended while it was being taken",
-                isInterrupted: true,
-                time: now()
+            .checkpoint(
+                .checkpointFailed(
+                    job: record.id,
+                    generation: open.generation,
+                    reason: "the agent ended while it was being taken",
+                    isInterrupted: true,
+                    time: now()
+                )
             )
         ])
     }
@@ -376,7 +382,9 @@ extension NodeController {
                 guard let reason else { continue }
                 if await copies.foundDamage(record.id, entry.generation, reason: reason) { continue }
                 await report([
-                    .checkpointDamaged(job: record.id, generation: entry.generation, reason: reason, time: now())
+                    .checkpoint(
+                        .checkpointDamaged(job: record.id, generation: entry.generation, reason: reason, time: now())
+                    )
                 ])
             }
         }

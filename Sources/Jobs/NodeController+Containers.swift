@@ -22,7 +22,7 @@ extension NodeController {
         if let obstacle = obstacle(toBeginning: record, state) {
             guard !Placement.isSameReason(record.message, obstacle) else { return }
             operate(.report, on: record.id) { [self] in
-                await report([.waiting(job: record.id, reason: obstacle, time: moment)])
+                await report([.job(.waiting(job: record.id, reason: obstacle, time: moment))])
             }
             return
         }
@@ -47,7 +47,7 @@ extension NodeController {
 
     /// What begins a job on this node.
     package nonisolated func beginning(_ job: JobID, _ specification: JobSpecification, at time: Timestamp) -> Command {
-        .begin(job: job, node: node, time: time, network: specification.network == nil ? nil : settings.network)
+        .job(.begin(job: job, node: node, time: time, network: specification.network == nil ? nil : settings.network))
     }
 
     /// Promises a job what it asks for, or says why that cannot be.
@@ -190,14 +190,14 @@ extension NodeController {
     /// The disk became full while a container was made: that is the node's fault, and another may take the job.
     private func startWithoutRoom(_ key: ContainerKey, _ reason: String) async {
         let sentence = "It could not be started on node \(node): \(reason)"
-        await report([.note([Decision(time: now(), job: key.job, kind: .warned, sentence: sentence)])])
+        await report([.job(.note([Decision(time: now(), job: key.job, kind: .warned, sentence: sentence)]))])
         await startFailed(key, .lost)
     }
 
     private func startFailed(_ key: ContainerKey, _ exit: ContainerExit) async {
         logger.warning("job.start.failed", metadata: ["job": "\(key.job)", "reason": "\(exit.sentence)"])
         await report([
-            .exited(job: key.job, incarnation: key.incarnation, exit: exit, consumed: nil, time: now())
+            .job(.exited(job: key.job, incarnation: key.incarnation, exit: exit, consumed: nil, time: now()))
         ])
     }
 
@@ -207,7 +207,7 @@ extension NodeController {
     func running(_ plan: ContainerPlan, isRestored: Bool = false) async {
         let (cpuLimit, memoryLimit) = isRestored ? (nil, nil) : (plan.cpuLimit, plan.memoryLimit)
         watch(plan.key, allocation: plan.allocation, cpuLimit: cpuLimit, memoryLimit: memoryLimit)
-        let outcome = await report([.started(job: plan.key.job, incarnation: plan.key.incarnation, time: now())])
+        let outcome = await report([.job(.started(job: plan.key.job, incarnation: plan.key.incarnation, time: now()))])
         if let refusal = outcome.first?.refusal {
             // Somebody else's word is newer; this container has no right to run.
             logger.warning("job.start.stale", metadata: ["job": "\(plan.key)", "reason": "\(refusal)"])
@@ -251,15 +251,17 @@ extension NodeController {
         let moment = time ?? now()
         await rememberEnd(of: key, reading: last?.cpuTime, at: moment)
         var commands: [Command] = []
-        if let last, let warning = await memoryWarning(key.job, cause, last) { commands.append(.note([warning])) }
+        if let last, let warning = await memoryWarning(key.job, cause, last) { commands.append(.job(.note([warning]))) }
         commands.append(
-            .exited(
-                job: key.job,
-                incarnation: key.incarnation,
-                exit: cause,
-                consumed: last?.cpuTime,
-                time: moment,
-                vcpus: available
+            .job(
+                .exited(
+                    job: key.job,
+                    incarnation: key.incarnation,
+                    exit: cause,
+                    consumed: last?.cpuTime,
+                    time: moment,
+                    vcpus: available
+                )
             )
         )
         let outcomes = await report(commands)
@@ -337,7 +339,7 @@ extension NodeController {
     func reportLost(_ key: ContainerKey) {
         operate(.report, on: key.job) { [self] in
             await report([
-                .exited(job: key.job, incarnation: key.incarnation, exit: .lost, consumed: nil, time: now())
+                .job(.exited(job: key.job, incarnation: key.incarnation, exit: .lost, consumed: nil, time: now()))
             ])
         }
     }
@@ -388,10 +390,10 @@ extension NodeController {
     }
 
     private func tell(_ news: LimitNews) async {
-        var commands: [Command] = [.note([news.warning])]
+        var commands: [Command] = [.job(.note([news.warning]))]
         // Somebody may have chosen another limit meanwhile.
         if let (limit, undo) = news.refused, await replica.state.job(undo.job)?.memoryLimit == limit {
-            commands.append(.requestResize(undo))
+            commands.append(.job(.requestResize(undo)))
         }
         let outcomes = await report(commands)
         // The next refusal is news again, whatever it says; not so that of a limit which stays, and is tried again.
@@ -476,12 +478,14 @@ extension NodeController {
                 await settleInterruptedCheckpoint(record, stored: stored)
                 await failInterruptedCheckpoint(record)
                 await report([
-                    .exited(
-                        job: record.id,
-                        incarnation: record.incarnation,
-                        exit: .lost,
-                        consumed: nil,
-                        time: now()
+                    .job(
+                        .exited(
+                            job: record.id,
+                            incarnation: record.incarnation,
+                            exit: .lost,
+                            consumed: nil,
+                            time: now()
+                        )
                     )
                 ])
             case .queued, .starting, .restoring, .migrating, .suspended, .completed, .failed, .cancelled: break
@@ -516,7 +520,7 @@ extension NodeController {
             // Whatever was being done with it when the last agent ended, it must not stand still.
             try? await host.thaw(key)
             try? host.setCPULimit(record.cpuLimit, of: key)
-            await report([.adopted(job: key.job, incarnation: key.incarnation, time: now())])
+            await report([.job(.adopted(job: key.job, incarnation: key.incarnation, time: now()))])
         }
     }
 

@@ -75,7 +75,7 @@ extension NodeController {
             guard let warning = memoryWarning(state.job(job), sample) else { continue }
             containers[job]?.telling = Task(name: "job.note") {
                 await status.telling?.value
-                await report([.note([warning])])
+                await report([.job(.note([warning]))])
             }
         }
     }
@@ -92,7 +92,7 @@ extension NodeController {
         let sentence =
             "The job ended \((ended - deadline).text) after its deadline: it used \(used) s of CPU time, and "
             + "\(amount.inSeconds.text(decimals: 0)) s were declared." + qos.outsideText(job)
-        await report([.note([Decision(time: now(), job: job, kind: .warned, sentence: sentence)])])
+        await report([.job(.note([Decision(time: now(), job: job, kind: .warned, sentence: sentence)]))])
     }
 }
 

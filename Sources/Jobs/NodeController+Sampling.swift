@@ -257,7 +257,7 @@ extension NodeController {
         let state = await replica.state
         let changes = decide(state)
         guard !changes.isEmpty else { return }
-        await write([.allocate(changes: changes, time: now())])
+        await write([.job(.allocate(changes: changes, time: now()))])
     }
 
     /// The weight that a container is made with: never less than one vCPU's.
@@ -307,7 +307,7 @@ extension NodeController {
     }
 
     private func propose(_ changes: [AllocationChange], state: ClusterState, at moment: Timestamp) async {
-        var commands: [Command] = changes.isEmpty ? [] : [.allocate(changes: changes, time: moment)]
+        var commands: [Command] = changes.isEmpty ? [] : [.job(.allocate(changes: changes, time: moment))]
         let isDue = isHistoryDue
         var readings: [LedgerReading] = []
         for record in state.liveJobs where isDue || isGrantNews(record) {
@@ -318,7 +318,7 @@ extension NodeController {
                 LedgerReading(job: record.id, incarnation: status.key.incarnation, consumed: reading)
             )
         }
-        if !readings.isEmpty { commands.append(.ledger(readings: readings, time: moment)) }
+        if !readings.isEmpty { commands.append(.job(.ledger(readings: readings, time: moment))) }
         guard isDue || !commands.isEmpty else { return }
         if isDue {
             lastHistoryWrite = steady()
@@ -433,7 +433,7 @@ extension NodeController {
         let duration = began.duration(to: .now)
         let status = containers[job]
         let refused = status?.refusedMemory.flatMap { $0.limit == memory ? $0.problem : nil }
-        if !changes.isEmpty { await write([.allocate(changes: changes, time: now())]) }
+        if !changes.isEmpty { await write([.job(.allocate(changes: changes, time: now()))]) }
         await status?.telling?.value
         return (duration, status?.limitsProblem ?? refused ?? status?.allocationProblem)
     }

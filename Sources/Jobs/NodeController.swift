@@ -460,8 +460,8 @@ package actor NodeController {
                 try await images.remove(job: job, generation: generation)
                 try await replica.propose(
                     entry.copies == nil
-                        ? .checkpointRetired(job: job, generation: generation)
-                        : .copyGone(job: job, generation: generation, node: node, time: now())
+                        ? .checkpoint(.checkpointRetired(job: job, generation: generation))
+                        : .copy(.copyGone(job: job, generation: generation, node: node, time: now()))
                 )
             } catch let error as ImageStoreError where error.code == .busy {
                 // Another node or a check reads it to the end: that happens every day.

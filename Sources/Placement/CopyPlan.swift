@@ -111,7 +111,7 @@ package struct CopyPlan: Sendable {
         let spare = live.filter { $0 != job.node && $0 != job.assignedNode }
             .sorted { view.rank(toDrop: $0) > view.rank(toDrop: $1) }
         gone += spare.prefix(live.count - count)
-        return gone.map { .copyGone(job: job.id, generation: entry.generation, node: $0, time: view.now) }
+        return gone.map { .copy(.copyGone(job: job.id, generation: entry.generation, node: $0, time: view.now)) }
     }
 
     /// The nodes as the plan sees them, with what it has promised so far.
@@ -163,7 +163,7 @@ package struct CopyPlan: Sendable {
         }
 
         func place(_ wanted: [NodeID], of entry: CatalogEntry, of job: JobRecord) -> Command {
-            .placeCopies(job: job.id, generation: entry.generation, nodes: wanted.sorted(), time: now)
+            .copy(.placeCopies(job: job.id, generation: entry.generation, nodes: wanted.sorted(), time: now))
         }
 
         /// The best nodes for more copies: where the job asks for another site one of those first, else those at the site of the first copy

@@ -35,7 +35,7 @@ package struct DrainPlan: Sendable {
                 if state.knowsMigrations, migration.movesLive(job, among: views, now: now) { continue }
                 guard Placement.choose(PlacementCandidate(job, now: now).leaving(record), among: views).node != nil
                 else { continue }
-                commands.append(.moveAway(job: job.id, time: now))
+                commands.append(.migration(.moveAway(job: job.id, time: now)))
                 room -= 1
             }
         }

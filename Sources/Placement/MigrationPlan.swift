@@ -122,12 +122,14 @@ package struct MigrationPlan: Sendable {
             guard let migration = job.migration, !migration.isHandedOver,
                 now - migration.phaseSince > Migration.preparationLimit
             else { return nil }
-            return .abortMigration(
-                job: job.id,
-                number: migration.number,
-                reason: "it took longer than \(Migration.preparationLimit.text)",
-                declinedBy: nil,
-                time: now
+            return .migration(
+                .abortMigration(
+                    job: job.id,
+                    number: migration.number,
+                    reason: "it took longer than \(Migration.preparationLimit.text)",
+                    declinedBy: nil,
+                    time: now
+                )
             )
         }
         for record in state.nodes
@@ -140,7 +142,7 @@ package struct MigrationPlan: Sendable {
                 guard let to = choice.to, Self.moves(of: to, in: jobs) < limitForNode else { continue }
                 let reason = "Node \(record.node) is being drained. \(choice.reason)"
                 let order = MigrationOrder(job: jobs[index].id, to: to, by: nil, reason: reason, time: now)
-                commands.append(.beginMigration(order))
+                commands.append(.migration(.beginMigration(order)))
                 jobs[index] = jobs[index].moving(order)
                 // The next one finds its room taken.
                 if let target = nodes.firstIndex(where: { $0.record.node == to }) {

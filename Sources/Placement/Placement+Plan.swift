@@ -58,7 +58,7 @@ extension Placement {
             let reason = sentence(job, selection, among: nodes)
             let node = nodes[selection.index].record.node
             nodes[selection.index].add(job)
-            commands.append(.assign(job: record.id, node: node, reason: reason, time: now))
+            commands.append(.job(.assign(job: record.id, node: node, reason: reason, time: now)))
         }
         // Why the others wait is told when all is placed that can be: the next plan would say the same.
         for (record, job) in waiting where commands.count < limit {
@@ -76,14 +76,15 @@ extension Placement {
     ) -> [Command] {
         let reason = unfitNodes(for: job, of: record, among: nodes) ?? obstacles(to: job, among: nodes)
         guard let node = record.assignedNode else {
-            return isSameReason(record.message, reason) ? [] : [.waiting(job: record.id, reason: reason, time: now)]
+            return isSameReason(record.message, reason)
+                ? [] : [.job(.waiting(job: record.id, reason: reason, time: now))]
         }
         // A node that only hesitates may keep what nobody else can take, and one that knows more of what is in the way says it itself.
         guard let place = state.node(node), place.acceptsAssignments else {
-            return [.unassign(job: record.id, reason: reason, time: now)]
+            return [.job(.unassign(job: record.id, reason: reason, time: now))]
         }
         guard Obstacle.isDiskFull(place), record.restoreObstacle == nil else { return [] }
-        return [.unassign(job: record.id, reason: reason, time: now)]
+        return [.job(.unassign(job: record.id, reason: reason, time: now))]
     }
 }
 

@@ -330,9 +330,11 @@ package struct RescuePlan: Sendable {
         steps.map { step in
             switch step.way {
             case .move(let node):
-                .beginMigration(MigrationOrder(job: step.job, to: node, by: nil, reason: step.reason, time: now))
+                .migration(
+                    .beginMigration(MigrationOrder(job: step.job, to: node, by: nil, reason: step.reason, time: now))
+                )
             case .preempt(let other):
-                .preempt(job: step.job, yieldsTo: other, reason: step.reason, time: now)
+                .migration(.preempt(job: step.job, yieldsTo: other, reason: step.reason, time: now))
             }
         }
     }

@@ -43,7 +43,7 @@ package struct SpacePlan: Sendable {
                     "checkpoints take \(used) on node \(node), which keeps \(bound) of them (checkpoints.spaceLimit).",
                 time: now
             )
-            commands.append(.releaseCheckpoint(release))
+            commands.append(.checkpoint(.releaseCheckpoint(release)))
         }
         return commands
     }

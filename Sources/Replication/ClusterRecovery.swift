@@ -119,7 +119,7 @@ package struct ClusterRecovery: Sendable {
             secret: SecretBytes(keyring.encoded()),
             time: now
         )
-        _ = state.apply(.setKeyring(stored))
+        _ = state.apply(.trust(.setKeyring(stored)))
         let hardState = HardState(term: Term(rawValue: term.rawValue + Self.termGap), vote: nil, commit: lastIndex)
         let snapshot = Snapshot(
             metadata: SnapshotMetadata(

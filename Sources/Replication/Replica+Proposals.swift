@@ -216,5 +216,5 @@ extension Replica {
 extension Command {
     /// Whether it rests on what a leader heard in its reign: proposed without the term it could run a job twice, since the next one may have
     /// renewed the node's right to run by then.
-    fileprivate var isOfReign: Bool { if case .nodeLost = self { true } else { false } }
+    fileprivate var isOfReign: Bool { if case .node(.nodeLost) = self { true } else { false } }
 }

@@ -178,7 +178,7 @@ final class Bench: Sendable {
     }
 
     func submission(_ id: JobID, _ specification: JobSpecification = specification()) -> Command {
-        .submit(Submission(id: id, specification: specification, submitter: Self.user, time: time.now))
+        .job(.submit(Submission(id: id, specification: specification, submitter: Self.user, time: time.now)))
     }
 
     /// Submits a job and waits until it runs.
@@ -276,7 +276,7 @@ final class Bench: Sendable {
     /// Takes a checkpoint that lets the job run on, and waits for it.
     func checkpoint(_ id: JobID, stops: Bool = false) async throws {
         let before = try await job(id).lastGeneration
-        try await propose(.requestCheckpoint(job: id, stops: stops, by: Self.user, time: time.now))
+        try await propose(.checkpoint(.requestCheckpoint(job: id, stops: stops, by: Self.user, time: time.now)))
         try await until(id, "a checkpoint is there") { record in
             record.catalog.contains { $0.generation > before && $0.state == .complete }
                 && record.state == (stops ? .suspended : .running)

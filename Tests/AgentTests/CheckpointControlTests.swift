@@ -22,7 +22,9 @@ struct CheckpointControlTests {
             // Again where a leader was lost meanwhile, and the checkpoint with it.
             if let seen = await agents[0].replica.state.job(job), seen.state == .running, seen.request == nil {
                 let (ada, time) = (UserID(rawValue: "ada"), WallClock.now())
-                _ = try? await agents[0].replica.propose(.requestCheckpoint(job: job, stops: true, by: ada, time: time))
+                _ = try? await agents[0].replica.propose(
+                    .checkpoint(.requestCheckpoint(job: job, stops: true, by: ada, time: time))
+                )
             }
             for agent in agents {
                 record = await agent.replica.state.job(job)

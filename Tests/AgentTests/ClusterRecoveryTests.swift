@@ -149,7 +149,7 @@ struct ClusterRecoveryTests {
             submitter: Bench.user,
             time: Timestamp(seconds: 1_800_000_000)
         )
-        let command = LoggedCommand(proposer: RaftMemberID(rawValue: 5), number: 1, command: .submit(submission))
+        let command = LoggedCommand(proposer: RaftMemberID(rawValue: 5), number: 1, command: .job(.submit(submission)))
         let entry = Entry(
             term: Term(rawValue: 1),
             index: stored.nextIndex,
@@ -179,7 +179,7 @@ struct ClusterRecoveryTests {
                 memory: .gibibytes(1),
                 time: Timestamp(seconds: 1_700_000_000)
             )
-            _ = state.apply(.registerNode(registration))
+            _ = state.apply(.node(.registerNode(registration)))
         }
         let metadata = SnapshotMetadata(
             index: 10,
@@ -220,9 +220,11 @@ struct ClusterRecoveryTests {
         #expect(state.audit.contains { $0.what.contains("begins anew from the log of node a") })
         // Neither can be taken out, or come back under another number, while its containers may run.
         var later = state
-        let left = later.apply(.nodeLeft(NodeDeparture(node: NodeID(rawValue: "b"), time: now)))
+        let left = later.apply(.node(.nodeLeft(NodeDeparture(node: NodeID(rawValue: "b"), time: now))))
         #expect(left.refusal?.message.contains("before this cluster was recovered") == true)
-        for name in ["b", "c"] { _ = later.apply(.nodeLost(node: NodeID(rawValue: name), reason: "", time: now)) }
+        for name in ["b", "c"] {
+            _ = later.apply(.node(.nodeLost(node: NodeID(rawValue: name), reason: "", time: now)))
+        }
         #expect(!later.isSettling)
     }
 

@@ -25,7 +25,7 @@ struct ControlIdentityTests {
             memory: .gibibytes(1),
             time: bench.time.now
         )
-        try #require(try await bench.replica.propose(.registerNode(registration)).acceptance != nil)
+        try #require(try await bench.replica.propose(.node(.registerNode(registration))).acceptance != nil)
     }
 
     @Test func `A node that does not come back is removed, and its certificate only when asked`() async throws {
@@ -135,7 +135,7 @@ struct ControlIdentityTests {
         let node = registration.node
         func isShutOut(_ revoked: Double?, at now: Double, after commands: Command...) throws -> Bool {
             var state = ClusterState()
-            for command in [.registerNode(registration)] + commands {
+            for command in [.node(.registerNode(registration))] + commands {
                 try #require(state.apply(command).acceptance != nil)
             }
             return ControlService.isShutOut(
@@ -149,11 +149,13 @@ struct ControlIdentityTests {
         #expect(try isShutOut(0, at: 5))
         // It was let in again with a new certificate, and is silent for another reason.
         #expect(try !isShutOut(0, at: 3600))
-        func lost(_ seconds: Double) -> Command { .nodeLost(node: node, reason: "", time: start + .seconds(seconds)) }
+        func lost(_ seconds: Double) -> Command {
+            .node(.nodeLost(node: node, reason: "", time: start + .seconds(seconds)))
+        }
         #expect(try isShutOut(0, at: 3600, after: lost(20)))
         #expect(try isShutOut(100, at: 3600, after: lost(20)))
         #expect(try !isShutOut(0, at: 3600, after: lost(2000)))
-        let left = Command.nodeLeft(NodeDeparture(node: node, time: start + .seconds(2000)))
+        let left = Command.node(.nodeLeft(NodeDeparture(node: node, time: start + .seconds(2000))))
         #expect(try !isShutOut(2000, at: 2001, after: left))
     }
 }

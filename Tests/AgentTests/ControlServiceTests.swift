@@ -279,10 +279,10 @@ struct ControlServiceTests {
         let id = JobID(rawValue: "job1aaaaaaaa")
         let time = Timestamp(seconds: 1_700_000_000)
         _ = state.apply(
-            .submit(Submission(id: id, specification: Bench.specification(), submitter: Bench.user, time: time))
+            .job(.submit(Submission(id: id, specification: Bench.specification(), submitter: Bench.user, time: time)))
         )
         func isDecided(after reason: String) throws -> Bool {
-            _ = state.apply(.waiting(job: id, reason: reason, time: time))
+            _ = state.apply(.job(.waiting(job: id, reason: reason, time: time)))
             return ControlService.isRestoreDecided(try #require(state.job(id)), from: Incarnation(rawValue: 1))
         }
         #expect(try !isDecided(after: "Waits for memory: it needs 2 GiB; node1 has 1 GiB of 4 GiB free."))
@@ -295,9 +295,9 @@ struct ControlServiceTests {
         let time = Timestamp(seconds: 1_700_000_000)
         let submission = Submission(id: id, specification: Bench.specification(), submitter: Bench.user, time: time)
         let first = Incarnation(rawValue: 1)
-        _ = state.apply(.submit(submission))
-        _ = state.apply(.begin(job: id, node: Bench.node, time: time))
-        _ = state.apply(.started(job: id, incarnation: first, time: time))
+        _ = state.apply(.job(.submit(submission)))
+        _ = state.apply(.job(.begin(job: id, node: Bench.node, time: time)))
+        _ = state.apply(.job(.started(job: id, incarnation: first, time: time)))
         let restored = Decision(
             time: time,
             job: id,
@@ -308,12 +308,12 @@ struct ControlServiceTests {
         let running = try #require(state.job(id))
         #expect(try ControlService.restoreReply(running, [restored], fromBeginning: false).generation == 3)
         var failed = state
-        _ = state.apply(.exited(job: id, incarnation: first, exit: .exited(code: 0), consumed: nil, time: time))
+        _ = state.apply(.job(.exited(job: id, incarnation: first, exit: .exited(code: 0), consumed: nil, time: time)))
         let completed = try #require(state.job(id))
         let reply = try ControlService.restoreReply(completed, [restored], fromBeginning: false)
         #expect(reply.generation == 3)
         #expect(reply.message.hasPrefix("Restored from checkpoint 3 in 0.2 s. Completed after "))
-        _ = failed.apply(.exited(job: id, incarnation: first, exit: .exited(code: 4), consumed: nil, time: time))
+        _ = failed.apply(.job(.exited(job: id, incarnation: first, exit: .exited(code: 4), consumed: nil, time: time)))
         let ended = try #require(failed.job(id))
         let failure = #expect(throws: RPCFailure.self) {
             try ControlService.restoreReply(ended, [restored], fromBeginning: false)
@@ -685,7 +685,7 @@ struct ControlServiceTests {
                     memory: .gibibytes(4),
                     time: now
                 )
-                try await bench.propose(.registerNode(registration))
+                try await bench.propose(.node(.registerNode(registration)))
             }
             let record = try await bench.job(id)
             let gate = bench.disk.hold()

@@ -24,7 +24,7 @@ struct CopyKeeperTests {
             {
                 let (ada, time) = (UserID(rawValue: "ada"), WallClock.now())
                 _ = try? await agents[0].replica.propose(
-                    .requestCheckpoint(job: job, stops: false, by: ada, time: time)
+                    .checkpoint(.requestCheckpoint(job: job, stops: false, by: ada, time: time))
                 )
             }
             entry = await agents[0].replica.state.job(job)?.newestGoodCheckpoint
@@ -338,7 +338,7 @@ struct CopyKeeperTests {
                     secret: SecretBytes(keyring.encoded()),
                     time: WallClock.now()
                 )
-                return try await agents[0].replica.propose(.setKeyring(next)).acceptance != nil
+                return try await agents[0].replica.propose(.trust(.setKeyring(next))).acceptance != nil
             }
             try await ClusterBench.until { await agents[1].replica.state.checkpointKeys.map(\.number) == [1, 2] }
             let keys = await agents[1].replica.state.checkpointKeys
@@ -359,11 +359,13 @@ struct CopyKeeperTests {
                 agents.allSatisfy { $0.images.generations(of: job) == [last.rawValue - 1, last.rawValue] }
             }
             try await ClusterBench.until {
-                let cancel = Command.requestCancel(
-                    job: job,
-                    grace: .zero,
-                    by: UserID(rawValue: "ada"),
-                    time: WallClock.now()
+                let cancel = Command.job(
+                    .requestCancel(
+                        job: job,
+                        grace: .zero,
+                        by: UserID(rawValue: "ada"),
+                        time: WallClock.now()
+                    )
                 )
                 return try await agents[0].replica.propose(cancel).acceptance != nil
             }

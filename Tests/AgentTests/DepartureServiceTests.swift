@@ -35,7 +35,7 @@ struct DepartureServiceTests {
                 memory: .gibibytes(1),
                 time: start
             )
-            try #require(try await replica.propose(.registerNode(registration)).acceptance != nil)
+            try #require(try await replica.propose(.node(.registerNode(registration))).acceptance != nil)
         }
         return replica
     }
@@ -94,11 +94,18 @@ struct DepartureServiceTests {
         let busy = try await Self.replica([("knot", nil), ("ruff", 9)])
         let job = JobID(rawValue: "job1aaaaaaaaa")
         for command: Command in [
-            .submit(
-                Submission(id: job, specification: Bench.specification("job"), submitter: Self.ada, time: Self.start)
+            .job(
+                .submit(
+                    Submission(
+                        id: job,
+                        specification: Bench.specification("job"),
+                        submitter: Self.ada,
+                        time: Self.start
+                    )
+                )
             ),
-            .assign(job: job, node: Self.knot, reason: "It has room.", time: Self.start),
-            .begin(job: job, node: Self.knot, time: Self.start),
+            .job(.assign(job: job, node: Self.knot, reason: "It has room.", time: Self.start)),
+            .job(.begin(job: job, node: Self.knot, time: Self.start)),
         ] {
             try #require(try await busy.propose(command).acceptance != nil)
         }
@@ -129,7 +136,7 @@ struct DepartureServiceTests {
         let (network, directory) = (PeersInMemoryNetwork(), PeerDirectory())
         let replica = try await Self.replica([("knot", nil), ("ruff", 9)])
         let ruff = Self.peer("ruff", on: network, directory)
-        _ = try await replica.propose(.nodeLeft(NodeDeparture(node: Self.knot, by: Self.ada, time: Self.start)))
+        _ = try await replica.propose(.node(.nodeLeft(NodeDeparture(node: Self.knot, by: Self.ada, time: Self.start))))
         let ended = Mutex(0)
         let service = Self.service(replica, network, directory)
         service.onEnd { ended.withLock { $0 += 1 } }
@@ -155,14 +162,14 @@ struct DepartureServiceTests {
         #expect(try await member.begin { started.withLock { $0 += 1 } })
         #expect(member.reason == nil && started.withLock { $0 } == 1)
 
-        _ = try await replica.propose(.nodeLeft(NodeDeparture(node: Self.knot, by: Self.ada, time: Self.start)))
+        _ = try await replica.propose(.node(.nodeLeft(NodeDeparture(node: Self.knot, by: Self.ada, time: Self.start))))
         ruff.departed.withLock { $0[Self.knot] = replica.member }
         let removed = Self.service(replica, network, directory)
         let isMember = try await removed.begin {
             while true { try await Task.sleep(for: .milliseconds(10)) }  // polls: it waits for what does not come
         }
         #expect(!isMember && removed.reason?.contains("has left the cluster") == true)
-        await #expect(throws: ReplicationError.self) { try await replica.propose(.prune(time: Self.start)) }
+        await #expect(throws: ReplicationError.self) { try await replica.propose(.job(.prune(time: Self.start))) }
     }
 
     @Test func `Whoever has left is forgotten once, with its connections`() async throws {
@@ -174,7 +181,7 @@ struct DepartureServiceTests {
         let service = Self.service(replica, network, directory) { node in forgotten.withLock { $0.append(node) } }
         await service.look()
         #expect(directory.node(of: RaftMemberID(rawValue: 9)) == ruff)
-        _ = try await replica.propose(.nodeLeft(NodeDeparture(node: ruff, by: Self.ada, time: Self.start)))
+        _ = try await replica.propose(.node(.nodeLeft(NodeDeparture(node: ruff, by: Self.ada, time: Self.start))))
         // What is under way with it may end first.
         await service.look()
         #expect(forgotten.withLock { $0 }.isEmpty)

@@ -55,7 +55,7 @@ struct LeaderLoopTests {
                 memory: .gibibytes(4),
                 time: clocks.now
             )
-            #expect(try await replica.propose(.registerNode(registration)).acceptance != nil)
+            #expect(try await replica.propose(.node(.registerNode(registration))).acceptance != nil)
         }
         let reign = Reign(
             node: NodeID(rawValue: "a"),
@@ -107,7 +107,7 @@ struct LeaderLoopTests {
         mutating func steps(_ view: LeaderView) throws -> [LeaderStep] {
             count += 1
             guard view.state.keyring != nil else { throw CancellationError() }
-            return [.propose(.auditEntry(by: name, what: "\(count)", time: view.now))]
+            return [.propose(.trust(.auditEntry(by: name, what: "\(count)", time: view.now)))]
         }
     }
 
@@ -142,7 +142,7 @@ struct LeaderLoopTests {
                     submitter: Bench.user,
                     time: rig.clocks.now
                 )
-                try await rig.replica.propose(.submit(submission))
+                try await rig.replica.propose(.job(.submit(submission)))
             }
             await rig.leader.pass()
             let places = await rig.replica.state.liveJobs.compactMap(\.assignedNode)
@@ -163,7 +163,7 @@ struct LeaderLoopTests {
         var next = first
         let number = try next.addRandomKey()
         let stored = StoredKeyring(version: 2, secret: SecretBytes(next.encoded()), time: rig.clocks.now)
-        #expect(try await rig.replica.propose(.setKeyring(stored)).acceptance != nil)
+        #expect(try await rig.replica.propose(.trust(.setKeyring(stored))).acceptance != nil)
         await rig.leader.pass()
         #expect(try await keyring().sendingNumber == first.sendingNumber, "not used before all have it")
         rig.clocks.advance(.seconds(10))

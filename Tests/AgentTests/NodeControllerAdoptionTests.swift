@@ -36,10 +36,12 @@ struct NodeControllerAdoptionTests {
         let bench = Bench()
         let id = bench.newID()
         try await bench.write([
-            bench.submission(id, specification), .begin(job: id, node: Bench.node, time: bench.time.now),
+            bench.submission(id, specification), .job(.begin(job: id, node: Bench.node, time: bench.time.now)),
         ])
         if isRunning {
-            try await bench.write([.started(job: id, incarnation: bench.key(id).incarnation, time: bench.time.now)])
+            try await bench.write([
+                .job(.started(job: id, incarnation: bench.key(id).incarnation, time: bench.time.now))
+            ])
         }
         bench.time.advance(.seconds(60))
         return (bench, id)
@@ -83,7 +85,7 @@ struct NodeControllerAdoptionTests {
         let (bench, id) = try await left()
         bench.host.plant(Self.plan(bench.key(id)))
         try await bench.start(meanwhile: [
-            .requestCancel(job: id, grace: .seconds(3), by: Bench.user, time: bench.time.now)
+            .job(.requestCancel(job: id, grace: .seconds(3), by: Bench.user, time: bench.time.now))
         ])
         try await bench.until(id, "it was cancelled") { $0.state == .cancelled }
         await bench.stop()
@@ -138,24 +140,28 @@ struct NodeControllerAdoptionTests {
         let bench = Bench()
         let (id, far, now) = (bench.newID(), NodeID(rawValue: "far"), bench.time.now)
         func registered(_ node: NodeID, _ member: UInt64) -> Command {
-            .registerNode(
-                NodeRegistration(
-                    node: node,
-                    member: member,
-                    site: SiteID(rawValue: "here"),
-                    address: "\(node):7420",
-                    vcpus: 2,
-                    memory: .gibibytes(4),
-                    time: now
+            .node(
+                .registerNode(
+                    NodeRegistration(
+                        node: node,
+                        member: member,
+                        site: SiteID(rawValue: "here"),
+                        address: "\(node):7420",
+                        vcpus: 2,
+                        memory: .gibibytes(4),
+                        time: now
+                    )
                 )
             )
         }
         try await bench.write([
             registered(Bench.node, 1), registered(far, 2),
-            bench.submission(id, Self.specification), .assign(job: id, node: far, reason: "It fits.", time: now),
-            .begin(job: id, node: far, time: now),
-            .started(job: id, incarnation: bench.key(id).incarnation, time: now),
-            .beginMigration(MigrationOrder(job: id, to: Bench.node, by: nil, reason: "It is drained.", time: now)),
+            bench.submission(id, Self.specification), .job(.assign(job: id, node: far, reason: "It fits.", time: now)),
+            .job(.begin(job: id, node: far, time: now)),
+            .job(.started(job: id, incarnation: bench.key(id).incarnation, time: now)),
+            .migration(
+                .beginMigration(MigrationOrder(job: id, to: Bench.node, by: nil, reason: "It is drained.", time: now))
+            ),
         ])
         return (bench, id)
     }
@@ -165,12 +171,14 @@ struct NodeControllerAdoptionTests {
         let (bench, id) = try await beforeArrival()
         let now = bench.time.now
         try await bench.write([
-            .migrationPrepared(job: id, number: 1, time: now),
-            .handOver(
-                job: id,
-                number: 1,
-                handover: Migration.Handover(frozen: now, stoodStill: .milliseconds(200), bytes: .mebibytes(64)),
-                time: now
+            .migration(.migrationPrepared(job: id, number: 1, time: now)),
+            .migration(
+                .handOver(
+                    job: id,
+                    number: 1,
+                    handover: Migration.Handover(frozen: now, stoodStill: .milliseconds(200), bytes: .mebibytes(64)),
+                    time: now
+                )
             ),
         ])
         bench.host.plantCutShort(Self.plan(bench.key(id, 2)), mayHaveRun: mayHaveRun)
@@ -257,13 +265,15 @@ struct NodeControllerAdoptionTests {
     @Test func aContainerOfAnOlderIncarnationIsNotTheJobs() async throws {
         let (bench, id) = try await left()
         try await bench.write([
-            .exited(
-                job: id,
-                incarnation: bench.key(id).incarnation,
-                exit: .lost,
-                consumed: nil,
-                time: bench.time.now
-            ), .begin(job: id, node: Bench.node, time: bench.time.now),
+            .job(
+                .exited(
+                    job: id,
+                    incarnation: bench.key(id).incarnation,
+                    exit: .lost,
+                    consumed: nil,
+                    time: bench.time.now
+                )
+            ), .job(.begin(job: id, node: Bench.node, time: bench.time.now)),
         ])
         bench.host.plant(Self.plan(bench.key(id)))
         try await bench.start()
@@ -275,7 +285,7 @@ struct NodeControllerAdoptionTests {
     @Test func aJobThatWasToBeStoppedIsStopped() async throws {
         let (bench, id) = try await left()
         try await bench.write([
-            .requestCancel(job: id, grace: .seconds(3), by: Bench.user, time: bench.time.now)
+            .job(.requestCancel(job: id, grace: .seconds(3), by: Bench.user, time: bench.time.now))
         ])
         bench.host.plant(Self.plan(bench.key(id)), isFrozen: true)
         try await bench.start()
@@ -293,7 +303,7 @@ struct NodeControllerAdoptionTests {
         consumed: Duration
     ) async throws {
         try await bench.write([
-            .beginCheckpoint(job: id, incarnation: bench.key(id).incarnation, time: bench.time.now)
+            .checkpoint(.beginCheckpoint(job: id, incarnation: bench.key(id).incarnation, time: bench.time.now))
         ])
         let stored = Self.stored(bench, id, generation, consumed)
         bench.images.put(stored)
@@ -309,7 +319,7 @@ struct NodeControllerAdoptionTests {
             consumed: consumed,
             completedIterations: 0
         )
-        try await bench.write([.checkpointRecorded(job: id, entry: entry, time: bench.time.now)])
+        try await bench.write([.checkpoint(.checkpointRecorded(job: id, entry: entry, time: bench.time.now))])
     }
 
     private static func stored(
@@ -335,8 +345,8 @@ struct NodeControllerAdoptionTests {
     private func interrupted(stops: Bool) async throws -> (Bench, JobID) {
         let (bench, id) = try await left()
         try await bench.write([
-            .requestCheckpoint(job: id, stops: stops, by: Bench.user, time: bench.time.now),
-            .beginCheckpoint(job: id, incarnation: bench.key(id).incarnation, time: bench.time.now),
+            .checkpoint(.requestCheckpoint(job: id, stops: stops, by: Bench.user, time: bench.time.now)),
+            .checkpoint(.beginCheckpoint(job: id, incarnation: bench.key(id).incarnation, time: bench.time.now)),
         ])
         return (bench, id)
     }
@@ -437,13 +447,15 @@ struct NodeControllerAdoptionTests {
         let (bench, id) = try await left()
         try await recordCheckpoint(bench, id, generation: 1, consumed: .seconds(20))
         try await bench.write([
-            .exited(
-                job: id,
-                incarnation: bench.key(id).incarnation,
-                exit: .lost,
-                consumed: nil,
-                time: bench.time.now
-            ), .begin(job: id, node: Bench.node, time: bench.time.now),
+            .job(
+                .exited(
+                    job: id,
+                    incarnation: bench.key(id).incarnation,
+                    exit: .lost,
+                    consumed: nil,
+                    time: bench.time.now
+                )
+            ), .job(.begin(job: id, node: Bench.node, time: bench.time.now)),
         ])
         try await bench.start()
         let record = try await bench.until(id, "it runs on") { $0.state == .running }

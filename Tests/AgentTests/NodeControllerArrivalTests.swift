@@ -29,7 +29,9 @@ struct NodeControllerArrivalTests {
         await bench.quiet()
         #expect(try await bench.sentences(id, .restored).contains { $0.hasSuffix("still on their way.") })
         bench.host.forgetJournal()
-        try await bench.propose(.requestCheckpoint(job: id, stops: false, by: Bench.user, time: bench.time.now))
+        try await bench.propose(
+            .checkpoint(.requestCheckpoint(job: id, stops: false, by: Bench.user, time: bench.time.now))
+        )
         await bench.quiet()
         #expect(!bench.host.journal.contains { $0.hasPrefix("freeze") || $0.hasPrefix("prepareCheckpoint") })
         bench.host.endArrival(of: bench.key(id, 2), .complete)

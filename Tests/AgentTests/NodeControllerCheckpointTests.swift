@@ -56,7 +56,9 @@ struct NodeControllerCheckpointTests {
         } else {
             bench.images.failStoring("it went wrong here")
         }
-        try await bench.propose(.requestCheckpoint(job: id, stops: stops, by: Bench.user, time: bench.time.now))
+        try await bench.propose(
+            .checkpoint(.requestCheckpoint(job: id, stops: stops, by: Bench.user, time: bench.time.now))
+        )
         let record = try await bench.until(id, "the failure is told") {
             $0.lastCheckpointAttempt != nil && $0.state == .running
         }
@@ -90,7 +92,9 @@ struct NodeControllerCheckpointTests {
         let id = try await bench.running(Self.limited)
         await bench.quiet()
         _ = bench.host.hold(step)
-        try await bench.propose(.requestCheckpoint(job: id, stops: false, by: Bench.user, time: bench.time.now))
+        try await bench.propose(
+            .checkpoint(.requestCheckpoint(job: id, stops: false, by: Bench.user, time: bench.time.now))
+        )
         try await bench.until(id, "it is given up") { $0.lastCheckpointAttempt != nil && $0.state == .running }
         await bench.quiet()
         #expect(bench.host.container(bench.key(id))?.isFrozen == false)
@@ -116,7 +120,9 @@ struct NodeControllerCheckpointTests {
         let id = try await bench.running()
         await bench.quiet()
         let gate = bench.host.hold(.dump)
-        try await bench.propose(.requestCheckpoint(job: id, stops: false, by: Bench.user, time: bench.time.now))
+        try await bench.propose(
+            .checkpoint(.requestCheckpoint(job: id, stops: false, by: Bench.user, time: bench.time.now))
+        )
         await gate.reached()
         bench.host.end(bench.key(id), .exited(code: 0))
         let record = try await bench.until(id, "it completed") { $0.state == .completed }
@@ -132,7 +138,9 @@ struct NodeControllerCheckpointTests {
         let id = try await bench.running(Self.limited)
         await bench.quiet()
         let gate = bench.host.hold(step)
-        try await bench.propose(.requestCheckpoint(job: id, stops: stops, by: Bench.user, time: bench.time.now))
+        try await bench.propose(
+            .checkpoint(.requestCheckpoint(job: id, stops: stops, by: Bench.user, time: bench.time.now))
+        )
         await gate.reached()
         await bench.stop()
         let container = try #require(bench.host.container(bench.key(id)))
@@ -156,7 +164,9 @@ struct NodeControllerCheckpointTests {
         await bench.quiet()
         bench.host.failAlways(.thaw, "busy")
         let gate = bench.host.hold(.dump)
-        try await bench.propose(.requestCheckpoint(job: id, stops: false, by: Bench.user, time: bench.time.now))
+        try await bench.propose(
+            .checkpoint(.requestCheckpoint(job: id, stops: false, by: Bench.user, time: bench.time.now))
+        )
         await gate.reached()
         let replica = bench.replica
         await bench.stop()
@@ -183,7 +193,9 @@ struct NodeControllerCheckpointTests {
         try await bench.checkpoint(id, stops: true)
         await bench.gone(id)
         bench.host.failAlways(.makeRestoreFolders, "no room in memory")
-        try await bench.propose(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
+        try await bench.propose(
+            .checkpoint(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
+        )
         try await bench.untilTold(id, .warned)
         let controller = bench.controller
         await bench.stop()
@@ -205,10 +217,12 @@ struct NodeControllerCheckpointTests {
         let id = try await bench.running(Self.limited)
         await bench.quiet()
         let gate = bench.host.hold(.prepareCheckpoint)
-        try await bench.propose(.requestCheckpoint(job: id, stops: false, by: Bench.user, time: bench.time.now))
+        try await bench.propose(
+            .checkpoint(.requestCheckpoint(job: id, stops: false, by: Bench.user, time: bench.time.now))
+        )
         await gate.reached()
         try await bench.propose(
-            .requestResize(Resize(job: id, cpuLimit: .limit(0.25), by: Bench.user, time: bench.time.now))
+            .job(.requestResize(Resize(job: id, cpuLimit: .limit(0.25), by: Bench.user, time: bench.time.now)))
         )
         _ = await bench.controller.applyNow(id)
         gate.open()
@@ -225,7 +239,9 @@ struct NodeControllerCheckpointTests {
         await bench.quiet()
         let gate = bench.host.hold(.dump)
         for id in [first, second] {
-            try await bench.propose(.requestCheckpoint(job: id, stops: false, by: Bench.user, time: bench.time.now))
+            try await bench.propose(
+                .checkpoint(.requestCheckpoint(job: id, stops: false, by: Bench.user, time: bench.time.now))
+            )
         }
         await gate.reached()
         await bench.advance(2)
@@ -363,7 +379,9 @@ struct NodeControllerCheckpointTests {
         #expect(!bench.host.journal.contains { $0.hasPrefix("thaw") }, "it ran on after its checkpoint")
         #expect(try await bench.job(id).ledger.total == .seconds(5))
         await bench.advance(100)
-        try await bench.propose(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
+        try await bench.propose(
+            .checkpoint(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
+        )
         let record = try await bench.until(id, "it runs on") { $0.state == .running }
         #expect(record.incarnation.rawValue == 2)
         #expect(record.ledger.total == .seconds(5))
@@ -391,7 +409,9 @@ struct NodeControllerCheckpointTests {
         let id = try await bench.running()
         try await bench.checkpoint(id, stops: true)
         await bench.gone(id)
-        try await bench.propose(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
+        try await bench.propose(
+            .checkpoint(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
+        )
         try await bench.until(id, "it runs on") { $0.state == .running }
         #expect(bench.host.journal.contains("restore \(id)-2"))
         await bench.stop()
@@ -404,7 +424,9 @@ struct NodeControllerCheckpointTests {
         await bench.advance(10)
         try await bench.checkpoint(id)
         await bench.advance(7)
-        try await bench.propose(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
+        try await bench.propose(
+            .checkpoint(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
+        )
         let record = try await bench.until(id, "it runs again") {
             $0.state == .running && $0.incarnation.rawValue == 2
         }
@@ -484,7 +506,9 @@ struct NodeControllerCheckpointTests {
         } else {
             bench.images.damageData(id, 2, "region 7 of pages-1.img has a wrong checksum")
         }
-        try await bench.propose(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
+        try await bench.propose(
+            .checkpoint(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
+        )
         let record = try await bench.until(id, "it runs on") { $0.state == .running }
         #expect(record.ledger.total == .seconds(10))
         #expect(record.catalog.map(\.state) == [.complete, .damaged])
@@ -503,7 +527,9 @@ struct NodeControllerCheckpointTests {
         let id = try await suspended(bench)
         bench.images.damageIndex(id, 1, "its index is empty")
         bench.images.damageIndex(id, 2, "its index is empty")
-        try await bench.propose(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
+        try await bench.propose(
+            .checkpoint(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
+        )
         let record = try await bench.until(id, "it is suspended") { $0.state == .suspended }
         #expect(record.message.contains("Checkpoint 1"))
         #expect(
@@ -541,7 +567,9 @@ struct NodeControllerCheckpointTests {
         let id = try await suspended(bench)
         bench.host.fail(.restore, "pid 7 is taken")
         bench.host.forgetJournal()
-        try await bench.propose(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
+        try await bench.propose(
+            .checkpoint(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
+        )
         let record = try await bench.until(id, "it runs on") { $0.state == .running }
         #expect(record.ledger.total == .seconds(20))
         let key = bench.key(id, 2)
@@ -559,7 +587,9 @@ struct NodeControllerCheckpointTests {
         let id = try await suspended(bench)
         bench.host.failAlways(.restore, "this CPU lacks avx512")
         let two = CheckpointGeneration(rawValue: 2)
-        try await bench.propose(.requestRestore(job: id, generation: two, by: Bench.user, time: bench.time.now))
+        try await bench.propose(
+            .checkpoint(.requestRestore(job: id, generation: two, by: Bench.user, time: bench.time.now))
+        )
         let record = try await bench.until(id, "it is suspended again") {
             $0.state == .suspended && $0.incarnation.rawValue == 2
         }
@@ -580,7 +610,9 @@ struct NodeControllerCheckpointTests {
             .unavailable(reason: "No room in memory."),
             .unavailable(reason: "No room in memory.")
         )
-        try await bench.propose(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
+        try await bench.propose(
+            .checkpoint(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
+        )
         let waiting = try await bench.until(id, "it waits") { $0.restoreObstacle?.tries == 1 }
         #expect(waiting.state == .queued)
         await bench.released(id)
@@ -616,14 +648,16 @@ struct NodeControllerCheckpointTests {
             speaks: 6,
             time: bench.time.now
         )
-        try await bench.propose(.registerNode(knot))
+        try await bench.propose(.node(.registerNode(knot)))
         #expect(await !bench.replica.state.keepsWaitingRestores)
         bench.images.failExtracting(
             .unavailable(reason: "no room in memory"),
             .unavailable(reason: "no room in memory")
         )
-        try await bench.propose(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
-        try await bench.propose(.assign(job: id, node: Bench.node, reason: "It has room.", time: bench.time.now))
+        try await bench.propose(
+            .checkpoint(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
+        )
+        try await bench.propose(.job(.assign(job: id, node: Bench.node, reason: "It has room.", time: bench.time.now)))
         let record = try await bench.until(id, "it runs on") { $0.state == .running }
         #expect(record.ledger.total == .seconds(20), "the newest checkpoint was given up for a lack of room")
         #expect(record.incarnation.rawValue == 2)

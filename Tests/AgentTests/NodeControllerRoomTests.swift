@@ -184,7 +184,9 @@ struct NodeControllerRoomTests {
         try await bench.checkpoint(first, stops: true)
         await bench.gone(first)
         _ = try await bench.running(Self.asking("second", memory: 4))
-        try await bench.propose(.requestRestore(job: first, generation: nil, by: Bench.user, time: bench.time.now))
+        try await bench.propose(
+            .checkpoint(.requestRestore(job: first, generation: nil, by: Bench.user, time: bench.time.now))
+        )
         let waiting = try await bench.until(first, "it waits") { $0.message.hasPrefix("Waits for memory") }
         #expect(waiting.resumption != nil)
         await bench.stop()

@@ -220,7 +220,7 @@ struct NodeControllerTests {
         try await bench.until(id, "it completed") { $0.state == .completed }
         await bench.gone(id)
         bench.time.advance(.seconds(30 * 86400))
-        let acceptance = try await bench.propose(.prune(time: bench.time.now))
+        let acceptance = try await bench.propose(.job(.prune(time: bench.time.now)))
         #expect(acceptance.pruned == [id])
         #expect(await bench.replica.state.job(id) == nil)
         await bench.quiet()
@@ -295,7 +295,7 @@ struct NodeControllerTests {
         let bench = try await Bench.started()
         let id = try await bring(to: place, bench)
         bench.time.advance(.seconds(1))
-        try await bench.propose(.requestCancel(job: id, grace: .seconds(5), by: Bench.user, time: bench.time.now))
+        try await bench.propose(.job(.requestCancel(job: id, grace: .seconds(5), by: Bench.user, time: bench.time.now)))
         let record = try await bench.until(id, "it is cancelled") { $0.state == .cancelled }
         #expect(record.message == "Cancelled by ada.")
         await bench.gone(id)
@@ -323,7 +323,7 @@ struct NodeControllerTests {
             let id = try await bench.submit()
             await gate.reached()
             defer { gate.open() }
-            try await bench.propose(.requestCancel(job: id, grace: .zero, by: Bench.user, time: bench.time.now))
+            try await bench.propose(.job(.requestCancel(job: id, grace: .zero, by: Bench.user, time: bench.time.now)))
             return id
         case .pulling:
             // Nobody opens this gate: the start ends because it is given up.
@@ -346,7 +346,7 @@ struct NodeControllerTests {
                 }
             let stops = place == .stoppingWithACheckpoint
             try await bench.propose(
-                .requestCheckpoint(job: id, stops: stops, by: Bench.user, time: bench.time.now)
+                .checkpoint(.requestCheckpoint(job: id, stops: stops, by: Bench.user, time: bench.time.now))
             )
             await gate.reached()
             return id
@@ -362,7 +362,7 @@ struct NodeControllerTests {
                 bench.host.failAlways(.makeRestoreFolders, "no room in memory")
             }
             try await bench.propose(
-                .requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now)
+                .checkpoint(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
             )
             if let gate {
                 await gate.reached()
@@ -381,7 +381,7 @@ struct NodeControllerTests {
         await bench.quiet()
         bench.host.forgetJournal()
         try await bench.propose(
-            .requestResize(Resize(job: id, allocation: .pin(0.5), by: Bench.user, time: bench.time.now))
+            .job(.requestResize(Resize(job: id, allocation: .pin(0.5), by: Bench.user, time: bench.time.now)))
         )
         _ = await bench.controller.applyNow(id)
         #expect(bench.host.container(bench.key(id))?.weight == 0.5)
@@ -394,7 +394,7 @@ struct NodeControllerTests {
 
         bench.host.forgetJournal()
         try await bench.propose(
-            .requestResize(Resize(job: id, allocation: .release, by: Bench.user, time: bench.time.now))
+            .job(.requestResize(Resize(job: id, allocation: .release, by: Bench.user, time: bench.time.now)))
         )
         _ = await bench.controller.applyNow(id)
         let weight = try #require(bench.host.container(bench.key(id))?.weight)
@@ -408,8 +408,10 @@ struct NodeControllerTests {
         let id = try await bench.running(Bench.specification { $0.resources.memory = .gibibytes(1) })
         await bench.quiet()
         try await bench.propose(
-            .requestResize(
-                Resize(job: id, cpuLimit: .limit(0.75), memory: .gibibytes(2), by: Bench.user, time: bench.time.now)
+            .job(
+                .requestResize(
+                    Resize(job: id, cpuLimit: .limit(0.75), memory: .gibibytes(2), by: Bench.user, time: bench.time.now)
+                )
             )
         )
         _ = await bench.controller.applyNow(id)
@@ -428,7 +430,7 @@ struct NodeControllerTests {
         await bench.quiet()
         bench.host.failAlways(.setCPULimit, "cpu.max: permission denied")
         try await bench.propose(
-            .requestResize(Resize(job: id, cpuLimit: .limit(0.75), by: Bench.user, time: bench.time.now))
+            .job(.requestResize(Resize(job: id, cpuLimit: .limit(0.75), by: Bench.user, time: bench.time.now)))
         )
         try await bench.untilTold(id, .warned)
         #expect(
@@ -448,7 +450,7 @@ struct NodeControllerTests {
         bench.host.failAlways(.setMemoryLimit, "more is in use")
         for _ in 1...2 {
             let resize = Resize(job: id, memory: .mebibytes(50), by: Bench.user, time: bench.time.now)
-            try await bench.propose(.requestResize(resize))
+            try await bench.propose(.job(.requestResize(resize)))
             _ = await bench.controller.applyNow(id)
             try await bench.until(id, "it has the limit from before") { $0.memoryLimit == before }
         }
@@ -466,11 +468,11 @@ struct NodeControllerTests {
         bench.host.failAlways(.setCPULimit, "the parent has less")
         var resize = Resize(job: id, by: Bench.user, time: bench.time.now)
         resize.cpuLimit = .limit(1.5)
-        try await bench.propose(.requestResize(resize))
+        try await bench.propose(.job(.requestResize(resize)))
         _ = await bench.controller.applyNow(id)
         bench.host.failAlways(.setMemoryLimit, "more is in use")
         try await bench.propose(
-            .requestResize(Resize(job: id, memory: .mebibytes(50), by: Bench.user, time: bench.time.now))
+            .job(.requestResize(Resize(job: id, memory: .mebibytes(50), by: Bench.user, time: bench.time.now)))
         )
         _ = await bench.controller.applyNow(id)
         try await bench.until(id, "it has the limit from before") { $0.memoryLimit == .gibibytes(1) }
@@ -482,10 +484,12 @@ struct NodeControllerTests {
         let id = try await bench.running(Bench.specification { $0.resources.memory = .gibibytes(1) })
         try await bench.checkpoint(id, stops: true)
         try await bench.propose(
-            .requestResize(Resize(job: id, memory: .mebibytes(50), by: Bench.user, time: bench.time.now))
+            .job(.requestResize(Resize(job: id, memory: .mebibytes(50), by: Bench.user, time: bench.time.now)))
         )
         bench.host.fail(.setMemoryLimit, "more is in use")
-        try await bench.propose(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
+        try await bench.propose(
+            .checkpoint(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
+        )
         try await bench.until(id, "it runs with its own limit") {
             $0.state == .running && $0.memoryLimit == .gibibytes(1)
         }
@@ -537,7 +541,9 @@ struct NodeControllerTests {
         )
         try await bench.checkpoint(id)
         bench.host.fail(.dump, "CRIU failed")
-        try await bench.propose(.requestCheckpoint(job: id, stops: false, by: Bench.user, time: bench.time.now))
+        try await bench.propose(
+            .checkpoint(.requestCheckpoint(job: id, stops: false, by: Bench.user, time: bench.time.now))
+        )
         try await bench.until(id, "the checkpoint failed") { $0.request == nil && $0.state == .running }
         await bench.advance(6)
         bench.host.end(bench.key(id), .exited(code: 2))

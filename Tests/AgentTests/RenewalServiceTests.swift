@@ -55,7 +55,7 @@ struct RenewalServiceTests {
                 labels: number == 0 ? [NodeOffer.issues] : [],
                 time: now
             )
-            try #require(try await replica.propose(.registerNode(registration)).acceptance != nil)
+            try #require(try await replica.propose(.node(.registerNode(registration))).acceptance != nil)
         }
         return replica
     }
@@ -200,7 +200,7 @@ struct RenewalServiceTests {
 
     @Test func `A node that is lost, or whose certificate was revoked, gets none`() async throws {
         try await Self.with { scene in
-            let lost = Command.nodeLost(node: Self.asking, reason: "test", time: Self.now)
+            let lost = Command.node(.nodeLost(node: Self.asking, reason: "test", time: Self.now))
             _ = try await scene.replica.propose(lost, in: scene.replica.leadingTerm)
             let before = scene.tls.certificate
             await scene.service.look()

@@ -132,12 +132,14 @@ struct ReplicaGroupTests {
     }
 
     private static func submission(_ number: Int) -> Command {
-        .submit(
-            Submission(
-                id: JobID(rawValue: "job\(number)aaaaaaaa"),
-                specification: Bench.specification("job-\(number)"),
-                submitter: Bench.user,
-                time: Timestamp(seconds: 1_700_000_000)
+        .job(
+            .submit(
+                Submission(
+                    id: JobID(rawValue: "job\(number)aaaaaaaa"),
+                    specification: Bench.specification("job-\(number)"),
+                    submitter: Bench.user,
+                    time: Timestamp(seconds: 1_700_000_000)
+                )
             )
         )
     }

@@ -13,12 +13,14 @@ struct ReplicaTests {
     private static let start = Timestamp(seconds: 1_700_000_000)
 
     private static func submission(_ number: Int) -> Command {
-        .submit(
-            Submission(
-                id: JobID(rawValue: "job\(number)aaaaaaaa"),
-                specification: Bench.specification("job-\(number)"),
-                submitter: Bench.user,
-                time: start
+        .job(
+            .submit(
+                Submission(
+                    id: JobID(rawValue: "job\(number)aaaaaaaa"),
+                    specification: Bench.specification("job-\(number)"),
+                    submitter: Bench.user,
+                    time: start
+                )
             )
         )
     }

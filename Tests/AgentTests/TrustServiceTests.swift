@@ -114,14 +114,14 @@ struct TrustServiceTests {
             var known = TrustService.Known()
             await scene.service.look(&known)
             #expect(try await !scene.isLetIn(visitor))
-            _ = try await scene.replica.propose(.trust(scene.trusts(nil)))
+            _ = try await scene.replica.propose(.trust(.trust(scene.trusts(nil))))
             await scene.service.look(&known)
             #expect(try await scene.isLetIn(visitor))
             let (open, other) = (try await scene.client(visitor), try await scene.client(resident))
             let _: WireStatusReply = try await open.call(.status, WireStatusRequest(), timeout: .seconds(60))
             let _: WireStatusReply = try await other.call(.status, WireStatusRequest(), timeout: .seconds(60))
             let digits = scene.second.certificate.fingerprintDigits
-            _ = try await scene.replica.propose(.distrust(fingerprint: digits, by: Self.user, time: Self.now))
+            _ = try await scene.replica.propose(.trust(.distrust(fingerprint: digits, by: Self.user, time: Self.now)))
             await scene.service.look(&known)
             let ended = await failure {
                 let _: WireStatusReply = try await open.call(.status, WireStatusRequest(), timeout: .seconds(60))
@@ -136,7 +136,7 @@ struct TrustServiceTests {
 
     @Test func `Bound to a site it lets in that site's nodes and nobody else`() async throws {
         try await Self.with { scene in
-            _ = try await scene.replica.propose(.trust(scene.trusts(Self.tundra)))
+            _ = try await scene.replica.propose(.trust(.trust(scene.trusts(Self.tundra))))
             var known = TrustService.Known()
             await scene.service.look(&known)
             for (site, isIn) in [(Self.tundra, true), (Self.coast, false)] {

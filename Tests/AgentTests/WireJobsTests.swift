@@ -16,7 +16,7 @@ struct WireJobsTests {
         var state = ClusterState()
         let id = JobID(rawValue: "job1aaaaaaaa")
         let submission = Submission(id: id, specification: specification, submitter: Bench.user, time: start)
-        for command in [.submit(submission)] + commands {
+        for command in [.job(.submit(submission))] + commands {
             if let refusal = state.apply(command).refusal { throw refusal }
         }
         return try #require(state.job(id))
@@ -27,17 +27,19 @@ struct WireJobsTests {
 
     private static func run(until seconds: Int64, consumed: Duration, exit: ContainerExit?) -> [Command] {
         var commands: [Command] = [
-            .begin(job: id, node: Bench.node, time: start + .seconds(1)),
-            .started(job: id, incarnation: first, time: start + .seconds(2)),
+            .job(.begin(job: id, node: Bench.node, time: start + .seconds(1))),
+            .job(.started(job: id, incarnation: first, time: start + .seconds(2))),
         ]
         if let exit {
             commands.append(
-                .exited(
-                    job: id,
-                    incarnation: first,
-                    exit: exit,
-                    consumed: consumed,
-                    time: start + .seconds(seconds)
+                .job(
+                    .exited(
+                        job: id,
+                        incarnation: first,
+                        exit: exit,
+                        consumed: consumed,
+                        time: start + .seconds(seconds)
+                    )
                 )
             )
         }
@@ -56,16 +58,18 @@ struct WireJobsTests {
         let wanting = Bench.specification("own") { $0.network = .init() }
         #expect(try Self.record(wanting).wireSummary(standing: nil, now: Self.start).address.isEmpty)
         let begun = [
-            Command.begin(job: Self.id, node: Bench.node, time: Self.start + .seconds(1), network: network)
+            Command.job(.begin(job: Self.id, node: Bench.node, time: Self.start + .seconds(1), network: network))
         ]
         let running = try Self.record(wanting, begun)
         #expect(running.wireSummary(standing: nil, now: Self.start).address == "10.42.0.7/16")
-        let ended = Command.exited(
-            job: Self.id,
-            incarnation: Self.first,
-            exit: .exited(code: 0),
-            consumed: nil,
-            time: Self.start + .seconds(3)
+        let ended = Command.job(
+            .exited(
+                job: Self.id,
+                incarnation: Self.first,
+                exit: .exited(code: 0),
+                consumed: nil,
+                time: Self.start + .seconds(3)
+            )
         )
         let over = try Self.record(wanting, begun + [ended])
         #expect(over.wireSummary(standing: nil, now: Self.start).address.isEmpty)
@@ -130,18 +134,20 @@ struct WireJobsTests {
 
     @Test func aJobThatDeclaredTooLittleIsLateAlthoughItWasGrantedThatInTime() throws {
         let reading = LedgerReading(job: Self.id, incarnation: Incarnation(rawValue: 1), consumed: .seconds(40))
-        let granted = Command.ledger(readings: [reading], time: Self.start + .seconds(90))
+        let granted = Command.job(.ledger(readings: [reading], time: Self.start + .seconds(90)))
         let begun = Self.run(until: 0, consumed: .zero, exit: nil)
         let running = try Self.record(Self.urgent, begun + [granted])
         #expect(running.metDeadline == true)
         #expect(running.wireSummary(standing: nil, now: Self.start + .seconds(95)).condition == "met")
         #expect(running.wireSummary(standing: nil, now: Self.start + .seconds(101)).condition == "missed")
-        let exit = Command.exited(
-            job: Self.id,
-            incarnation: Incarnation(rawValue: 1),
-            exit: .exited(code: 0),
-            consumed: .seconds(53),
-            time: Self.start + .seconds(113)
+        let exit = Command.job(
+            .exited(
+                job: Self.id,
+                incarnation: Incarnation(rawValue: 1),
+                exit: .exited(code: 0),
+                consumed: .seconds(53),
+                time: Self.start + .seconds(113)
+            )
         )
         let ended = try Self.record(Self.urgent, begun + [granted, exit])
         let summary = ended.wireSummary(standing: nil, now: Self.start + .seconds(500))

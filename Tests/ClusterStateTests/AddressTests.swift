@@ -25,7 +25,7 @@ struct AddressTests {
     }
 
     private static func begin(_ number: Int, _ network: NodeNetwork?, at seconds: Double = 1) -> Command {
-        .begin(job: Bench.id(number), node: Bench.node, time: Bench.at(seconds), network: network)
+        .job(.begin(job: Bench.id(number), node: Bench.node, time: Bench.at(seconds), network: network))
     }
 
     private static func address(_ bench: Bench, _ number: Int) -> String? {
@@ -45,19 +45,21 @@ struct AddressTests {
         bench.submit(Self.job("one"), number: 1)
         bench.apply(Self.begin(1, try Self.network()))
         bench.apply(
-            .exited(
-                job: Bench.id(1),
-                incarnation: Incarnation(rawValue: 1),
-                exit: .lost,
-                consumed: nil,
-                time: Bench.at(2)
+            .job(
+                .exited(
+                    job: Bench.id(1),
+                    incarnation: Incarnation(rawValue: 1),
+                    exit: .lost,
+                    consumed: nil,
+                    time: Bench.at(2)
+                )
             )
         )
         #expect(bench.state.job(Bench.id(1))?.state == .queued && Self.address(bench, 1) == "10.42.1.0/16")
         bench.submit(Self.job("two"), number: 2)
         bench.apply(Self.begin(2, try Self.network(), at: 3))
         #expect(Self.address(bench, 2) == "10.42.1.1/16")
-        bench.apply(.requestCancel(job: Bench.id(1), grace: .zero, by: Bench.user, time: Bench.at(4)))
+        bench.apply(.job(.requestCancel(job: Bench.id(1), grace: .zero, by: Bench.user, time: Bench.at(4))))
         #expect(Self.address(bench, 1) == nil)
         bench.submit(Self.job("three"), number: 3)
         bench.apply(Self.begin(3, try Self.network(), at: 5))
@@ -76,7 +78,7 @@ struct AddressTests {
                 submitter: Bench.user,
                 time: Bench.at(3)
             )
-            let refusal = bench.refusal(.submit(submission))
+            let refusal = bench.refusal(.job(.submit(submission)))
             #expect(refusal?.code == .conflict)
             #expect(refusal?.message.contains("belongs to job '\(holder)'") == true)
         }
@@ -105,33 +107,35 @@ struct AddressTests {
         let decoded = try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(bench.state))
         #expect(decoded == bench.state)
         bench.register(1)
-        #expect(bench.refusal(.registerNode(Bench.registration(2) { $0.speaks = 4 })) != nil)
+        #expect(bench.refusal(.node(.registerNode(Bench.registration(2) { $0.speaks = 4 }))) != nil)
     }
 
     @Test func aClusterThatHasOlderNodesRefusesIt() throws {
         var bench = Bench()
-        bench.apply(.registerNode(Bench.registration(1)))
+        bench.apply(.node(.registerNode(Bench.registration(1))))
         bench.state = ClusterState()
-        bench.apply(.registerNode(Bench.registration(1) { $0.speaks = 4 }))
+        bench.apply(.node(.registerNode(Bench.registration(1) { $0.speaks = 4 })))
         let submission = Submission(
             id: Bench.id(1),
             specification: Self.job("own"),
             submitter: Bench.user,
             time: Bench.at(1)
         )
-        #expect(bench.refusal(.submit(submission))?.message.contains("upgrade all nodes first") == true)
+        #expect(bench.refusal(.job(.submit(submission)))?.message.contains("upgrade node n1") == true)
         let network = try Self.network()
-        #expect(bench.refusal(.registerNode(Bench.registration(1) { ($0.speaks, $0.network) = (4, network) })) != nil)
+        #expect(
+            bench.refusal(.node(.registerNode(Bench.registration(1) { ($0.speaks, $0.network) = (4, network) }))) != nil
+        )
     }
 
     @Test func aNodeSaysWhatItOffers() throws {
         var bench = Bench()
         bench.register(1)
         let network = try Self.network()
-        bench.apply(.registerNode(Bench.registration(1) { $0.network = network }))
+        bench.apply(.node(.registerNode(Bench.registration(1) { $0.network = network })))
         #expect(bench.state.node(Bench.nodeID(1))?.network == network)
         var wrong = network
         wrong.range = try #require(IPv4Range("10.43.0.1-10.43.0.9"))
-        #expect(bench.refusal(.registerNode(Bench.registration(1) { $0.network = wrong }))?.code == .invalid)
+        #expect(bench.refusal(.node(.registerNode(Bench.registration(1) { $0.network = wrong })))?.code == .invalid)
     }
 }

@@ -12,10 +12,12 @@ struct CheckpointTests {
         for number in 1...4 { bench.checkpoint(at: Double(number * 10)) }
         #expect(generations(bench, .complete) == [3, 4])
         #expect(generations(bench, .retiring) == [1, 2])
-        bench.apply(.checkpointRetired(job: Bench.id(1), generation: CheckpointGeneration(rawValue: 1)))
+        bench.apply(.checkpoint(.checkpointRetired(job: Bench.id(1), generation: CheckpointGeneration(rawValue: 1))))
         #expect(generations(bench, .retiring) == [2])
         #expect(bench.state.retiringCheckpoints.map(\.generation.rawValue) == [2])
-        let wanted = Command.checkpointRetired(job: Bench.id(1), generation: CheckpointGeneration(rawValue: 4))
+        let wanted = Command.checkpoint(
+            .checkpointRetired(job: Bench.id(1), generation: CheckpointGeneration(rawValue: 4))
+        )
         #expect(bench.refusal(wanted)?.code == .conflict)
     }
 
@@ -24,7 +26,9 @@ struct CheckpointTests {
         #expect(bench.job.nextCheckpointDue(now: Bench.at(3)) == Bench.at(32))
         bench.checkpoint(at: 32)
         #expect(bench.job.nextCheckpointDue(now: Bench.at(33)) == Bench.at(62.5))
-        bench.apply(.beginCheckpoint(job: Bench.id(1), incarnation: bench.job.incarnation, time: Bench.at(63)))
+        bench.apply(
+            .checkpoint(.beginCheckpoint(job: Bench.id(1), incarnation: bench.job.incarnation, time: Bench.at(63)))
+        )
         #expect(bench.job.nextCheckpointDue(now: Bench.at(64)) == nil)
     }
 
@@ -32,15 +36,19 @@ struct CheckpointTests {
         var bench = Bench.running { $0.checkpoint.interval = .seconds(600) }
         func fail(at seconds: Double, isInterrupted: Bool = false) {
             bench.apply(
-                .beginCheckpoint(job: Bench.id(1), incarnation: bench.job.incarnation, time: Bench.at(seconds))
+                .checkpoint(
+                    .beginCheckpoint(job: Bench.id(1), incarnation: bench.job.incarnation, time: Bench.at(seconds))
+                )
             )
             bench.apply(
-                .checkpointFailed(
-                    job: Bench.id(1),
-                    generation: bench.job.lastGeneration,
-                    reason: "CRIU is missing",
-                    isInterrupted: isInterrupted,
-                    time: Bench.at(seconds)
+                .checkpoint(
+                    .checkpointFailed(
+                        job: Bench.id(1),
+                        generation: bench.job.lastGeneration,
+                        reason: "CRIU is missing",
+                        isInterrupted: isInterrupted,
+                        time: Bench.at(seconds)
+                    )
                 )
             )
         }
@@ -97,7 +105,7 @@ struct CheckpointTests {
             isDamaged: true,
             time: Bench.at(102)
         )
-        bench.apply(.restoreFailed(failure))
+        bench.apply(.checkpoint(.restoreFailed(failure)))
         #expect(bench.job.resumption?.generation == CheckpointGeneration(rawValue: 1))
         #expect(bench.job.ledger.total == .seconds(3))
         #expect(generations(bench, .damaged) == [2])
@@ -111,7 +119,7 @@ struct CheckpointTests {
             isDamaged: false,
             time: Bench.at(104)
         )
-        bench.apply(.restoreFailed(second))
+        bench.apply(.checkpoint(.restoreFailed(second)))
         // Not damaged, but tried in vain: it may work another time, and only who owns the job may give it up.
         #expect(bench.job.resumption?.generation == CheckpointGeneration(rawValue: 1))
         #expect(bench.job.state == .queued && bench.job.notBefore == Bench.at(106))
@@ -141,7 +149,7 @@ struct CheckpointTests {
                 isDamaged: false,
                 time: Bench.at(moment)
             )
-            bench.apply(.restoreFailed(failure))
+            bench.apply(.checkpoint(.restoreFailed(failure)))
             let next = bench.job.notBefore.map { ($0 - Bench.start).inSeconds } ?? moment
             pauses.append(next - moment)
             moment = next
@@ -158,11 +166,13 @@ struct CheckpointTests {
         bench.checkpoint(at: 10, consumed: .seconds(8))
         bench.exited(.lost, at: 100)
         bench.apply(
-            .checkpointDamaged(
-                job: Bench.id(1),
-                generation: CheckpointGeneration(rawValue: 2),
-                reason: "a bad block.",
-                time: Bench.at(101)
+            .checkpoint(
+                .checkpointDamaged(
+                    job: Bench.id(1),
+                    generation: CheckpointGeneration(rawValue: 2),
+                    reason: "a bad block.",
+                    time: Bench.at(101)
+                )
             )
         )
         #expect(bench.job.resumption?.generation == CheckpointGeneration(rawValue: 1))
@@ -170,20 +180,28 @@ struct CheckpointTests {
 
     @Test func aCheckpointThatStopsSuspendsAndRestoreContinues() {
         var bench = Bench.running()
-        bench.apply(.requestCheckpoint(job: Bench.id(1), stops: true, by: Bench.user, time: Bench.at(5)))
-        bench.apply(.beginCheckpoint(job: Bench.id(1), incarnation: bench.job.incarnation, time: Bench.at(5)))
+        bench.apply(.checkpoint(.requestCheckpoint(job: Bench.id(1), stops: true, by: Bench.user, time: Bench.at(5))))
+        bench.apply(
+            .checkpoint(.beginCheckpoint(job: Bench.id(1), incarnation: bench.job.incarnation, time: Bench.at(5)))
+        )
         // The dump ends the container, which its supervisor reports first.
         bench.exited(.signalled(number: 9, isOutOfMemory: false), consumed: .seconds(4), at: 6)
         #expect(bench.job.state == .checkpointing)
         bench.apply(
-            .checkpointRecorded(job: Bench.id(1), entry: bench.entry(consumed: .seconds(4), at: 5), time: Bench.at(7))
+            .checkpoint(
+                .checkpointRecorded(
+                    job: Bench.id(1),
+                    entry: bench.entry(consumed: .seconds(4), at: 5),
+                    time: Bench.at(7)
+                )
+            )
         )
         #expect(bench.job.state == .suspended)
         #expect(bench.job.ledger.total == .seconds(4))
         #expect(bench.job.lost == .zero)
         #expect(bench.job.task == .none)
         #expect(bench.job.message.contains("godwit job restore job"))
-        bench.apply(.requestRestore(job: Bench.id(1), generation: nil, by: Bench.user, time: Bench.at(20)))
+        bench.apply(.checkpoint(.requestRestore(job: Bench.id(1), generation: nil, by: Bench.user, time: Bench.at(20))))
         bench.begin(at: 21)
         bench.started(at: 22)
         #expect(bench.job.state == .running)
@@ -193,16 +211,20 @@ struct CheckpointTests {
     @Test func aStoppingDumpThatFailsLosesTheContainer() {
         var bench = Bench.running()
         bench.checkpoint(at: 3, consumed: .seconds(1))
-        bench.apply(.requestCheckpoint(job: Bench.id(1), stops: true, by: Bench.user, time: Bench.at(5)))
-        bench.apply(.beginCheckpoint(job: Bench.id(1), incarnation: bench.job.incarnation, time: Bench.at(5)))
+        bench.apply(.checkpoint(.requestCheckpoint(job: Bench.id(1), stops: true, by: Bench.user, time: Bench.at(5))))
+        bench.apply(
+            .checkpoint(.beginCheckpoint(job: Bench.id(1), incarnation: bench.job.incarnation, time: Bench.at(5)))
+        )
         bench.exited(.signalled(number: 9, isOutOfMemory: false), consumed: .seconds(4), at: 100)
         bench.apply(
-            .checkpointFailed(
-                job: Bench.id(1),
-                generation: bench.job.lastGeneration,
-                reason: "no space is left.",
-                isInterrupted: false,
-                time: Bench.at(101)
+            .checkpoint(
+                .checkpointFailed(
+                    job: Bench.id(1),
+                    generation: bench.job.lastGeneration,
+                    reason: "no space is left.",
+                    isInterrupted: false,
+                    time: Bench.at(101)
+                )
             )
         )
         #expect(bench.job.state == .queued)
@@ -212,15 +234,17 @@ struct CheckpointTests {
 
     @Test func anExitDuringACheckpointThatKeepsRunningCounts() {
         var bench = Bench.running()
-        bench.apply(.beginCheckpoint(job: Bench.id(1), incarnation: bench.job.incarnation, time: Bench.at(5)))
+        bench.apply(
+            .checkpoint(.beginCheckpoint(job: Bench.id(1), incarnation: bench.job.incarnation, time: Bench.at(5)))
+        )
         bench.exited(.exited(code: 0), at: 6)
         #expect(bench.job.state == .completed)
         // The images are complete all the same; nobody needs them.
-        bench.apply(.checkpointRecorded(job: Bench.id(1), entry: bench.entry(at: 5), time: Bench.at(7)))
+        bench.apply(.checkpoint(.checkpointRecorded(job: Bench.id(1), entry: bench.entry(at: 5), time: Bench.at(7))))
         #expect(generations(bench, .retiring) == [1])
-        #expect(bench.apply(.prune(time: Bench.at(1e7)))?.pruned == [])
-        bench.apply(.checkpointRetired(job: Bench.id(1), generation: CheckpointGeneration(rawValue: 1)))
-        #expect(bench.apply(.prune(time: Bench.at(1e7)))?.pruned == [Bench.id(1)])
+        #expect(bench.apply(.job(.prune(time: Bench.at(1e7))))?.pruned == [])
+        bench.apply(.checkpoint(.checkpointRetired(job: Bench.id(1), generation: CheckpointGeneration(rawValue: 1))))
+        #expect(bench.apply(.job(.prune(time: Bench.at(1e7))))?.pruned == [Bench.id(1)])
     }
 
     @Test func aUserCanGoBackWhileTheJobRuns() {
@@ -228,7 +252,9 @@ struct CheckpointTests {
         bench.checkpoint(at: 5, consumed: .seconds(3))
         bench.checkpoint(at: 10, consumed: .seconds(8))
         let first = CheckpointGeneration(rawValue: 1)
-        bench.apply(.requestRestore(job: Bench.id(1), generation: first, by: Bench.user, time: Bench.at(20)))
+        bench.apply(
+            .checkpoint(.requestRestore(job: Bench.id(1), generation: first, by: Bench.user, time: Bench.at(20)))
+        )
         #expect(bench.job.task == .stop(Incarnation(rawValue: 1), grace: .zero))
         bench.exited(.signalled(number: 9, isOutOfMemory: false), consumed: .seconds(12), at: 21)
         #expect(bench.job.state == .queued)
@@ -243,7 +269,7 @@ struct CheckpointTests {
             isDamaged: false,
             time: Bench.at(22)
         )
-        bench.apply(.restoreFailed(failure))
+        bench.apply(.checkpoint(.restoreFailed(failure)))
         #expect(bench.job.state == .suspended)
         #expect(bench.job.message.contains("Restore another one (2) with `godwit job restore job --generation`."))
     }
@@ -251,11 +277,13 @@ struct CheckpointTests {
     @Test func restoresThatCannotBeAreRefused() {
         var bench = Bench.running()
         func restore(_ generation: UInt32?) -> Command {
-            .requestRestore(
-                job: Bench.id(1),
-                generation: generation.map { CheckpointGeneration(rawValue: $0) },
-                by: Bench.user,
-                time: Bench.at(20)
+            .checkpoint(
+                .requestRestore(
+                    job: Bench.id(1),
+                    generation: generation.map { CheckpointGeneration(rawValue: $0) },
+                    by: Bench.user,
+                    time: Bench.at(20)
+                )
             )
         }
         #expect(bench.refusal(restore(nil))?.message.contains("no complete checkpoint") == true)
@@ -263,11 +291,13 @@ struct CheckpointTests {
         bench.checkpoint(at: 10)
         #expect(bench.refusal(restore(9))?.code == .notFound)
         bench.apply(
-            .checkpointDamaged(
-                job: Bench.id(1),
-                generation: CheckpointGeneration(rawValue: 1),
-                reason: "bits rotted",
-                time: Bench.at(11)
+            .checkpoint(
+                .checkpointDamaged(
+                    job: Bench.id(1),
+                    generation: CheckpointGeneration(rawValue: 1),
+                    reason: "bits rotted",
+                    time: Bench.at(11)
+                )
             )
         )
         #expect(bench.refusal(restore(1))?.message.contains("is damaged: bits rotted. Good ones: 2") == true)
@@ -277,13 +307,15 @@ struct CheckpointTests {
 
     @Test func cancellingDuringACheckpointWins() {
         var bench = Bench.running()
-        bench.apply(.requestCheckpoint(job: Bench.id(1), stops: true, by: Bench.user, time: Bench.at(5)))
-        bench.apply(.beginCheckpoint(job: Bench.id(1), incarnation: bench.job.incarnation, time: Bench.at(5)))
+        bench.apply(.checkpoint(.requestCheckpoint(job: Bench.id(1), stops: true, by: Bench.user, time: Bench.at(5))))
+        bench.apply(
+            .checkpoint(.beginCheckpoint(job: Bench.id(1), incarnation: bench.job.incarnation, time: Bench.at(5)))
+        )
         let entry = bench.entry(at: 5)
         bench.exited(.signalled(number: 9, isOutOfMemory: false), at: 6)
-        bench.apply(.requestCancel(job: Bench.id(1), grace: .zero, by: Bench.user, time: Bench.at(7)))
+        bench.apply(.job(.requestCancel(job: Bench.id(1), grace: .zero, by: Bench.user, time: Bench.at(7))))
         #expect(bench.job.state == .cancelled)
-        bench.apply(.checkpointRecorded(job: Bench.id(1), entry: entry, time: Bench.at(8)))
+        bench.apply(.checkpoint(.checkpointRecorded(job: Bench.id(1), entry: entry, time: Bench.at(8))))
         #expect(bench.job.state == .cancelled)
         #expect(generations(bench, .retiring) == [1])
     }
@@ -291,12 +323,15 @@ struct CheckpointTests {
     @Test func anUnknownOrRepeatedGenerationIsRefused() {
         var bench = Bench.running()
         bench.checkpoint(at: 5)
-        let again = Command.checkpointRecorded(job: Bench.id(1), entry: bench.entry(at: 5), time: Bench.at(6))
+        let again = Command.checkpoint(
+            .checkpointRecorded(job: Bench.id(1), entry: bench.entry(at: 5), time: Bench.at(6))
+        )
         #expect(bench.refusal(again)?.code == .stale)
         var future = bench.entry(at: 5)
         future.generation = CheckpointGeneration(rawValue: 9)
         #expect(
-            bench.refusal(.checkpointRecorded(job: Bench.id(1), entry: future, time: Bench.at(6)))?.code == .invalid
+            bench.refusal(.checkpoint(.checkpointRecorded(job: Bench.id(1), entry: future, time: Bench.at(6))))?.code
+                == .invalid
         )
     }
 
@@ -313,7 +348,7 @@ struct CheckpointTests {
             isOutside: true,
             time: Bench.at(seconds)
         )
-        bench.apply(.restoreFailed(failure))
+        bench.apply(.checkpoint(.restoreFailed(failure)))
     }
 
     @Test func aCauseOutsideOfTheCheckpointCostsNoWorkAndIsTriedAgainAfterGrowingPauses() {
@@ -330,7 +365,8 @@ struct CheckpointTests {
             #expect(bench.job.state == .queued)
             let next = bench.job.notBefore ?? .epoch
             #expect(
-                bench.refusal(.begin(job: Bench.id(1), node: Bench.node, time: Bench.at(moment)))?.code == .conflict
+                bench.refusal(.job(.begin(job: Bench.id(1), node: Bench.node, time: Bench.at(moment))))?.code
+                    == .conflict
             )
             pauses.append((next - Bench.at(moment)).inSeconds)
             moment += pauses.last ?? 0
@@ -348,12 +384,16 @@ struct CheckpointTests {
         bench.begin(at: moment)
         obstructed(&bench, at: moment, "The file /out/a is missing.")
         #expect(bench.kinds().count { $0 == .warned } == 2)
-        bench.apply(.requestRestore(job: Bench.id(1), generation: nil, by: Bench.user, time: Bench.at(moment + 1)))
+        bench.apply(
+            .checkpoint(.requestRestore(job: Bench.id(1), generation: nil, by: Bench.user, time: Bench.at(moment + 1)))
+        )
         #expect(bench.job.notBefore == nil && bench.job.restoreObstacle == nil, "who asks does not wait")
         #expect(bench.job.resumption?.origin == .recovery, "if this try fails, others follow as before")
         bench.begin(at: moment + 1)
         // Asking while it is being tried changes nothing, and is no mistake.
-        bench.apply(.requestRestore(job: Bench.id(1), generation: nil, by: Bench.user, time: Bench.at(moment + 1)))
+        bench.apply(
+            .checkpoint(.requestRestore(job: Bench.id(1), generation: nil, by: Bench.user, time: Bench.at(moment + 1)))
+        )
         bench.started(at: moment + 2)
         #expect(bench.job.state == .running && bench.job.ledger.total == .seconds(8))
     }
@@ -376,7 +416,9 @@ struct CheckpointTests {
         bench.checkpoint(at: 10, consumed: .seconds(8))
         bench.exited(.lost, at: 100)
         let one = CheckpointGeneration(rawValue: 1)
-        bench.apply(.requestRestore(job: Bench.id(1), generation: one, by: Bench.user, time: Bench.at(101)))
+        bench.apply(
+            .checkpoint(.requestRestore(job: Bench.id(1), generation: one, by: Bench.user, time: Bench.at(101)))
+        )
         bench.begin(at: 102)
         obstructed(&bench, at: 102)
         #expect(bench.job.message.contains("`godwit job restore job --generation 1` tries at once"))
@@ -386,10 +428,12 @@ struct CheckpointTests {
         var bench = Bench.running()
         bench.checkpoint(at: 5, consumed: .seconds(3))
         bench.exited(.lost, at: 100)
-        bench.apply(.requestRestore(job: Bench.id(1), generation: nil, by: Bench.user, time: Bench.at(101)))
+        bench.apply(
+            .checkpoint(.requestRestore(job: Bench.id(1), generation: nil, by: Bench.user, time: Bench.at(101)))
+        )
         bench.begin(at: 102)
         obstructed(&bench, at: 103)
-        bench.apply(.requestCancel(job: Bench.id(1), grace: .zero, by: Bench.user, time: Bench.at(104)))
+        bench.apply(.job(.requestCancel(job: Bench.id(1), grace: .zero, by: Bench.user, time: Bench.at(104))))
         #expect(bench.job.state == .cancelled && bench.job.restoreObstacle == nil)
     }
 
@@ -398,7 +442,9 @@ struct CheckpointTests {
         bench.checkpoint(at: 5, consumed: .seconds(3))
         bench.exited(.lost, at: 100)
         let one = CheckpointGeneration(rawValue: 1)
-        bench.apply(.requestRestore(job: Bench.id(1), generation: one, by: Bench.user, time: Bench.at(101)))
+        bench.apply(
+            .checkpoint(.requestRestore(job: Bench.id(1), generation: one, by: Bench.user, time: Bench.at(101)))
+        )
         bench.begin(at: 102)
         let failure = RestoreFailure(
             job: Bench.id(1),
@@ -408,14 +454,16 @@ struct CheckpointTests {
             isDamaged: false,
             time: Bench.at(103)
         )
-        bench.apply(.restoreFailed(failure))
+        bench.apply(.checkpoint(.restoreFailed(failure)))
         #expect(bench.job.state == .suspended)
         #expect(
             bench.job.message
                 == "Checkpoint 1 could not be restored: CRIU failed. `godwit job restore job` tries it again, and with "
                 + "--from-beginning begins the job anew."
         )
-        bench.apply(.requestRestore(job: Bench.id(1), generation: nil, by: Bench.user, time: Bench.at(104)))
+        bench.apply(
+            .checkpoint(.requestRestore(job: Bench.id(1), generation: nil, by: Bench.user, time: Bench.at(104)))
+        )
         #expect(bench.job.resumption?.generation == CheckpointGeneration(rawValue: 1))
     }
 
@@ -423,11 +471,13 @@ struct CheckpointTests {
     func aUserCanLetAJobBeginAnew(state: JobState) {
         var bench = Bench.running()
         bench.checkpoint(at: 5, consumed: .seconds(3))
-        let anew = Command.requestRestore(
-            job: Bench.id(1),
-            generation: .beginning,
-            by: Bench.user,
-            time: Bench.at(200)
+        let anew = Command.checkpoint(
+            .requestRestore(
+                job: Bench.id(1),
+                generation: .beginning,
+                by: Bench.user,
+                time: Bench.at(200)
+            )
         )
         #expect(anew.requiredVersion == 7)
         if state == .queued { bench.exited(.lost, consumed: .seconds(5), at: 100) }

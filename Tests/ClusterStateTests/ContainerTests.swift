@@ -20,8 +20,8 @@ struct ContainerTests {
     @Test func aLateEndMissesItsDeadlineOnce() {
         var bench = Bench.running { $0.objective = .cpuTime(amount: .seconds(100), frame: .seconds(60)) }
         let missed = Decision(time: Bench.at(61), job: Bench.id(1), kind: .deadlineMissed, sentence: "Missed.")
-        bench.apply(.note([missed]))
-        bench.apply(.note([missed]))
+        bench.apply(.job(.note([missed])))
+        bench.apply(.job(.note([missed])))
         bench.exited(.exited(code: 0), at: 90)
         #expect(bench.kinds().count { $0 == .deadlineMissed } == 1)
         #expect(bench.job.metDeadline == false)
@@ -30,7 +30,7 @@ struct ContainerTests {
     @Test func grantedCPUTimeMeetsTheObjectiveWhileTheJobRunsOn() {
         var bench = Bench.running { $0.objective = .cpuTime(amount: .seconds(10), frame: .seconds(60)) }
         let reading = LedgerReading(job: Bench.id(1), incarnation: Incarnation(rawValue: 1), consumed: .seconds(11))
-        let acceptance = bench.apply(.ledger(readings: [reading, reading], time: Bench.at(20)))
+        let acceptance = bench.apply(.job(.ledger(readings: [reading, reading], time: Bench.at(20))))
         #expect(acceptance?.decisions.map(\.decision.kind) == [.deadlineMet])
         #expect(acceptance?.changed == [Bench.id(1)])
         #expect(bench.job.state == .running)
@@ -40,7 +40,7 @@ struct ContainerTests {
         var bench = Bench.running()
         let stale = LedgerReading(job: Bench.id(1), incarnation: Incarnation(rawValue: 7), consumed: .seconds(11))
         let gone = LedgerReading(job: Bench.id(9), incarnation: Incarnation(rawValue: 1), consumed: .seconds(11))
-        bench.apply(.ledger(readings: [stale, gone], time: Bench.at(20)))
+        bench.apply(.job(.ledger(readings: [stale, gone], time: Bench.at(20))))
         #expect(bench.job.ledger.total == .zero)
     }
 
@@ -48,12 +48,14 @@ struct ContainerTests {
         var bench = Bench.running()
         bench.exited(.lost, at: 100)
         bench.begin(at: 101)
-        let old = Command.exited(
-            job: Bench.id(1),
-            incarnation: Incarnation(rawValue: 1),
-            exit: .exited(code: 0),
-            consumed: nil,
-            time: Bench.at(102)
+        let old = Command.job(
+            .exited(
+                job: Bench.id(1),
+                incarnation: Incarnation(rawValue: 1),
+                exit: .exited(code: 0),
+                consumed: nil,
+                time: Bench.at(102)
+            )
         )
         #expect(bench.refusal(old)?.code == .stale)
         #expect(bench.job.incarnation == Incarnation(rawValue: 2))
@@ -69,7 +71,7 @@ struct ContainerTests {
         #expect(bench.job.notBefore == Bench.at(14))
         #expect(bench.job.ledger.total == .zero)
         #expect(bench.job.lost == .seconds(2))
-        #expect(bench.refusal(.begin(job: Bench.id(1), node: Bench.node, time: Bench.at(13)))?.code == .conflict)
+        #expect(bench.refusal(.job(.begin(job: Bench.id(1), node: Bench.node, time: Bench.at(13))))?.code == .conflict)
         bench.begin(at: 14)
         bench.started(at: 15)
         bench.exited(.exited(code: 3), at: 20)
@@ -123,7 +125,7 @@ struct ContainerTests {
     @Test func lossesInARowFailAtLast() {
         var bench = Bench.running()
         var seconds = 10.0
-        for loss in 1...ClusterState.quickLossLimit + 1 {
+        for loss in 1...JobRecord.quickLossLimit + 1 {
             #expect(!bench.job.state.isFinal, "failed after \(loss - 1) losses")
             if loss > 1 {
                 seconds = max(seconds, ((bench.job.notBefore ?? Bench.start) - Bench.start).inSeconds)
@@ -141,7 +143,7 @@ struct ContainerTests {
         var bench = Bench.running()
         bench.checkpoint(at: 5, consumed: .seconds(3))
         var seconds = 10.0
-        for _ in 1...2 * ClusterState.quickLossLimit {
+        for _ in 1...2 * JobRecord.quickLossLimit {
             bench.exited(.lost, at: seconds)
             #expect(bench.job.state == .queued && bench.job.resumption != nil)
             seconds = max(seconds, ((bench.job.notBefore ?? Bench.start) - Bench.start).inSeconds)
@@ -205,7 +207,7 @@ struct ContainerTests {
         var bench = Bench.running()
         var seconds = 10.0
         var waits: [Double] = []
-        for fence in 1...3 * ClusterState.quickLossLimit {
+        for fence in 1...3 * JobRecord.quickLossLimit {
             if fence > 1 {
                 bench.begin(at: seconds)
                 bench.started(at: seconds)
@@ -245,11 +247,12 @@ struct ContainerTests {
         bench.submit()
         bench.begin()
         // The agent died between the container's start and saying so.
-        bench.apply(.adopted(job: Bench.id(1), incarnation: Incarnation(rawValue: 1), time: Bench.at(5)))
+        bench.apply(.job(.adopted(job: Bench.id(1), incarnation: Incarnation(rawValue: 1), time: Bench.at(5))))
         #expect(bench.job.state == .running)
         #expect(bench.kinds() == [.admitted, .started, .adopted])
         #expect(
-            bench.refusal(.adopted(job: Bench.id(1), incarnation: Incarnation(rawValue: 2), time: Bench.at(6)))?.code
+            bench.refusal(.job(.adopted(job: Bench.id(1), incarnation: Incarnation(rawValue: 2), time: Bench.at(6))))?
+                .code
                 == .stale
         )
     }
@@ -257,8 +260,8 @@ struct ContainerTests {
     @Test func waitingSaysWhyOnce() {
         var bench = Bench()
         bench.submit()
-        bench.apply(.waiting(job: Bench.id(1), reason: "No GPU is free.", time: Bench.at(1)))
-        bench.apply(.waiting(job: Bench.id(1), reason: "No GPU is free.", time: Bench.at(2)))
+        bench.apply(.job(.waiting(job: Bench.id(1), reason: "No GPU is free.", time: Bench.at(1))))
+        bench.apply(.job(.waiting(job: Bench.id(1), reason: "No GPU is free.", time: Bench.at(2))))
         #expect(bench.kinds() == [.admitted, .queued])
         #expect(bench.job.message == "No GPU is free.")
     }
@@ -268,17 +271,17 @@ struct RequestTests {
     @Test func cancellingAQueuedJobEndsIt() {
         var bench = Bench()
         bench.submit()
-        bench.apply(.requestCancel(job: Bench.id(1), grace: .seconds(10), by: Bench.user, time: Bench.at(1)))
+        bench.apply(.job(.requestCancel(job: Bench.id(1), grace: .seconds(10), by: Bench.user, time: Bench.at(1))))
         #expect(bench.job.state == .cancelled)
-        let again = Command.requestCancel(job: Bench.id(1), grace: .zero, by: Bench.user, time: Bench.at(2))
+        let again = Command.job(.requestCancel(job: Bench.id(1), grace: .zero, by: Bench.user, time: Bench.at(2)))
         #expect(bench.refusal(again)?.message == "Job 'job' has ended (cancelled): nothing is left to cancel.")
     }
 
     @Test func cancellingARunningJobStopsItFirst() {
         var bench = Bench.running()
-        bench.apply(.requestCancel(job: Bench.id(1), grace: .seconds(10), by: Bench.user, time: Bench.at(5)))
+        bench.apply(.job(.requestCancel(job: Bench.id(1), grace: .seconds(10), by: Bench.user, time: Bench.at(5))))
         #expect(bench.job.task == .stop(Incarnation(rawValue: 1), grace: .seconds(10)))
-        bench.apply(.requestCancel(job: Bench.id(1), grace: .seconds(1), by: Bench.user, time: Bench.at(6)))
+        bench.apply(.job(.requestCancel(job: Bench.id(1), grace: .seconds(1), by: Bench.user, time: Bench.at(6))))
         #expect(bench.job.task == .stop(Incarnation(rawValue: 1), grace: .seconds(1)))
         bench.exited(.signalled(number: 9, isOutOfMemory: false), consumed: .seconds(3), at: 7)
         #expect(bench.job.state == .cancelled)
@@ -287,17 +290,21 @@ struct RequestTests {
 
     @Test func aCheckpointRequestSurvivesUntilItIsDone() {
         var bench = Bench.running()
-        bench.apply(.requestCheckpoint(job: Bench.id(1), stops: false, by: Bench.user, time: Bench.at(5)))
+        bench.apply(.checkpoint(.requestCheckpoint(job: Bench.id(1), stops: false, by: Bench.user, time: Bench.at(5))))
         #expect(bench.job.task == .checkpoint(Incarnation(rawValue: 1), stops: false))
-        bench.apply(.beginCheckpoint(job: Bench.id(1), incarnation: bench.job.incarnation, time: Bench.at(5)))
+        bench.apply(
+            .checkpoint(.beginCheckpoint(job: Bench.id(1), incarnation: bench.job.incarnation, time: Bench.at(5)))
+        )
         // The agent crashes in the middle and comes back.
         bench.apply(
-            .checkpointFailed(
-                job: Bench.id(1),
-                generation: bench.job.lastGeneration,
-                reason: "the agent restarted",
-                isInterrupted: true,
-                time: Bench.at(9)
+            .checkpoint(
+                .checkpointFailed(
+                    job: Bench.id(1),
+                    generation: bench.job.lastGeneration,
+                    reason: "the agent restarted",
+                    isInterrupted: true,
+                    time: Bench.at(9)
+                )
             )
         )
         #expect(bench.job.task == .checkpoint(Incarnation(rawValue: 1), stops: false))
@@ -309,11 +316,13 @@ struct RequestTests {
 
     @Test func theStrongerOfTwoCheckpointRequestsWins() {
         var bench = Bench.running()
-        bench.apply(.requestCheckpoint(job: Bench.id(1), stops: true, by: Bench.user, time: Bench.at(5)))
-        bench.apply(.requestCheckpoint(job: Bench.id(1), stops: false, by: Bench.user, time: Bench.at(6)))
+        bench.apply(.checkpoint(.requestCheckpoint(job: Bench.id(1), stops: true, by: Bench.user, time: Bench.at(5))))
+        bench.apply(.checkpoint(.requestCheckpoint(job: Bench.id(1), stops: false, by: Bench.user, time: Bench.at(6))))
         #expect(bench.job.task == .checkpoint(Incarnation(rawValue: 1), stops: true))
         #expect(
-            bench.refusal(.requestRestore(job: Bench.id(1), generation: nil, by: Bench.user, time: Bench.at(7)))?.code
+            bench.refusal(
+                .checkpoint(.requestRestore(job: Bench.id(1), generation: nil, by: Bench.user, time: Bench.at(7)))
+            )?.code
                 == .conflict
         )
     }
@@ -328,11 +337,11 @@ struct RequestTests {
             by: Bench.user,
             time: Bench.at(5)
         )
-        bench.apply(.requestResize(resize))
+        bench.apply(.job(.requestResize(resize)))
         #expect(bench.job.allocation == 1.5)
         #expect(bench.job.cpuLimit == nil)
         #expect(bench.job.memoryLimit == .gibibytes(1))
-        bench.apply(.allocate(changes: [AllocationChange(job: Bench.id(1), allocation: 0.3)], time: Bench.at(6)))
+        bench.apply(.job(.allocate(changes: [AllocationChange(job: Bench.id(1), allocation: 0.3)], time: Bench.at(6))))
         #expect(bench.job.allocation == 1.5)
         resize = Resize(
             job: Bench.id(1),
@@ -341,9 +350,9 @@ struct RequestTests {
             by: Bench.user,
             time: Bench.at(7)
         )
-        bench.apply(.requestResize(resize))
+        bench.apply(.job(.requestResize(resize)))
         #expect(bench.job.cpuLimit == 2)
-        bench.apply(.allocate(changes: [AllocationChange(job: Bench.id(1), allocation: 0.3)], time: Bench.at(8)))
+        bench.apply(.job(.allocate(changes: [AllocationChange(job: Bench.id(1), allocation: 0.3)], time: Bench.at(8))))
         #expect(bench.job.allocation == 0.3)
     }
 
@@ -353,7 +362,7 @@ struct RequestTests {
             let steps: [(ByteCount, ByteCount?)] = [(.gibibytes(1), .gibibytes(1)), (.zero, specified)]
             for (memory, expected) in steps {
                 let resize = Resize(job: Bench.id(1), memory: memory, by: Bench.user, time: Bench.at(5))
-                bench.apply(.requestResize(resize))
+                bench.apply(.job(.requestResize(resize)))
                 #expect(bench.job.memoryLimit == expected)
             }
             #expect(bench.decisions.last?.sentence.contains(specified == nil ? "no memory limit" : "2 GiB") == true)
@@ -367,14 +376,16 @@ struct RequestTests {
             _ cpu: LimitOverride.CPU? = nil,
             _ memory: ByteCount? = nil
         ) -> Command {
-            .requestResize(
-                Resize(
-                    job: Bench.id(1),
-                    allocation: allocation,
-                    cpuLimit: cpu,
-                    memory: memory,
-                    by: Bench.user,
-                    time: Bench.at(5)
+            .job(
+                .requestResize(
+                    Resize(
+                        job: Bench.id(1),
+                        allocation: allocation,
+                        cpuLimit: cpu,
+                        memory: memory,
+                        by: Bench.user,
+                        time: Bench.at(5)
+                    )
                 )
             )
         }
@@ -384,6 +395,6 @@ struct RequestTests {
         #expect(bench.refusal(resize(nil, .limit(-1)))?.code == .invalid)
         #expect(bench.refusal(resize(nil, nil, .bytes(1)))?.code == .invalid)
         let infinite = AllocationChange(job: Bench.id(1), allocation: VCPUCount(.nan))
-        #expect(bench.refusal(.allocate(changes: [infinite], time: Bench.at(5)))?.code == .invalid)
+        #expect(bench.refusal(.job(.allocate(changes: [infinite], time: Bench.at(5))))?.code == .invalid)
     }
 }

@@ -9,7 +9,7 @@ extension Bench {
     /// Takes a sealed checkpoint on the node that runs job 1; gives its generation.
     @discardableResult
     mutating func sealed(on node: Int, consumed: Duration = .seconds(5), at seconds: Double) -> CheckpointGeneration {
-        apply(.beginCheckpoint(job: Self.id(1), incarnation: job.incarnation, time: Self.at(seconds)))
+        apply(.checkpoint(.beginCheckpoint(job: Self.id(1), incarnation: job.incarnation, time: Self.at(seconds))))
         var entry = entry(consumed: consumed, at: seconds)
         entry.node = Self.nodeID(node)
         entry = CatalogEntry(
@@ -25,21 +25,23 @@ extension Bench {
             completedIterations: entry.completedIterations,
             seal: Self.seal
         )
-        apply(.checkpointRecorded(job: Self.id(1), entry: entry, time: Self.at(seconds + 0.5)))
+        apply(.checkpoint(.checkpointRecorded(job: Self.id(1), entry: entry, time: Self.at(seconds + 0.5))))
         return entry.generation
     }
 
     mutating func place(_ generation: CheckpointGeneration, on nodes: Int..., at seconds: Double) {
         let wanted = nodes.map(Self.nodeID)
-        apply(.placeCopies(job: Self.id(1), generation: generation, nodes: wanted, time: Self.at(seconds)))
+        apply(.copy(.placeCopies(job: Self.id(1), generation: generation, nodes: wanted, time: Self.at(seconds))))
     }
 
     mutating func held(_ generation: CheckpointGeneration, by node: Int, at seconds: Double) {
-        let command = Command.copyHeld(
-            job: Self.id(1),
-            generation: generation,
-            node: Self.nodeID(node),
-            time: Self.at(seconds)
+        let command = Command.copy(
+            .copyHeld(
+                job: Self.id(1),
+                generation: generation,
+                node: Self.nodeID(node),
+                time: Self.at(seconds)
+            )
         )
         apply(command)
     }
@@ -89,12 +91,14 @@ struct CopyTests {
         let generation = bench.sealed(on: 1, at: 10)
         func decline(_ node: Int, at seconds: Double) -> Command {
             let who = Bench.nodeID(node)
-            return .copyDeclined(
-                job: Bench.id(1),
-                generation: generation,
-                node: who,
-                reason: "Full.",
-                time: Bench.at(seconds)
+            return .copy(
+                .copyDeclined(
+                    job: Bench.id(1),
+                    generation: generation,
+                    node: who,
+                    reason: "Full.",
+                    time: Bench.at(seconds)
+                )
             )
         }
         #expect(bench.refusal(decline(2, at: 11))?.code == .stale, "it was not asked")
@@ -128,15 +132,17 @@ struct CopyTests {
     func unsealed() {
         var bench = Bench.onNodeOne()
         bench.checkpoint(on: 1, consumed: .seconds(5), at: 10)
-        let wish = Command.placeCopies(
-            job: Bench.id(1),
-            generation: CheckpointGeneration(rawValue: 1),
-            nodes: [Bench.nodeID(2)],
-            time: Bench.at(11)
+        let wish = Command.copy(
+            .placeCopies(
+                job: Bench.id(1),
+                generation: CheckpointGeneration(rawValue: 1),
+                nodes: [Bench.nodeID(2)],
+                time: Bench.at(11)
+            )
         )
         #expect(bench.refusal(wish)?.message.contains("not sealed") == true)
         bench.exited(.lost, at: 20)
-        let elsewhere = Command.assign(job: Bench.id(1), node: Bench.nodeID(2), reason: "r.", time: Bench.at(21))
+        let elsewhere = Command.job(.assign(job: Bench.id(1), node: Bench.nodeID(2), reason: "r.", time: Bench.at(21)))
         #expect(bench.refusal(elsewhere)?.message.contains("on node n1 alone") == true)
     }
 
@@ -168,16 +174,20 @@ struct CopyTests {
         let second = bench.sealed(on: 1, at: 20)
         bench.place(second, on: 2, at: 21)
         bench.held(second, by: 2, at: 22)
-        #expect(bench.refusal(.checkpointRetired(job: Bench.id(1), generation: first)) != nil)
+        #expect(bench.refusal(.checkpoint(.checkpointRetired(job: Bench.id(1), generation: first))) != nil)
         for node in [2, 1] {
             bench.apply(
-                .copyGone(job: Bench.id(1), generation: first, node: Bench.nodeID(node), time: Bench.at(23))
+                .copy(.copyGone(job: Bench.id(1), generation: first, node: Bench.nodeID(node), time: Bench.at(23)))
             )
         }
         #expect(bench.job.checkpoint(first) == nil)
-        let last = Command.copyGone(job: Bench.id(1), generation: second, node: Bench.nodeID(1), time: Bench.at(24))
+        let last = Command.copy(
+            .copyGone(job: Bench.id(1), generation: second, node: Bench.nodeID(1), time: Bench.at(24))
+        )
         bench.apply(last)
-        let only = Command.copyGone(job: Bench.id(1), generation: second, node: Bench.nodeID(2), time: Bench.at(25))
+        let only = Command.copy(
+            .copyGone(job: Bench.id(1), generation: second, node: Bench.nodeID(2), time: Bench.at(25))
+        )
         #expect(bench.refusal(only)?.message.contains("the only copy") == true)
     }
 
@@ -188,12 +198,14 @@ struct CopyTests {
         bench.place(generation, on: 2, at: 11)
         bench.held(generation, by: 2, at: 12)
         func damage(_ node: Int, at seconds: Double) -> Command {
-            .copyDamaged(
-                job: Bench.id(1),
-                generation: generation,
-                node: Bench.nodeID(node),
-                reason: "region 3 does not open.",
-                time: Bench.at(seconds)
+            .copy(
+                .copyDamaged(
+                    job: Bench.id(1),
+                    generation: generation,
+                    node: Bench.nodeID(node),
+                    reason: "region 3 does not open.",
+                    time: Bench.at(seconds)
+                )
             )
         }
         bench.apply(damage(1, at: 13))
@@ -209,7 +221,7 @@ struct CopyTests {
         var bench = Bench.onNodeOne()
         let generation = bench.sealed(on: 1, at: 10)
         bench.exited(.lost, at: 20)
-        let leave = Command.nodeLeft(NodeDeparture(node: Bench.nodeID(1), time: Bench.at(21)))
+        let leave = Command.node(.nodeLeft(NodeDeparture(node: Bench.nodeID(1), time: Bench.at(21))))
         #expect(bench.refusal(leave)?.message.contains("only checkpoints") == true)
         bench.place(generation, on: 2, at: 22)
         bench.held(generation, by: 2, at: 23)
@@ -222,7 +234,7 @@ struct CopyTests {
     func drained() {
         var bench = Bench.onNodeOne()
         let generation = bench.sealed(on: 1, consumed: .seconds(30), at: 10)
-        bench.apply(.drain(node: Bench.nodeID(1), restartsJobs: true, by: Bench.user, time: Bench.at(40)))
+        bench.apply(.node(.drain(node: Bench.nodeID(1), restartsJobs: true, by: Bench.user, time: Bench.at(40))))
         bench.exited(.signalled(number: 9, isOutOfMemory: false), consumed: .seconds(31), at: 41)
         #expect(bench.job.state == .queued)
         #expect(bench.job.resumption?.generation == generation)
@@ -236,7 +248,7 @@ struct CopyTests {
         bench.exited(.lost, consumed: .seconds(31), at: 100)
         bench.assign(to: 1, at: 101)
         bench.begin(on: 1, at: 102)
-        bench.apply(.drain(node: Bench.nodeID(1), restartsJobs: true, by: Bench.user, time: Bench.at(103)))
+        bench.apply(.node(.drain(node: Bench.nodeID(1), restartsJobs: true, by: Bench.user, time: Bench.at(103))))
         let failure = RestoreFailure(
             job: Bench.id(1),
             incarnation: bench.job.incarnation,
@@ -245,7 +257,7 @@ struct CopyTests {
             isDamaged: false,
             time: Bench.at(104)
         )
-        bench.apply(.restoreFailed(failure))
+        bench.apply(.checkpoint(.restoreFailed(failure)))
         #expect(bench.job.state == .queued && bench.job.request == nil)
         #expect(bench.job.resumption?.generation == generation)
         #expect(bench.job.ledger.total == .seconds(30))
@@ -256,11 +268,13 @@ struct CopyTests {
         var bench = Bench.onNodeOne()
         let first = bench.sealed(on: 1, consumed: .seconds(10), at: 10)
         _ = bench.sealed(on: 1, consumed: .seconds(30), at: 40)
-        bench.apply(.requestRestore(job: Bench.id(1), generation: first, by: Bench.user, time: Bench.at(50)))
+        bench.apply(
+            .checkpoint(.requestRestore(job: Bench.id(1), generation: first, by: Bench.user, time: Bench.at(50)))
+        )
         bench.exited(.signalled(number: 9, isOutOfMemory: false), consumed: .seconds(31), at: 51)
         bench.assign(to: 1, at: 52)
         bench.begin(on: 1, at: 53)
-        bench.apply(.drain(node: Bench.nodeID(1), restartsJobs: true, by: Bench.user, time: Bench.at(54)))
+        bench.apply(.node(.drain(node: Bench.nodeID(1), restartsJobs: true, by: Bench.user, time: Bench.at(54))))
         bench.exited(.signalled(number: 9, isOutOfMemory: false), at: 55)
         #expect(bench.job.state == .queued && bench.job.request == nil)
         #expect(bench.job.resumption?.generation == first && bench.job.resumption?.origin == .named)
@@ -270,14 +284,14 @@ struct CopyTests {
     @Test("a job that leaves a drained node with a last checkpoint loses nothing, and goes on without being asked")
     func movedAway() throws {
         var bench = Bench.onNodeOne()
-        let away = Command.moveAway(job: Bench.id(1), time: Bench.at(20))
+        let away = Command.migration(.moveAway(job: Bench.id(1), time: Bench.at(20)))
         #expect(bench.refusal(away)?.message.contains("not being drained") == true)
-        bench.apply(.drain(node: Bench.nodeID(1), restartsJobs: false, by: Bench.user, time: Bench.at(19)))
+        bench.apply(.node(.drain(node: Bench.nodeID(1), restartsJobs: false, by: Bench.user, time: Bench.at(19))))
         bench.apply(away)
         #expect(bench.job.task == .checkpoint(bench.job.incarnation, stops: true))
         #expect(bench.refusal(away) != nil, "it is asked once")
         var stayed = bench
-        stayed.apply(.undrain(node: Bench.nodeID(1), by: Bench.user, time: Bench.at(20)))
+        stayed.apply(.node(.undrain(node: Bench.nodeID(1), by: Bench.user, time: Bench.at(20))))
         #expect(stayed.job.task == .run(stayed.job.incarnation))
         let generation = bench.sealed(on: 1, consumed: .seconds(30), at: 21)
         #expect(bench.job.state == .queued)
@@ -295,11 +309,13 @@ struct CopyTests {
     @Test("a job that yields its place ends with a checkpoint and goes on from it when there is room")
     func preempted() throws {
         var bench = Bench.onNodeOne()
-        let yield = Command.preempt(
-            job: Bench.id(1),
-            yieldsTo: Bench.id(9),
-            reason: "big waits with a deadline and needs the room.",
-            time: Bench.at(20)
+        let yield = Command.migration(
+            .preempt(
+                job: Bench.id(1),
+                yieldsTo: Bench.id(9),
+                reason: "big waits with a deadline and needs the room.",
+                time: Bench.at(20)
+            )
         )
         bench.apply(yield)
         #expect(bench.decisions.last?.kind == .preempted)
@@ -320,8 +336,8 @@ struct CopyTests {
     @Test("whoever asked for a stop with a checkpoint gets that, also of a job that was to yield")
     func preemptedAndSuspended() {
         var bench = Bench.onNodeOne()
-        bench.apply(.preempt(job: Bench.id(1), yieldsTo: Bench.id(9), reason: "Room.", time: Bench.at(20)))
-        bench.apply(.requestCheckpoint(job: Bench.id(1), stops: true, by: Bench.user, time: Bench.at(20)))
+        bench.apply(.migration(.preempt(job: Bench.id(1), yieldsTo: Bench.id(9), reason: "Room.", time: Bench.at(20))))
+        bench.apply(.checkpoint(.requestCheckpoint(job: Bench.id(1), stops: true, by: Bench.user, time: Bench.at(20))))
         bench.sealed(on: 1, at: 21)
         #expect(bench.job.state == .suspended)
     }
@@ -329,16 +345,20 @@ struct CopyTests {
     @Test("a last checkpoint that fails lets the job run on, and is tried again later")
     func movedAwayInVain() {
         var bench = Bench.onNodeOne()
-        bench.apply(.drain(node: Bench.nodeID(1), restartsJobs: false, by: Bench.user, time: Bench.at(19)))
-        bench.apply(.moveAway(job: Bench.id(1), time: Bench.at(20)))
-        bench.apply(.beginCheckpoint(job: Bench.id(1), incarnation: bench.job.incarnation, time: Bench.at(20)))
+        bench.apply(.node(.drain(node: Bench.nodeID(1), restartsJobs: false, by: Bench.user, time: Bench.at(19))))
+        bench.apply(.migration(.moveAway(job: Bench.id(1), time: Bench.at(20))))
         bench.apply(
-            .checkpointFailed(
-                job: Bench.id(1),
-                generation: bench.job.lastGeneration,
-                reason: "It uses io_uring.",
-                isInterrupted: false,
-                time: Bench.at(21)
+            .checkpoint(.beginCheckpoint(job: Bench.id(1), incarnation: bench.job.incarnation, time: Bench.at(20)))
+        )
+        bench.apply(
+            .checkpoint(
+                .checkpointFailed(
+                    job: Bench.id(1),
+                    generation: bench.job.lastGeneration,
+                    reason: "It uses io_uring.",
+                    isInterrupted: false,
+                    time: Bench.at(21)
+                )
             )
         )
         #expect(bench.job.state == .running && bench.job.request == nil)
@@ -351,8 +371,10 @@ struct CopyTests {
         var bench = Bench.onNodeOne { $0.checkpoint.generations = 1 }
         func key(_ number: UInt64, at seconds: Double, byteCount: Int = 32) -> Command {
             let secret = SecretBytes([UInt8](repeating: 1, count: byteCount))
-            return .addCheckpointKey(
-                CheckpointKey(number: number, secret: secret, gossipKey: 1, time: Bench.at(seconds))
+            return .trust(
+                .addCheckpointKey(
+                    CheckpointKey(number: number, secret: secret, gossipKey: 1, time: Bench.at(seconds))
+                )
             )
         }
         #expect(bench.refusal(key(2, at: 1))?.code == .stale)
@@ -362,12 +384,12 @@ struct CopyTests {
         bench.apply(key(2, at: 20))
         let later = 20 + 2 * 86400.0
         #expect(bench.state.surplusCheckpointKeys(at: Bench.at(later)) == [])
-        bench.apply(.requestCancel(job: Bench.id(1), grace: .zero, by: Bench.user, time: Bench.at(30)))
+        bench.apply(.job(.requestCancel(job: Bench.id(1), grace: .zero, by: Bench.user, time: Bench.at(30))))
         bench.exited(.signalled(number: 9, isOutOfMemory: false), at: 31)
-        bench.apply(.checkpointRetired(job: Bench.id(1), generation: CheckpointGeneration(rawValue: 1)))
+        bench.apply(.checkpoint(.checkpointRetired(job: Bench.id(1), generation: CheckpointGeneration(rawValue: 1))))
         #expect(bench.state.surplusCheckpointKeys(at: Bench.at(40)) == [], "one may be under way")
         #expect(bench.state.surplusCheckpointKeys(at: Bench.at(later)) == [1])
-        bench.apply(.dropCheckpointKeys(numbers: [1], time: Bench.at(later)))
+        bench.apply(.trust(.dropCheckpointKeys(numbers: [1], time: Bench.at(later))))
         #expect(bench.state.checkpointKeys.map(\.number) == [2])
         #expect("\(bench.state.checkpointKeys)".contains("<32 secret bytes>"))
     }
@@ -377,8 +399,10 @@ struct CopyTests {
         var bench = Bench()
         func key(_ number: UInt64, gossipKey: UInt16) -> Command {
             let secret = SecretBytes([UInt8](repeating: 1, count: 32))
-            return .addCheckpointKey(
-                CheckpointKey(number: number, secret: secret, gossipKey: gossipKey, time: Bench.at(0))
+            return .trust(
+                .addCheckpointKey(
+                    CheckpointKey(number: number, secret: secret, gossipKey: gossipKey, time: Bench.at(0))
+                )
             )
         }
         #expect(bench.state.nextCheckpointKey(gossipKey: 1) == 1)
@@ -387,7 +411,7 @@ struct CopyTests {
         bench.apply(key(1, gossipKey: 1))
         #expect(bench.state.version == 4)
         #expect(bench.state.nextCheckpointKey(gossipKey: 1) == nil)
-        #expect(bench.refusal(.registerNode(Bench.registration(1) { $0.speaks = 3 })) != nil)
+        #expect(bench.refusal(.node(.registerNode(Bench.registration(1) { $0.speaks = 3 }))) != nil)
         bench.register(1)
         #expect(bench.state.nextCheckpointKey(gossipKey: 1) == nil, "the first gossip key brings no other")
         #expect(bench.state.nextCheckpointKey(gossipKey: 2) == 2)

@@ -44,23 +44,25 @@ struct Bench {
 
     mutating func submit(_ specification: JobSpecification = specification(), number: Int = 1, at seconds: Double = 0) {
         apply(
-            .submit(
-                Submission(
-                    id: Self.id(number),
-                    specification: specification,
-                    submitter: Self.user,
-                    time: Self.at(seconds)
+            .job(
+                .submit(
+                    Submission(
+                        id: Self.id(number),
+                        specification: specification,
+                        submitter: Self.user,
+                        time: Self.at(seconds)
+                    )
                 )
             )
         )
     }
 
     mutating func begin(at seconds: Double = 1) {
-        apply(.begin(job: Self.id(1), node: Self.node, time: Self.at(seconds)))
+        apply(.job(.begin(job: Self.id(1), node: Self.node, time: Self.at(seconds))))
     }
 
     mutating func started(at seconds: Double = 2) {
-        apply(.started(job: Self.id(1), incarnation: job.incarnation, time: Self.at(seconds)))
+        apply(.job(.started(job: Self.id(1), incarnation: job.incarnation, time: Self.at(seconds))))
     }
 
     /// A job that runs since second 2.
@@ -74,24 +76,28 @@ struct Bench {
 
     mutating func exited(_ exit: ContainerExit, consumed: Duration? = nil, at seconds: Double) {
         apply(
-            .exited(
-                job: Self.id(1),
-                incarnation: job.incarnation,
-                exit: exit,
-                consumed: consumed,
-                time: Self.at(seconds)
+            .job(
+                .exited(
+                    job: Self.id(1),
+                    incarnation: job.incarnation,
+                    exit: exit,
+                    consumed: consumed,
+                    time: Self.at(seconds)
+                )
             )
         )
     }
 
     /// Takes a checkpoint from begin to record.
     mutating func checkpoint(at seconds: Double, consumed: Duration = .seconds(5)) {
-        apply(.beginCheckpoint(job: Self.id(1), incarnation: job.incarnation, time: Self.at(seconds)))
+        apply(.checkpoint(.beginCheckpoint(job: Self.id(1), incarnation: job.incarnation, time: Self.at(seconds))))
         apply(
-            .checkpointRecorded(
-                job: Self.id(1),
-                entry: entry(consumed: consumed, at: seconds),
-                time: Self.at(seconds + 0.5)
+            .checkpoint(
+                .checkpointRecorded(
+                    job: Self.id(1),
+                    entry: entry(consumed: consumed, at: seconds),
+                    time: Self.at(seconds + 0.5)
+                )
             )
         )
     }

@@ -38,17 +38,19 @@ struct ImportTests {
             by: Bench.user,
             time: Bench.at(20)
         )
-        return .importCheckpoint(imported)
+        return .checkpoint(.importCheckpoint(imported))
     }
 
     private static func removal(_ generation: UInt32, isForced: Bool = false) -> Command {
-        .removeCheckpoint(
-            CheckpointRemoval(
-                job: Bench.id(1),
-                generation: CheckpointGeneration(rawValue: generation),
-                isForced: isForced,
-                by: Bench.user,
-                time: Bench.at(30)
+        .checkpoint(
+            .removeCheckpoint(
+                CheckpointRemoval(
+                    job: Bench.id(1),
+                    generation: CheckpointGeneration(rawValue: generation),
+                    isForced: isForced,
+                    by: Bench.user,
+                    time: Bench.at(30)
+                )
             )
         )
     }
@@ -61,7 +63,7 @@ struct ImportTests {
         #expect(job.state == .suspended && job.ledger.total == .seconds(40))
         #expect(job.catalog.map(\.generation.rawValue) == [1] && job.lastGeneration.rawValue == 1)
         #expect(bench.decisions.last?.sentence.contains("Imported by ada") == true)
-        bench.apply(.requestRestore(job: job.id, generation: nil, by: Bench.user, time: Bench.at(21)))
+        bench.apply(.checkpoint(.requestRestore(job: job.id, generation: nil, by: Bench.user, time: Bench.at(21))))
         let restored = try #require(bench.state.job(Bench.id(2)))
         #expect(restored.state == .queued && restored.resumption?.generation.rawValue == 1)
         // Its name is taken, so the same again makes nothing.
@@ -76,7 +78,7 @@ struct ImportTests {
         #expect(bench.state.version == 6)
         bench.apply(Self.removal(1, isForced: true))
         #expect(bench.job.goodCheckpoints.isEmpty)
-        #expect(bench.refusal(.registerNode(Bench.registration(1) { $0.speaks = 5 })) != nil)
+        #expect(bench.refusal(.node(.registerNode(Bench.registration(1) { $0.speaks = 5 }))) != nil)
         bench.register(1)
     }
 

@@ -29,20 +29,20 @@ struct NodePlatformRecordTests {
     @Test func aPlatformIsToldWhenAllNodesKnowWhatItIs() {
         var state = ClusterState()
         var told = Self.registration(speaks: 5)
-        #expect(state.apply(.registerNode(told)).refusal == nil)
+        #expect(state.apply(.node(.registerNode(told))).refusal == nil)
         told.platform = Self.platform
-        #expect(state.apply(.registerNode(told)).refusal != nil)
-        #expect(state.apply(.registerNode(Self.registration())).refusal == nil)
+        #expect(state.apply(.node(.registerNode(told))).refusal != nil)
+        #expect(state.apply(.node(.registerNode(Self.registration()))).refusal == nil)
         told.speaks = ClusterState.newestVersion
-        #expect(state.apply(.registerNode(told)).refusal == nil)
+        #expect(state.apply(.node(.registerNode(told))).refusal == nil)
         #expect(state.node(told.node)?.platform == Self.platform)
         told.platform?.architecture = ""
-        #expect(state.apply(.registerNode(told)).refusal != nil)
+        #expect(state.apply(.node(.registerNode(told))).refusal != nil)
     }
 
     @Test func aCheckpointKeepsWhatItsNodeSaid() throws {
         var state = ClusterState()
-        #expect(state.apply(.registerNode(Self.registration())).refusal == nil)
+        #expect(state.apply(.node(.registerNode(Self.registration()))).refusal == nil)
         var told = Self.registration()
         told.platform = Self.platform
         let job = JobID(rawValue: "job1aaaaaaaa")
@@ -61,21 +61,23 @@ struct NodePlatformRecordTests {
             completedIterations: 0
         )
         for command: Command in [
-            .registerNode(told),
-            .submit(
-                Submission(id: job, specification: specification, submitter: Bench.user, time: Bench.at(1))
+            .node(.registerNode(told)),
+            .job(
+                .submit(
+                    Submission(id: job, specification: specification, submitter: Bench.user, time: Bench.at(1))
+                )
             ),
-            .assign(job: job, node: told.node, reason: "It fits.", time: Bench.at(2)),
-            .begin(job: job, node: told.node, time: Bench.at(3)),
-            .started(job: job, incarnation: incarnation, time: Bench.at(4)),
-            .beginCheckpoint(job: job, incarnation: incarnation, time: Bench.at(8)),
-            .checkpointRecorded(job: job, entry: entry, time: Bench.at(9)),
+            .job(.assign(job: job, node: told.node, reason: "It fits.", time: Bench.at(2))),
+            .job(.begin(job: job, node: told.node, time: Bench.at(3))),
+            .job(.started(job: job, incarnation: incarnation, time: Bench.at(4))),
+            .checkpoint(.beginCheckpoint(job: job, incarnation: incarnation, time: Bench.at(8))),
+            .checkpoint(.checkpointRecorded(job: job, entry: entry, time: Bench.at(9))),
         ] {
             #expect(state.apply(command).refusal == nil, "\(command)")
         }
         // Another machine under the same name changes nothing about it.
         told.platform?.architecture = "arm64"
-        #expect(state.apply(.registerNode(told)).refusal == nil)
+        #expect(state.apply(.node(.registerNode(told))).refusal == nil)
         #expect(state.job(job)?.newestGoodCheckpoint?.platform == Self.platform)
         let again = try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(state))
         #expect(again == state)

@@ -24,32 +24,32 @@ extension Bench {
     }
 
     mutating func register(_ numbers: Int...) {
-        for number in numbers { apply(.registerNode(Self.registration(number))) }
+        for number in numbers { apply(.node(.registerNode(Self.registration(number)))) }
     }
 
     mutating func assign(_ number: Int = 1, to node: Int, at seconds: Double = 0.5) {
-        apply(.assign(job: Self.id(number), node: Self.nodeID(node), reason: "It fits.", time: Self.at(seconds)))
+        apply(.job(.assign(job: Self.id(number), node: Self.nodeID(node), reason: "It fits.", time: Self.at(seconds))))
     }
 
     mutating func begin(on node: Int, at seconds: Double = 1) {
-        apply(.begin(job: Self.id(1), node: Self.nodeID(node), time: Self.at(seconds)))
+        apply(.job(.begin(job: Self.id(1), node: Self.nodeID(node), time: Self.at(seconds))))
     }
 
     mutating func lose(_ node: Int, at seconds: Double) {
-        apply(.nodeLost(node: Self.nodeID(node), reason: "no answer for 40 s", time: Self.at(seconds)))
+        apply(.node(.nodeLost(node: Self.nodeID(node), reason: "no answer for 40 s", time: Self.at(seconds))))
     }
 
     /// Takes a checkpoint on the node that runs job 1.
     mutating func checkpoint(on node: Int, consumed: Duration, at seconds: Double) {
-        apply(.beginCheckpoint(job: Self.id(1), incarnation: job.incarnation, time: Self.at(seconds)))
+        apply(.checkpoint(.beginCheckpoint(job: Self.id(1), incarnation: job.incarnation, time: Self.at(seconds))))
         var entry = entry(consumed: consumed, at: seconds)
         entry.node = Self.nodeID(node)
-        apply(.checkpointRecorded(job: Self.id(1), entry: entry, time: Self.at(seconds + 0.5)))
+        apply(.checkpoint(.checkpointRecorded(job: Self.id(1), entry: entry, time: Self.at(seconds + 0.5))))
     }
 
     mutating func reading(_ consumed: Duration, at seconds: Double) {
         let reading = LedgerReading(job: Self.id(1), incarnation: job.incarnation, consumed: consumed)
-        apply(.ledger(readings: [reading], time: Self.at(seconds)))
+        apply(.job(.ledger(readings: [reading], time: Self.at(seconds))))
     }
 
     /// A job that runs on node 1 of three since second 2.
@@ -71,7 +71,7 @@ struct NodeTests {
         var bench = Bench()
         bench.register(1)
         let before = bench.state
-        #expect(bench.apply(.registerNode(Bench.registration(1, at: 60)))?.changedNodes == [])
+        #expect(bench.apply(.node(.registerNode(Bench.registration(1, at: 60))))?.changedNodes == [])
         #expect(bench.state == before)
         #expect(bench.state.nextMember == 2)
         #expect(
@@ -83,27 +83,30 @@ struct NodeTests {
 
     @Test func aNodeJoinsAndIsReadyLater() {
         var bench = Bench()
-        bench.apply(.registerNode(Bench.registration(1) { $0.isReady = false }))
+        bench.apply(.node(.registerNode(Bench.registration(1) { $0.isReady = false })))
         #expect(bench.record(1)?.state == .joining)
         bench.submit()
-        #expect(bench.refusal(.assign(job: Bench.id(1), node: Bench.nodeID(1), reason: "r.", time: Bench.at(1))) != nil)
-        bench.apply(.registerNode(Bench.registration(1, at: 5)))
+        #expect(
+            bench.refusal(.job(.assign(job: Bench.id(1), node: Bench.nodeID(1), reason: "r.", time: Bench.at(1))))
+                != nil
+        )
+        bench.apply(.node(.registerNode(Bench.registration(1, at: 5))))
         #expect(bench.record(1)?.state == .active)
         #expect(bench.record(1)?.joined == Bench.at(0))
         #expect(bench.record(1)?.since == Bench.at(5))
         // A repeated JOIN does not take back that it is ready.
-        bench.apply(.registerNode(Bench.registration(1, at: 6) { $0.isReady = false }))
+        bench.apply(.node(.registerNode(Bench.registration(1, at: 6) { $0.isReady = false })))
         #expect(bench.record(1)?.state == .active)
     }
 
     @Test func aNodeThatComesBackElsewhereIsUpdated() {
         var bench = Bench()
         bench.register(1)
-        bench.apply(.registerNode(Bench.registration(1, at: 9) { $0.address = "10.0.0.99:7420" }))
+        bench.apply(.node(.registerNode(Bench.registration(1, at: 9) { $0.address = "10.0.0.99:7420" })))
         #expect(bench.record(1)?.address == "10.0.0.99:7420")
         #expect(bench.state.audit.last?.what == "Node n1 moved to 10.0.0.99:7420.")
         bench.lose(1, at: 50)
-        bench.apply(.registerNode(Bench.registration(1, at: 90) { $0.member = 7 }))
+        bench.apply(.node(.registerNode(Bench.registration(1, at: 90) { $0.member = 7 })))
         #expect(bench.record(1)?.member == 7)
         #expect(bench.record(1)?.state == .active)
         #expect(bench.state.nextMember == 8)
@@ -112,12 +115,12 @@ struct NodeTests {
     @Test func aNameInUseIsRefusedInWords() {
         var bench = Bench()
         bench.register(1, 2)
-        let refusal = bench.refusal(.registerNode(Bench.registration(1) { $0.member = 9 }))
+        let refusal = bench.refusal(.node(.registerNode(Bench.registration(1) { $0.member = 9 })))
         #expect(refusal?.code == .conflict)
         #expect(refusal?.message.contains("is active as member 1") == true)
         #expect(refusal?.message.contains("godwit node remove n1") == true)
         #expect(
-            bench.refusal(.registerNode(Bench.registration(3) { $0.member = 2 }))?.message.contains("is node n2")
+            bench.refusal(.node(.registerNode(Bench.registration(3) { $0.member = 2 })))?.message.contains("is node n2")
                 == true
         )
     }
@@ -131,46 +134,47 @@ struct NodeTests {
     )
     func whatCannotBeIsRefused(change: @Sendable (inout NodeRegistration) -> Void) {
         var bench = Bench()
-        #expect(bench.refusal(.registerNode(Bench.registration(1, at: 0, change)))?.code == .invalid)
+        #expect(bench.refusal(.node(.registerNode(Bench.registration(1, at: 0, change))))?.code == .invalid)
     }
 
     @Test func moreNodesThanTheGroupHoldsAreRefused() {
         var bench = Bench()
-        for number in 1...ClusterState.nodeLimit { bench.register(number) }
-        #expect(bench.refusal(.registerNode(Bench.registration(ClusterState.nodeLimit + 1)))?.code == .exhausted)
-        bench.apply(.nodeLeft(NodeDeparture(node: Bench.nodeID(5), by: Bench.user, time: Bench.at(1))))
-        bench.register(ClusterState.nodeLimit + 1)
-        #expect(bench.state.nodes.count == ClusterState.nodeLimit + 1)
+        for number in 1...NodeTable.limit { bench.register(number) }
+        #expect(bench.refusal(.node(.registerNode(Bench.registration(NodeTable.limit + 1))))?.code == .exhausted)
+        bench.apply(.node(.nodeLeft(NodeDeparture(node: Bench.nodeID(5), by: Bench.user, time: Bench.at(1)))))
+        bench.register(NodeTable.limit + 1)
+        #expect(bench.state.nodes.count == NodeTable.limit + 1)
         #expect(bench.state.nodes.map(\.node) == bench.state.nodes.map(\.node).sorted())
     }
 
     @Test func anOlderProgramIsRefusedOnceAllKnowMore() {
         var bench = Bench()
         let newer = ClusterState.newestVersion + 1
-        bench.apply(.registerNode(Bench.registration(1) { $0.speaks = newer }))
+        bench.apply(.node(.registerNode(Bench.registration(1) { $0.speaks = newer })))
         #expect(bench.state.version == newer)
         #expect(
-            bench.refusal(.registerNode(Bench.registration(2)))?.message.contains("Install a newer godwitd") == true
+            bench.refusal(.node(.registerNode(Bench.registration(2))))?.message.contains("Install a newer godwitd")
+                == true
         )
-        bench.apply(.registerNode(Bench.registration(2) { $0.speaks = newer + 1 }))
+        bench.apply(.node(.registerNode(Bench.registration(2) { $0.speaks = newer + 1 })))
         #expect(bench.state.version == newer)
-        bench.apply(.registerNode(Bench.registration(1) { $0.speaks = newer + 1 }))
+        bench.apply(.node(.registerNode(Bench.registration(1) { $0.speaks = newer + 1 })))
         #expect(bench.state.version == newer + 1)
     }
 
     @Test func theVersionWaitsForTheLastNode() {
         var bench = Bench()
-        bench.apply(.registerNode(Bench.registration(1) { $0.speaks = 2 }))
-        bench.apply(.registerNode(Bench.registration(2) { $0.speaks = 2 }))
-        bench.apply(.registerNode(Bench.registration(1) { $0.speaks = 3 }))
+        bench.apply(.node(.registerNode(Bench.registration(1) { $0.speaks = 2 })))
+        bench.apply(.node(.registerNode(Bench.registration(2) { $0.speaks = 2 })))
+        bench.apply(.node(.registerNode(Bench.registration(1) { $0.speaks = 3 })))
         #expect(bench.state.version == 2)
-        let entry = Command.auditEntry(by: "node:n1", what: "Renewed a certificate.", time: Bench.at(9))
-        #expect(bench.refusal(entry)?.message.contains("upgrade all nodes first") == true)
+        let entry = Command.trust(.auditEntry(by: "node:n1", what: "Renewed a certificate.", time: Bench.at(9)))
+        #expect(bench.refusal(entry)?.message.contains("upgrade node n2") == true)
         bench.lose(2, at: 10)
         #expect(bench.state.version == 3)
         bench.apply(entry)
         #expect(bench.state.audit.last?.by == "node:n1" && bench.state.audit.last?.what == "Renewed a certificate.")
-        #expect(bench.refusal(.auditEntry(by: "", what: "x", time: Bench.at(9)))?.code == .invalid)
+        #expect(bench.refusal(.trust(.auditEntry(by: "", what: "x", time: Bench.at(9))))?.code == .invalid)
     }
 }
 
@@ -179,7 +183,9 @@ struct AssignmentTests {
         var bench = Bench()
         bench.register(1, 2)
         bench.submit()
-        func begin(_ node: Int) -> Command { .begin(job: Bench.id(1), node: Bench.nodeID(node), time: Bench.at(1)) }
+        func begin(_ node: Int) -> Command {
+            .job(.begin(job: Bench.id(1), node: Bench.nodeID(node), time: Bench.at(1)))
+        }
         #expect(bench.refusal(begin(1))?.message.contains("not assigned to a node yet") == true)
         bench.assign(to: 2)
         #expect(bench.job.assignedNode == Bench.nodeID(2))
@@ -208,21 +214,23 @@ struct AssignmentTests {
         #expect(bench.state == before)
         bench.assign(to: 2, at: 10)
         #expect(bench.job.assignedNode == Bench.nodeID(2))
-        bench.apply(.unassign(job: Bench.id(1), reason: "Node n2 is slow.", time: Bench.at(11)))
+        bench.apply(.job(.unassign(job: Bench.id(1), reason: "Node n2 is slow.", time: Bench.at(11))))
         #expect(bench.job.assignedNode == nil)
         #expect(bench.job.message == "Node n2 is slow.")
-        #expect(bench.refusal(.unassign(job: Bench.id(1), reason: "r.", time: Bench.at(12))) != nil)
+        #expect(bench.refusal(.job(.unassign(job: Bench.id(1), reason: "r.", time: Bench.at(12)))) != nil)
     }
 
     @Test func nodesThatTakeNothingAreRefused() {
         var bench = Bench()
         bench.register(1, 2, 3)
         bench.submit()
-        bench.apply(.cordon(node: Bench.nodeID(1), by: Bench.user, time: Bench.at(1)))
-        bench.apply(.drain(node: Bench.nodeID(2), restartsJobs: false, by: Bench.user, time: Bench.at(1)))
+        bench.apply(.node(.cordon(node: Bench.nodeID(1), by: Bench.user, time: Bench.at(1))))
+        bench.apply(.node(.drain(node: Bench.nodeID(2), restartsJobs: false, by: Bench.user, time: Bench.at(1))))
         bench.lose(3, at: 1)
         for (node, word) in [(1, "cordoned"), (2, "draining"), (3, "lost"), (4, "no node")] {
-            let assign = Command.assign(job: Bench.id(1), node: Bench.nodeID(node), reason: "r.", time: Bench.at(2))
+            let assign = Command.job(
+                .assign(job: Bench.id(1), node: Bench.nodeID(node), reason: "r.", time: Bench.at(2))
+            )
             #expect(bench.refusal(assign)?.message.contains(word) == true)
         }
     }
@@ -253,7 +261,7 @@ struct NodeLossTests {
                 == "Node n1 is lost: no answer for 40 s. It goes on from checkpoint 1, which is on node n2. 7.0 s of CPU time is lost."
         )
         // It can only be restored where the checkpoint is.
-        let elsewhere = Command.assign(job: Bench.id(1), node: Bench.nodeID(3), reason: "r.", time: Bench.at(71))
+        let elsewhere = Command.job(.assign(job: Bench.id(1), node: Bench.nodeID(3), reason: "r.", time: Bench.at(71)))
         #expect(bench.refusal(elsewhere)?.message.contains("on node n2") == true)
         bench.assign(to: 2, at: 72)
         bench.begin(on: 2, at: 73)
@@ -275,9 +283,9 @@ struct NodeLossTests {
                 + "`godwit job restore job --from-beginning` begins it anew. 3.0 s of CPU time is lost."
         )
         #expect(bench.state.absentHolders(for: bench.job) == [Bench.nodeID(1)])
-        let elsewhere = Command.assign(job: Bench.id(1), node: Bench.nodeID(2), reason: "r.", time: Bench.at(71))
+        let elsewhere = Command.job(.assign(job: Bench.id(1), node: Bench.nodeID(2), reason: "r.", time: Bench.at(71)))
         #expect(bench.refusal(elsewhere)?.message.contains("which is on node n1 alone") == true)
-        bench.apply(.registerNode(Bench.registration(1, at: 100)))
+        bench.apply(.node(.registerNode(Bench.registration(1, at: 100))))
         #expect(bench.state.absentHolders(for: bench.job).isEmpty)
         bench.assign(to: 1, at: 101)
         bench.begin(on: 1, at: 102)
@@ -289,10 +297,12 @@ struct NodeLossTests {
         bench.checkpoint(on: 1, consumed: .seconds(9), at: 20)
         bench.lose(1, at: 70)
         let departure = NodeDeparture(node: Bench.nodeID(1), by: Bench.user, time: Bench.at(80))
-        #expect(bench.refusal(.nodeLeft(departure))?.message.contains("has the only checkpoints of 'job'") == true)
+        #expect(
+            bench.refusal(.node(.nodeLeft(departure)))?.message.contains("has the only checkpoints of 'job'") == true
+        )
         var certain = departure
         certain.abandonsCheckpoints = true
-        bench.apply(.nodeLeft(certain))
+        bench.apply(.node(.nodeLeft(certain)))
         #expect(bench.job.state == .queued && bench.job.resumption == nil)
         #expect(bench.job.ledger.total == .zero && bench.job.lost == .seconds(9))
         #expect(bench.job.message.hasSuffix("it starts from the beginning. 9.0 s of CPU time is lost."))
@@ -314,27 +324,29 @@ struct NodeLossTests {
         var bench = Bench.onNodeOne()
         bench.lose(1, at: 70)
         let old = Incarnation(rawValue: 1)
-        let exited = Command.exited(
-            job: Bench.id(1),
-            incarnation: old,
-            exit: .exited(code: 0),
-            consumed: .seconds(60),
-            time: Bench.at(80)
+        let exited = Command.job(
+            .exited(
+                job: Bench.id(1),
+                incarnation: old,
+                exit: .exited(code: 0),
+                consumed: .seconds(60),
+                time: Bench.at(80)
+            )
         )
         #expect(bench.refusal(exited)?.code == .stale)
-        #expect(bench.refusal(.started(job: Bench.id(1), incarnation: old, time: Bench.at(80)))?.code == .stale)
-        #expect(bench.refusal(.adopted(job: Bench.id(1), incarnation: old, time: Bench.at(80))) != nil)
+        #expect(bench.refusal(.job(.started(job: Bench.id(1), incarnation: old, time: Bench.at(80))))?.code == .stale)
+        #expect(bench.refusal(.job(.adopted(job: Bench.id(1), incarnation: old, time: Bench.at(80)))) != nil)
         bench.assign(to: 2, at: 81)
         bench.begin(on: 2, at: 82)
         bench.started(at: 83)
         #expect(bench.refusal(exited)?.code == .stale)
         #expect(bench.job.state == .running)
-        #expect(bench.refusal(.begin(job: Bench.id(1), node: Bench.nodeID(1), time: Bench.at(84))) != nil)
+        #expect(bench.refusal(.job(.begin(job: Bench.id(1), node: Bench.nodeID(1), time: Bench.at(84)))) != nil)
     }
 
     @Test func aCancelIsDoneWithTheNode() {
         var bench = Bench.onNodeOne()
-        bench.apply(.requestCancel(job: Bench.id(1), grace: .seconds(5), by: Bench.user, time: Bench.at(10)))
+        bench.apply(.job(.requestCancel(job: Bench.id(1), grace: .seconds(5), by: Bench.user, time: Bench.at(10))))
         bench.lose(1, at: 70)
         #expect(bench.job.state == .cancelled)
     }
@@ -363,23 +375,25 @@ struct NodeLossTests {
         #expect(bench.job.resumption?.generation.rawValue == 2, "it waits for the newest")
         #expect(bench.job.state == .queued)
         #expect(bench.job.ledger.total == .seconds(9) && bench.job.lost == .zero)
-        bench.apply(.registerNode(Bench.registration(2, at: 100)))
+        bench.apply(.node(.registerNode(Bench.registration(2, at: 100))))
         #expect(bench.job.resumption?.generation.rawValue == 1, "and goes on from what is there first")
         #expect(bench.job.ledger.total == .seconds(5) && bench.job.lost == .seconds(4))
     }
 
     @Test func aSuspendedJobWaitsForTheNodeWithItsCheckpoint() {
         var bench = Bench.onNodeOne()
-        bench.apply(.requestCheckpoint(job: Bench.id(1), stops: true, by: Bench.user, time: Bench.at(9)))
+        bench.apply(.checkpoint(.requestCheckpoint(job: Bench.id(1), stops: true, by: Bench.user, time: Bench.at(9))))
         bench.checkpoint(on: 1, consumed: .seconds(5), at: 10)
         #expect(bench.job.state == .suspended)
         bench.lose(1, at: 60)
         #expect(bench.job.state == .suspended)
         #expect(bench.job.ledger.total == .seconds(5))
         #expect(bench.job.message.contains("so the job waits for that node"))
-        let restore = Command.requestRestore(job: Bench.id(1), generation: nil, by: Bench.user, time: Bench.at(61))
+        let restore = Command.checkpoint(
+            .requestRestore(job: Bench.id(1), generation: nil, by: Bench.user, time: Bench.at(61))
+        )
         #expect(bench.refusal(restore)?.message.contains("on node n1, which is not there") == true)
-        bench.apply(.registerNode(Bench.registration(1, at: 100)))
+        bench.apply(.node(.registerNode(Bench.registration(1, at: 100))))
         bench.apply(restore)
         #expect(bench.job.state == .queued)
         #expect(bench.job.resumption?.generation.rawValue == 1)
@@ -391,7 +405,7 @@ struct NodeLossTests {
             $0.objective = .iterations(count: 3, expected: .seconds(5), startOverhead: .zero, deadline: .seconds(600))
         }
         bench.exited(.exited(code: 0), consumed: .seconds(5), at: 10)
-        bench.apply(.started(job: Bench.id(1), incarnation: bench.job.incarnation, time: Bench.at(11)))
+        bench.apply(.job(.started(job: Bench.id(1), incarnation: bench.job.incarnation, time: Bench.at(11))))
         bench.reading(.seconds(2), at: 20)
         bench.lose(1, at: 70)
         #expect(bench.job.completedIterations == 1)
@@ -403,15 +417,17 @@ struct NodeLossTests {
         var bench = Bench()
         bench.register(1)
         bench.lose(1, at: 10)
-        let again = Command.nodeLost(node: Bench.nodeID(1), reason: "again", time: Bench.at(11))
+        let again = Command.node(.nodeLost(node: Bench.nodeID(1), reason: "again", time: Bench.at(11)))
         #expect(bench.refusal(again)?.code == .stale)
-        #expect(bench.refusal(.nodeLost(node: Bench.nodeID(8), reason: "", time: Bench.at(11)))?.code == .notFound)
+        #expect(
+            bench.refusal(.node(.nodeLost(node: Bench.nodeID(8), reason: "", time: Bench.at(11))))?.code == .notFound
+        )
     }
 }
 
 struct DrainTests {
     private func drain(_ node: Int, now: Bool = false, at seconds: Double = 20) -> Command {
-        .drain(node: Bench.nodeID(node), restartsJobs: now, by: Bench.user, time: Bench.at(seconds))
+        .node(.drain(node: Bench.nodeID(node), restartsJobs: now, by: Bench.user, time: Bench.at(seconds)))
     }
 
     @Test func runningJobsEndAndQueuedOnesGoElsewhere() {
@@ -426,7 +442,7 @@ struct DrainTests {
         #expect(bench.state.audit.last?.by == "ada")
         bench.exited(.exited(code: 0), at: 30)
         #expect(bench.state.jobsLeft(on: Bench.nodeID(1)).isEmpty)
-        bench.apply(.undrain(node: Bench.nodeID(1), by: Bench.user, time: Bench.at(31)))
+        bench.apply(.node(.undrain(node: Bench.nodeID(1), by: Bench.user, time: Bench.at(31))))
         #expect(bench.record(1)?.acceptsAssignments == true)
         bench.assign(2, to: 1, at: 32)
     }
@@ -463,7 +479,9 @@ struct DrainTests {
 
     @Test func aStopDuringACheckpointMovesToo() {
         var bench = Bench.onNodeOne()
-        bench.apply(.beginCheckpoint(job: Bench.id(1), incarnation: bench.job.incarnation, time: Bench.at(15)))
+        bench.apply(
+            .checkpoint(.beginCheckpoint(job: Bench.id(1), incarnation: bench.job.incarnation, time: Bench.at(15)))
+        )
         bench.apply(drain(1, now: true))
         #expect(bench.job.state == .stopping)
         bench.lose(1, at: 80)
@@ -488,27 +506,31 @@ struct DrainTests {
 
     @Test func cordoningKeepsWhatIsThere() {
         var bench = Bench.onNodeOne()
-        bench.apply(.cordon(node: Bench.nodeID(1), by: Bench.user, time: Bench.at(5)))
+        bench.apply(.node(.cordon(node: Bench.nodeID(1), by: Bench.user, time: Bench.at(5))))
         #expect(bench.job.state == .running)
         #expect(bench.record(1)?.isCordoned == true)
         #expect(bench.record(1)?.isDraining == false)
         let audited = bench.state.audit.count
-        bench.apply(.cordon(node: Bench.nodeID(1), by: Bench.user, time: Bench.at(6)))
+        bench.apply(.node(.cordon(node: Bench.nodeID(1), by: Bench.user, time: Bench.at(6))))
         #expect(bench.state.audit.count == audited)
     }
 
     @Test func anUnknownNodeIsNamedWithTheClosest() {
         var bench = Bench()
-        bench.apply(.registerNode(Bench.registration(1) { $0.node = NodeID(rawValue: "worker-1") }))
-        let refusal = bench.refusal(.cordon(node: NodeID(rawValue: "worker1"), by: Bench.user, time: Bench.at(1)))
+        bench.apply(.node(.registerNode(Bench.registration(1) { $0.node = NodeID(rawValue: "worker-1") })))
+        let refusal = bench.refusal(
+            .node(.cordon(node: NodeID(rawValue: "worker1"), by: Bench.user, time: Bench.at(1)))
+        )
         #expect(refusal?.message.contains("Did you mean 'worker-1'?") == true)
     }
 }
 
 struct DepartureTests {
     private func leave(_ node: Int, by user: UserID? = Bench.user, force: Bool = false) -> Command {
-        .nodeLeft(
-            NodeDeparture(node: Bench.nodeID(node), by: user, abandonsCheckpoints: force, time: Bench.at(100))
+        .node(
+            .nodeLeft(
+                NodeDeparture(node: Bench.nodeID(node), by: user, abandonsCheckpoints: force, time: Bench.at(100))
+            )
         )
     }
 
@@ -523,7 +545,7 @@ struct DepartureTests {
 
     @Test func theOnlyCheckpointOfAJobIsNotTakenAwaySilently() {
         var bench = Bench.onNodeOne()
-        bench.apply(.requestCheckpoint(job: Bench.id(1), stops: true, by: Bench.user, time: Bench.at(9)))
+        bench.apply(.checkpoint(.requestCheckpoint(job: Bench.id(1), stops: true, by: Bench.user, time: Bench.at(9))))
         bench.checkpoint(on: 1, consumed: .seconds(5), at: 10)
         bench.lose(1, at: 60)
         #expect(bench.refusal(leave(1))?.message.contains("the only checkpoints of 'job'") == true)
@@ -541,7 +563,7 @@ struct DepartureTests {
         bench.apply(leave(1))
         #expect(bench.job.catalog.isEmpty)
         let later = Bench.at(101) + bench.state.limits.endedRetention
-        #expect(bench.apply(.prune(time: later))?.pruned == [Bench.id(1)])
+        #expect(bench.apply(.job(.prune(time: later)))?.pruned == [Bench.id(1)])
         #expect(bench.record(1) == nil)
         #expect(bench.state.nodes.count == 2)
     }
@@ -549,10 +571,10 @@ struct DepartureTests {
     @Test func aNameThatLeftIsFree() {
         var bench = Bench()
         bench.register(1, 2)
-        bench.apply(.cordon(node: Bench.nodeID(1), by: Bench.user, time: Bench.at(1)))
+        bench.apply(.node(.cordon(node: Bench.nodeID(1), by: Bench.user, time: Bench.at(1))))
         bench.apply(leave(1))
         #expect(bench.refusal(leave(1))?.code == .stale)
-        bench.apply(.registerNode(Bench.registration(1, at: 200) { $0.member = 3 }))
+        bench.apply(.node(.registerNode(Bench.registration(1, at: 200) { $0.member = 3 })))
         #expect(bench.record(1)?.state == .active)
         #expect(bench.record(1)?.isCordoned == false)
         #expect(bench.record(1)?.joined == Bench.at(200))

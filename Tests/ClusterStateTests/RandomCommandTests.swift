@@ -28,66 +28,79 @@ private struct CommandSource {
         switch below(24) {
         case 0...2:
             let drawn = NodeID(rawValue: pick(["n1", "n2"]))
-            return .begin(job: id, node: hasNodes && below(4) > 0 ? job.assignedNode ?? drawn : drawn, time: now)
-        case 3...5: return .started(job: id, incarnation: incarnation, time: now)
+            return .job(.begin(job: id, node: hasNodes && below(4) > 0 ? job.assignedNode ?? drawn : drawn, time: now))
+        case 3...5: return .job(.started(job: id, incarnation: incarnation, time: now))
         case 6...8:
             let exits: [ContainerExit] = [
                 .exited(code: 0), .exited(code: 1), .lost, .signalled(number: 9, isOutOfMemory: false),
                 .signalled(number: 9, isOutOfMemory: true), .notStarted(reason: "no image"),
             ]
             let consumed = below(3) == 0 ? nil : Duration.seconds(below(100))
-            return .exited(job: id, incarnation: incarnation, exit: pick(exits), consumed: consumed, time: now)
-        case 9...10: return .beginCheckpoint(job: id, incarnation: incarnation, time: now)
-        case 11...12: return .checkpointRecorded(job: id, entry: entry(job), time: now)
+            return .job(.exited(job: id, incarnation: incarnation, exit: pick(exits), consumed: consumed, time: now))
+        case 9...10: return .checkpoint(.beginCheckpoint(job: id, incarnation: incarnation, time: now))
+        case 11...12: return .checkpoint(.checkpointRecorded(job: id, entry: entry(job), time: now))
         case 13:
-            return .checkpointFailed(
-                job: id,
-                generation: below(4) == 0 ? generation : job.lastGeneration,
-                reason: "no space.",
-                isInterrupted: below(2) == 0,
-                time: now
+            return .checkpoint(
+                .checkpointFailed(
+                    job: id,
+                    generation: below(4) == 0 ? generation : job.lastGeneration,
+                    reason: "no space.",
+                    isInterrupted: below(2) == 0,
+                    time: now
+                )
             )
-        case 14: return .checkpointDamaged(job: id, generation: generation, reason: "bad block.", time: now)
-        case 15: return .checkpointRetired(job: id, generation: generation)
-        case 16: return .requestCheckpoint(job: id, stops: below(2) == 0, by: Bench.user, time: now)
+        case 14:
+            return .checkpoint(.checkpointDamaged(job: id, generation: generation, reason: "bad block.", time: now))
+        case 15: return .checkpoint(.checkpointRetired(job: id, generation: generation))
+        case 16: return .checkpoint(.requestCheckpoint(job: id, stops: below(2) == 0, by: Bench.user, time: now))
         case 17:
-            return .requestRestore(job: id, generation: below(2) == 0 ? nil : generation, by: Bench.user, time: now)
+            return .checkpoint(
+                .requestRestore(job: id, generation: below(2) == 0 ? nil : generation, by: Bench.user, time: now)
+            )
         case 18:
             return below(4) == 0
-                ? .requestCancel(job: id, grace: .seconds(below(20)), by: Bench.user, time: now)
-                : .requestResize(
-                    Resize(
-                        job: id,
-                        allocation: pick([.pin(0.5), .release, nil]),
-                        memory: pick([.mebibytes(64), nil]),
-                        by: Bench.user,
-                        time: now
+                ? .job(.requestCancel(job: id, grace: .seconds(below(20)), by: Bench.user, time: now))
+                : .job(
+                    .requestResize(
+                        Resize(
+                            job: id,
+                            allocation: pick([.pin(0.5), .release, nil]),
+                            memory: pick([.mebibytes(64), nil]),
+                            by: Bench.user,
+                            time: now
+                        )
                     )
                 )
         case 19:
             let readings = known.map {
                 LedgerReading(job: $0.id, incarnation: incarnation, consumed: .seconds(below(200)))
             }
-            return .ledger(readings: readings, time: now)
+            return .job(.ledger(readings: readings, time: now))
         case 20:
-            return .allocate(
-                changes: [AllocationChange(job: id, allocation: VCPUCount(Double(below(400)) / 100))],
-                time: now
-            )
-        case 21:
-            return .restoreFailed(
-                RestoreFailure(
-                    job: id,
-                    incarnation: incarnation,
-                    generation: job.resumption?.generation ?? generation,
-                    reason: "criu failed.",
-                    isDamaged: below(2) == 0,
-                    isOutside: below(3) == 0 ? true : nil,
+            return .job(
+                .allocate(
+                    changes: [AllocationChange(job: id, allocation: VCPUCount(Double(below(400)) / 100))],
                     time: now
                 )
             )
-        case 22: return .adopted(job: id, incarnation: incarnation, time: now)
-        default: return below(3) == 0 ? .prune(time: now) : .waiting(job: id, reason: "Reason \(below(3)).", time: now)
+        case 21:
+            return .checkpoint(
+                .restoreFailed(
+                    RestoreFailure(
+                        job: id,
+                        incarnation: incarnation,
+                        generation: job.resumption?.generation ?? generation,
+                        reason: "criu failed.",
+                        isDamaged: below(2) == 0,
+                        isOutside: below(3) == 0 ? true : nil,
+                        time: now
+                    )
+                )
+            )
+        case 22: return .job(.adopted(job: id, incarnation: incarnation, time: now))
+        default:
+            return below(3) == 0
+                ? .job(.prune(time: now)) : .job(.waiting(job: id, reason: "Reason \(below(3)).", time: now))
         }
     }
 
@@ -101,26 +114,28 @@ private struct CommandSource {
             // Mostly the number it has, sometimes another.
             let member = below(5) == 0 ? UInt64(1 + below(6)) : state.node(node)?.member ?? UInt64(number)
             let (isReady, address, time) = (below(4) > 0, "10.0.0.\(below(3)):7420", now)
-            return .registerNode(
-                Bench.registration(number) {
-                    $0.member = member
-                    $0.isReady = isReady
-                    $0.address = address
-                    $0.time = time
-                }
+            return .node(
+                .registerNode(
+                    Bench.registration(number) {
+                        $0.member = member
+                        $0.isReady = isReady
+                        $0.address = address
+                        $0.time = time
+                    }
+                )
             )
-        case 3: return .nodeLost(node: node, reason: "silent", time: now)
+        case 3: return .node(.nodeLost(node: node, reason: "silent", time: now))
         case 4:
             let by = below(2) == 0 ? Bench.user : nil
-            return .nodeLeft(NodeDeparture(node: node, by: by, abandonsCheckpoints: below(2) == 0, time: now))
-        case 5: return .cordon(node: node, by: Bench.user, time: now)
-        case 6: return .drain(node: node, restartsJobs: below(2) == 0, by: Bench.user, time: now)
-        case 7...8: return .undrain(node: node, by: Bench.user, time: now)
-        case 9: return .unassign(job: job, reason: "Taken back.", time: now)
+            return .node(.nodeLeft(NodeDeparture(node: node, by: by, abandonsCheckpoints: below(2) == 0, time: now)))
+        case 5: return .node(.cordon(node: node, by: Bench.user, time: now))
+        case 6: return .node(.drain(node: node, restartsJobs: below(2) == 0, by: Bench.user, time: now))
+        case 7...8: return .node(.undrain(node: node, by: Bench.user, time: now))
+        case 9: return .job(.unassign(job: job, reason: "Taken back.", time: now))
         default:
             let queued = state.liveJobs.filter { $0.state == .queued && $0.assignedNode == nil }
             let wanted = queued.isEmpty ? job : pick(queued).id
-            return .assign(job: wanted, node: node, reason: "It fits.", time: now)
+            return .job(.assign(job: wanted, node: node, reason: "It fits.", time: now))
         }
     }
 
@@ -131,11 +146,15 @@ private struct CommandSource {
         switch below(9) {
         case 0...1:
             let by = below(2) == 0 ? Bench.user : nil
-            return .beginMigration(MigrationOrder(job: job, to: node, by: by, reason: "Somebody asked.", time: now))
-        case 2: return .migrationPrepared(job: meant, number: number, time: now)
+            return .migration(
+                .beginMigration(MigrationOrder(job: job, to: node, by: by, reason: "Somebody asked.", time: now))
+            )
+        case 2: return .migration(.migrationPrepared(job: meant, number: number, time: now))
         case 3:
             let decliner = below(2) == 0 ? node : nil
-            return .abortMigration(job: meant, number: number, reason: "Full.", declinedBy: decliner, time: now)
+            return .migration(
+                .abortMigration(job: meant, number: number, reason: "Full.", declinedBy: decliner, time: now)
+            )
         case 4...5:
             let handover = Migration.Handover(
                 frozen: now,
@@ -144,12 +163,12 @@ private struct CommandSource {
                 isLazy: below(2) == 0,
                 consumed: below(2) == 0 ? nil : .seconds(below(100))
             )
-            return .handOver(job: meant, number: number, handover: handover, time: now)
-        case 6: return .migrationFailed(job: meant, number: number, reason: "No room.", time: now)
+            return .migration(.handOver(job: meant, number: number, handover: handover, time: now))
+        case 6: return .migration(.migrationFailed(job: meant, number: number, reason: "No room.", time: now))
         case 7:
             let incarnation = state.job(meant)?.incarnation ?? Incarnation(rawValue: 1)
-            return .started(job: meant, incarnation: incarnation, time: now)
-        default: return .migrationDrained(job: meant, number: number, sent: .mebibytes(20), time: now)
+            return .job(.started(job: meant, incarnation: incarnation, time: now))
+        default: return .migration(.migrationDrained(job: meant, number: number, sent: .mebibytes(20), time: now))
         }
     }
 
@@ -157,21 +176,27 @@ private struct CommandSource {
         let catalog = state.job(job)?.catalog ?? []
         let generation = catalog.isEmpty ? CheckpointGeneration(rawValue: 1) : pick(catalog).generation
         switch below(10) {
-        case 9: return .passOver(job: job, generation: generation, reason: "No node fits.", time: now)
-        case 8: return .preempt(job: job, yieldsTo: Bench.id(1 + below(6)), reason: "Room is needed.", time: now)
-        case 7: return .moveAway(job: job, time: now)
+        case 9: return .checkpoint(.passOver(job: job, generation: generation, reason: "No node fits.", time: now))
+        case 8:
+            return .migration(
+                .preempt(job: job, yieldsTo: Bench.id(1 + below(6)), reason: "Room is needed.", time: now)
+            )
+        case 7: return .migration(.moveAway(job: job, time: now))
         case 0:
             let number = (state.checkpointKeys.last?.number ?? 0) + UInt64(below(2))
             let secret = SecretBytes([UInt8](repeating: 7, count: below(5) == 0 ? 31 : 32))
-            return .addCheckpointKey(CheckpointKey(number: number, secret: secret, gossipKey: 1, time: now))
-        case 1: return .dropCheckpointKeys(numbers: state.surplusCheckpointKeys(at: now), time: now)
+            return .trust(.addCheckpointKey(CheckpointKey(number: number, secret: secret, gossipKey: 1, time: now)))
+        case 1: return .trust(.dropCheckpointKeys(numbers: state.surplusCheckpointKeys(at: now), time: now))
         case 2:
             let wanted = (0..<below(3)).map { _ in Bench.nodeID(1 + below(4)) }
-            return .placeCopies(job: job, generation: generation, nodes: wanted, time: now)
-        case 3: return .copyDeclined(job: job, generation: generation, node: node, reason: "Full.", time: now)
-        case 4: return .copyDamaged(job: job, generation: generation, node: node, reason: "A bit fell over.", time: now)
-        case 5: return .copyGone(job: job, generation: generation, node: node, time: now)
-        default: return .copyHeld(job: job, generation: generation, node: node, time: now)
+            return .copy(.placeCopies(job: job, generation: generation, nodes: wanted, time: now))
+        case 3: return .copy(.copyDeclined(job: job, generation: generation, node: node, reason: "Full.", time: now))
+        case 4:
+            return .copy(
+                .copyDamaged(job: job, generation: generation, node: node, reason: "A bit fell over.", time: now)
+            )
+        case 5: return .copy(.copyGone(job: job, generation: generation, node: node, time: now))
+        default: return .copy(.copyHeld(job: job, generation: generation, node: node, time: now))
         }
     }
 
@@ -194,13 +219,15 @@ private struct CommandSource {
             }
         }
         let key = below(3) == 0 ? "key-\(below(4))" : nil
-        return .submit(
-            Submission(
-                id: Bench.id(submitted),
-                specification: specification,
-                submitter: Bench.user,
-                time: now,
-                idempotencyKey: key
+        return .job(
+            .submit(
+                Submission(
+                    id: Bench.id(submitted),
+                    specification: specification,
+                    submitter: Bench.user,
+                    time: now,
+                    idempotencyKey: key
+                )
             )
         )
     }
@@ -245,7 +272,7 @@ private func violations(_ state: ClusterState, after before: ClusterState) -> [S
         hold(job.state.mayHaveContainer || job.incarnationStarted == nil, "\(id): a start without a container")
         hold(job.retriesUsed <= job.specification.retries.limit, "\(id): too many retries")
         hold(job.completedIterations <= job.totalIterations, "\(id): too many iterations")
-        hold(job.measuredIterations.count <= ClusterState.measuredIterationLimit, "\(id): too many measurements")
+        hold(job.measuredIterations.count <= JobRecord.measuredIterationLimit, "\(id): too many measurements")
         hold(job.ledger.total >= .zero && job.lost >= .zero, "\(id): negative CPU time")
         hold(job.goodCheckpoints.count <= job.specification.checkpoint.generations + 3, "\(id): too many generations")
         hold(
@@ -324,8 +351,8 @@ struct RandomCommandTests {
         var limits = StateLimits()
         limits.liveJobs = 5
         limits.endedJobs = 3
-        _ = state.apply(.configure(limits))
-        var log: [Command] = [.configure(limits)]
+        _ = state.apply(.job(.configure(limits)))
+        var log: [Command] = [.job(.configure(limits))]
         var snapshot: (state: ClusterState, logged: Int)?
         var accepted = 0
         for step in 0..<1500 {

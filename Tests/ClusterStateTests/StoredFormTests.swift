@@ -20,8 +20,8 @@ struct StoredFormTests {
         #expect(state.version == ClusterState.oldestVersion)
 
         var replayed = ClusterState()
-        for stored in try JSONDecoder().decode([StoredCommand].self, from: Self.bytes("log-1.json")) {
-            #expect(replayed.apply(stored.command).acceptance != nil, "\(stored.command)")
+        for stored in try JSONDecoder().decode([Command].self, from: Self.bytes("log-1.json")) {
+            #expect(replayed.apply(stored).acceptance != nil, "\(stored)")
         }
         #expect(replayed == state)
     }
@@ -34,12 +34,30 @@ struct StoredFormTests {
 
     @Test func aCommandOfANewerVersionIsNoDamage() throws {
         let stored = Data(#"{"teleport": {"job": "a"}}"#.utf8)
-        let error = #expect(throws: UnknownCommand.self) { try JSONDecoder().decode(StoredCommand.self, from: stored) }
+        let error = #expect(throws: UnknownCommand.self) { try JSONDecoder().decode(Command.self, from: stored) }
         #expect(error?.description.contains("'teleport'") == true)
         for damaged in [#"{"begin": {"job": 4}}"#, "{}", #"{"begin": {}, "teleport": {}}"#, "[]"] {
             #expect(throws: DecodingError.self, "\(damaged)") {
-                try JSONDecoder().decode(StoredCommand.self, from: Data(damaged.utf8))
+                try JSONDecoder().decode(Command.self, from: Data(damaged.utf8))
             }
         }
+    }
+
+    /// A new command adds a line to the log; those that are there never change.
+    @Test func everyCommandKeepsItsBytesAndItsEffect() throws {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        var state = ClusterState()
+        var names: Set<String> = []
+        for line in try Self.bytes("log-7.jsonl").split(separator: UInt8(ascii: "\n")) {
+            let command = try JSONDecoder().decode(Command.self, from: line)
+            #expect(try encoder.encode(command) == line, "\(command)")
+            names.insert(String(decoding: line.dropFirst(2).prefix { $0 != UInt8(ascii: "\"") }, as: UTF8.self))
+            _ = state.apply(command)
+        }
+        #expect(names.sorted() == Command.storedNames)
+        let snapshot = try Self.bytes("state-7.json")
+        #expect(try encoder.encode(state) == snapshot)
+        #expect(try JSONDecoder().decode(ClusterState.self, from: snapshot) == state)
     }
 }

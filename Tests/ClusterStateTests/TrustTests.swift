@@ -10,14 +10,14 @@ struct TrustTests {
     @Test func aCertificateIsRevokedBySerialAndIssuer() {
         var bench = Bench()
         let revocation = Revocation(.certificate(serial: "0a1b", issuer: "ca1"), by: Bench.user, time: Bench.at(1))
-        #expect(bench.apply(.revoke(revocation))?.changedTrust == true)
+        #expect(bench.apply(.trust(.revoke(revocation)))?.changedTrust == true)
         func found(_ serial: String, _ issuer: String) -> Revocation? {
             bench.state.revocation(ofSerial: serial, issuer: issuer, identity: Self.identity, issued: Bench.at(0))
         }
         #expect(found("0a1b", "ca1") == revocation)
         #expect(found("0a1b", "ca2") == nil)
         #expect(found("0a1c", "ca1") == nil)
-        #expect(bench.apply(.revoke(revocation))?.changedTrust == false)
+        #expect(bench.apply(.trust(.revoke(revocation)))?.changedTrust == false)
         #expect(bench.state.audit.map(\.what) == ["Revoked certificate 0a1b."])
     }
 
@@ -28,11 +28,11 @@ struct TrustTests {
             bench.state.revocation(ofSerial: "1", issuer: "x", identity: Self.identity, issued: Bench.at(seconds))
                 != nil
         }
-        bench.apply(.revoke(Revocation(.identity(Self.identity), by: Bench.user, time: Bench.at(10))))
+        bench.apply(.trust(.revoke(Revocation(.identity(Self.identity), by: Bench.user, time: Bench.at(10)))))
         #expect(revoked(issued: 9))
         #expect(revoked(issued: 10))
         #expect(!revoked(issued: 11))
-        bench.apply(.revoke(Revocation(.identity(Self.identity), by: Bench.user, time: Bench.at(20))))
+        bench.apply(.trust(.revoke(Revocation(.identity(Self.identity), by: Bench.user, time: Bench.at(20)))))
         #expect(revoked(issued: 11))
         #expect(bench.state.revocations.count == 1)
     }
@@ -45,18 +45,25 @@ struct TrustTests {
             time: Bench.at(1),
             expires: Bench.at(50)
         )
-        bench.apply(.revoke(revocation))
-        bench.apply(.prune(time: Bench.at(49)))
+        bench.apply(.trust(.revoke(revocation)))
+        bench.apply(.job(.prune(time: Bench.at(49))))
         #expect(bench.state.revocations.count == 1)
-        #expect(bench.apply(.prune(time: Bench.at(50)))?.changedTrust == true)
+        #expect(bench.apply(.job(.prune(time: Bench.at(50))))?.changedTrust == true)
         #expect(bench.state.revocations.isEmpty)
     }
 
     @Test func ofTwoRotationsAtOnceOneIsTold() {
         var bench = Bench()
         func keyring(_ version: UInt64, _ byte: UInt8) -> Command {
-            .setKeyring(
-                StoredKeyring(version: version, secret: SecretBytes([byte, 2, 3]), by: Bench.user, time: Bench.at(1))
+            .trust(
+                .setKeyring(
+                    StoredKeyring(
+                        version: version,
+                        secret: SecretBytes([byte, 2, 3]),
+                        by: Bench.user,
+                        time: Bench.at(1)
+                    )
+                )
             )
         }
         bench.apply(keyring(1, 1))
@@ -68,7 +75,9 @@ struct TrustTests {
     @Test func theKeyringIsNeverShown() throws {
         var bench = Bench()
         let secret = Array("correct horse battery".utf8)
-        let command = Command.setKeyring(StoredKeyring(version: 1, secret: SecretBytes(secret), time: Bench.at(1)))
+        let command = Command.trust(
+            .setKeyring(StoredKeyring(version: 1, secret: SecretBytes(secret), time: Bench.at(1)))
+        )
         bench.apply(command)
         var dumped = ""
         dump(bench.state, to: &dumped)
@@ -96,44 +105,44 @@ struct TrustTests {
             by: Bench.user,
             time: Bench.at(1)
         )
-        #expect(bench.apply(.trust(authority))?.changedTrust == true)
-        #expect(bench.apply(.trust(authority))?.changedTrust == false)
+        #expect(bench.apply(.trust(.trust(authority)))?.changedTrust == true)
+        #expect(bench.apply(.trust(.trust(authority)))?.changedTrust == false)
         #expect(bench.state.authorities == [authority])
         var other = authority
         other.site = nil
-        #expect(bench.refusal(.trust(other))?.message.contains("is trusted for site south") == true)
-        bench.apply(.distrust(fingerprint: Self.fingerprint, by: Bench.user, time: Bench.at(2)))
+        #expect(bench.refusal(.trust(.trust(other)))?.message.contains("is trusted for site south") == true)
+        bench.apply(.trust(.distrust(fingerprint: Self.fingerprint, by: Bench.user, time: Bench.at(2))))
         #expect(bench.state.authorities.isEmpty)
-        let again = Command.distrust(fingerprint: Self.fingerprint, by: Bench.user, time: Bench.at(3))
+        let again = Command.trust(.distrust(fingerprint: Self.fingerprint, by: Bench.user, time: Bench.at(3)))
         #expect(bench.refusal(again)?.code == .notFound)
         other.fingerprint = "short"
-        #expect(bench.refusal(.trust(other))?.code == .invalid)
+        #expect(bench.refusal(.trust(.trust(other)))?.code == .invalid)
     }
 
     @Test func aClusterIsNamedOnce() {
         var bench = Bench()
-        bench.apply(.nameCluster(ClusterID(rawValue: "home"), time: Bench.at(1)))
+        bench.apply(.trust(.nameCluster(ClusterID(rawValue: "home"), time: Bench.at(1))))
         #expect(bench.state.clusterID == ClusterID(rawValue: "home"))
-        bench.apply(.nameCluster(ClusterID(rawValue: "home"), time: Bench.at(2)))
-        #expect(bench.refusal(.nameCluster(ClusterID(rawValue: "work"), time: Bench.at(3)))?.code == .conflict)
-        #expect(bench.refusal(.nameCluster(ClusterID(rawValue: "No"), time: Bench.at(3)))?.code == .invalid)
+        bench.apply(.trust(.nameCluster(ClusterID(rawValue: "home"), time: Bench.at(2))))
+        #expect(bench.refusal(.trust(.nameCluster(ClusterID(rawValue: "work"), time: Bench.at(3))))?.code == .conflict)
+        #expect(bench.refusal(.trust(.nameCluster(ClusterID(rawValue: "No"), time: Bench.at(3))))?.code == .invalid)
         #expect(bench.state.audit.count == 1)
     }
 
     @Test func theAuditKeepsTheNewest() {
         var bench = Bench()
         bench.register(1)
-        for round in 0..<ClusterState.auditLimit {
+        for round in 0..<AuditLog.limit {
             let time = Bench.at(Double(round))
             bench.apply(
                 round % 2 == 0
-                    ? .cordon(node: Bench.nodeID(1), by: Bench.user, time: time)
-                    : .undrain(node: Bench.nodeID(1), by: Bench.user, time: time)
+                    ? .node(.cordon(node: Bench.nodeID(1), by: Bench.user, time: time))
+                    : .node(.undrain(node: Bench.nodeID(1), by: Bench.user, time: time))
             )
         }
         let audit = bench.state.audit
-        #expect(audit.count == ClusterState.auditLimit)
+        #expect(audit.count == AuditLog.limit)
         #expect(audit.first?.sequence == 2)
-        #expect(audit.last?.sequence == UInt64(ClusterState.auditLimit + 1))
+        #expect(audit.last?.sequence == UInt64(AuditLog.limit + 1))
     }
 }

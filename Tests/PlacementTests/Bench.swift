@@ -31,19 +31,21 @@ struct Bench {
             time: Self.at(0)
         )
         change(&registration)
-        apply(.registerNode(registration))
+        apply(.node(.registerNode(registration)))
     }
 
     mutating func job(_ number: Int, at seconds: Double = 0, _ change: (inout JobSpecification) -> Void = { _ in }) {
         var specification = JobSpecification(name: "job-\(number)", kind: .batch, image: .rootFolder(path: "/r"))
         change(&specification)
         apply(
-            .submit(
-                Submission(
-                    id: Self.id(number),
-                    specification: specification,
-                    submitter: Self.user,
-                    time: Self.at(seconds)
+            .job(
+                .submit(
+                    Submission(
+                        id: Self.id(number),
+                        specification: specification,
+                        submitter: Self.user,
+                        time: Self.at(seconds)
+                    )
                 )
             )
         )
@@ -63,9 +65,9 @@ struct Bench {
 
     mutating func run(_ number: Int, at seconds: Double = 2) {
         guard let node = state.job(Self.id(number))?.assignedNode else { return }
-        apply(.begin(job: Self.id(number), node: node, time: Self.at(seconds)))
+        apply(.job(.begin(job: Self.id(number), node: node, time: Self.at(seconds))))
         let incarnation = state.job(Self.id(number))?.incarnation ?? Incarnation(rawValue: 0)
-        apply(.started(job: Self.id(number), incarnation: incarnation, time: Self.at(seconds)))
+        apply(.job(.started(job: Self.id(number), incarnation: incarnation, time: Self.at(seconds))))
     }
 
     func place(of number: Int) -> NodeID? { state.job(Self.id(number))?.assignedNode }

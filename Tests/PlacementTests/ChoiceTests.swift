@@ -15,8 +15,8 @@ struct ChoiceTests {
         bench.node(5)
         bench.node(6) { $0.takesJobs = false }
         bench.node(7)
-        bench.apply(.cordon(node: Bench.node(4), by: Bench.user, time: Bench.at(0)))
-        bench.apply(.drain(node: Bench.node(5), restartsJobs: false, by: Bench.user, time: Bench.at(0)))
+        bench.apply(.node(.cordon(node: Bench.node(4), by: Bench.user, time: Bench.at(0))))
+        bench.apply(.node(.drain(node: Bench.node(5), restartsJobs: false, by: Bench.user, time: Bench.at(0))))
         let choice = bench.choice(
             {
                 $0.resources.memory = .gibibytes(4)
@@ -72,9 +72,11 @@ struct ChoiceTests {
         var bench = Bench()
         for number in 1...3 { bench.node(number) }
         bench.job(1)
-        bench.apply(.assign(job: Bench.id(1), node: Bench.node(2), reason: "r.", time: Bench.at(0)))
+        bench.apply(.job(.assign(job: Bench.id(1), node: Bench.node(2), reason: "r.", time: Bench.at(0))))
         bench.run(1)
-        bench.apply(.beginCheckpoint(job: Bench.id(1), incarnation: Incarnation(rawValue: 1), time: Bench.at(3)))
+        bench.apply(
+            .checkpoint(.beginCheckpoint(job: Bench.id(1), incarnation: Incarnation(rawValue: 1), time: Bench.at(3)))
+        )
         let entry = CatalogEntry(
             generation: CheckpointGeneration(rawValue: 1),
             taken: Bench.at(3),
@@ -87,14 +89,16 @@ struct ChoiceTests {
             consumed: .zero,
             completedIterations: 0
         )
-        bench.apply(.checkpointRecorded(job: Bench.id(1), entry: entry, time: Bench.at(4)))
+        bench.apply(.checkpoint(.checkpointRecorded(job: Bench.id(1), entry: entry, time: Bench.at(4))))
         bench.apply(
-            .exited(
-                job: Bench.id(1),
-                incarnation: Incarnation(rawValue: 1),
-                exit: .lost,
-                consumed: nil,
-                time: Bench.at(90)
+            .job(
+                .exited(
+                    job: Bench.id(1),
+                    incarnation: Incarnation(rawValue: 1),
+                    exit: .lost,
+                    consumed: nil,
+                    time: Bench.at(90)
+                )
             )
         )
         bench.plan(at: 100)

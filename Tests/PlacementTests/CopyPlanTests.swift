@@ -7,13 +7,13 @@ extension Bench {
     /// A job that runs on a node since second 2.
     mutating func runningJob(_ number: Int, on node: Int, _ change: (inout JobSpecification) -> Void = { _ in }) {
         job(number, change)
-        apply(.assign(job: Self.id(number), node: Self.node(node), reason: "r.", time: Self.at(0)))
+        apply(.job(.assign(job: Self.id(number), node: Self.node(node), reason: "r.", time: Self.at(0))))
         run(number)
     }
 
     mutating func sealed(_ number: Int, at seconds: Double) {
         guard let record = state.job(Self.id(number)), let node = record.node else { return }
-        apply(.beginCheckpoint(job: record.id, incarnation: record.incarnation, time: Self.at(seconds)))
+        apply(.checkpoint(.beginCheckpoint(job: record.id, incarnation: record.incarnation, time: Self.at(seconds))))
         let entry = CatalogEntry(
             generation: record.lastGeneration.next,
             taken: Self.at(seconds),
@@ -27,7 +27,7 @@ extension Bench {
             completedIterations: 0,
             seal: ImageSeal(key: 1, digest: String(repeating: "0", count: 64))
         )
-        apply(.checkpointRecorded(job: record.id, entry: entry, time: Self.at(seconds)))
+        apply(.checkpoint(.checkpointRecorded(job: record.id, entry: entry, time: Self.at(seconds))))
     }
 
     /// Plans copies, applies, and gives the plan.
@@ -47,7 +47,9 @@ extension Bench {
         for job in state.jobs {
             for entry in job.catalog {
                 for node in entry.wantedCopies {
-                    apply(.copyHeld(job: job.id, generation: entry.generation, node: node, time: Self.at(seconds)))
+                    apply(
+                        .copy(.copyHeld(job: job.id, generation: entry.generation, node: node, time: Self.at(seconds)))
+                    )
                 }
             }
         }
@@ -56,12 +58,14 @@ extension Bench {
     /// A node has no room for the first checkpoint of the first job.
     mutating func decline(by node: NodeID, at seconds: Double) {
         apply(
-            .copyDeclined(
-                job: Self.id(1),
-                generation: CheckpointGeneration(rawValue: 1),
-                node: node,
-                reason: "No room.",
-                time: Self.at(seconds)
+            .copy(
+                .copyDeclined(
+                    job: Self.id(1),
+                    generation: CheckpointGeneration(rawValue: 1),
+                    node: node,
+                    reason: "No room.",
+                    time: Self.at(seconds)
+                )
             )
         )
     }
@@ -133,7 +137,7 @@ struct CopyPlanTests {
             #expect(bench.newest(1)?.wantedCopies == first.sorted() && likely.sorted() == first.sorted())
             bench.fetchAll(at: second + 2)
         }
-        bench.apply(.drain(node: first[0], restartsJobs: false, by: Bench.user, time: Bench.at(40)))
+        bench.apply(.node(.drain(node: first[0], restartsJobs: false, by: Bench.user, time: Bench.at(40))))
         bench.sealed(1, at: 41)
         bench.copyPlan(at: 42)
         #expect(bench.newest(1)?.wantedCopies.contains(first[1]) == true)
@@ -162,7 +166,7 @@ struct CopyPlanTests {
         bench.node(1)
         bench.node(2) { $0.labels = [CopyPlan.fullLabel] }
         for number in 3...6 { bench.node(number) }
-        bench.apply(.drain(node: Bench.node(3), restartsJobs: false, by: Bench.user, time: Bench.at(0)))
+        bench.apply(.node(.drain(node: Bench.node(3), restartsJobs: false, by: Bench.user, time: Bench.at(0))))
         bench.runningJob(1, on: 1)
         bench.sealed(1, at: 10)
         let suspects: Set = [Bench.node(4), Bench.node(5)]
@@ -271,7 +275,7 @@ struct CopyPlanTests {
         bench.copyPlan(at: 11)
         bench.fetchAll(at: 12)
         guard let second = bench.newest(1)?.holders.last else { return #expect(Bool(false)) }
-        bench.apply(.nodeLost(node: second, reason: "silent", time: Bench.at(20)))
+        bench.apply(.node(.nodeLost(node: second, reason: "silent", time: Bench.at(20))))
         #expect(bench.copyPlan(at: 30).isEmpty)
         bench.copyPlan(at: 20 + 601)
         #expect(bench.newest(1)?.wantedCopies.count == 1)
@@ -280,7 +284,7 @@ struct CopyPlanTests {
         #expect(bench.newest(1)?.holders.count == 2)
         #expect(bench.newest(1)?.holders.contains(second) == false)
         guard let third = bench.newest(1)?.holders.last else { return #expect(Bool(false)) }
-        bench.apply(.nodeLeft(NodeDeparture(node: third, time: Bench.at(640))))
+        bench.apply(.node(.nodeLeft(NodeDeparture(node: third, time: Bench.at(640)))))
         bench.copyPlan(at: 641)
         #expect(bench.newest(1)?.wantedCopies.count == 1)
     }
@@ -294,7 +298,7 @@ struct CopyPlanTests {
         bench.copyPlan(at: 11)
         bench.fetchAll(at: 12)
         guard let second = bench.newest(1)?.holders.last else { return #expect(Bool(false)) }
-        bench.apply(.drain(node: second, restartsJobs: false, by: Bench.user, time: Bench.at(20)))
+        bench.apply(.node(.drain(node: second, restartsJobs: false, by: Bench.user, time: Bench.at(20))))
         bench.copyPlan(at: 21)
         bench.fetchAll(at: 22)
         bench.copyPlan(at: 23)
@@ -313,21 +317,23 @@ struct CopyPlanTests {
         guard let second = bench.newest(1)?.holders.last else { return #expect(Bool(false)) }
         var crashed = bench
         crashed.apply(
-            .exited(
-                job: Bench.id(1),
-                incarnation: Incarnation(rawValue: 1),
-                exit: .lost,
-                consumed: nil,
-                time: Bench.at(90)
+            .job(
+                .exited(
+                    job: Bench.id(1),
+                    incarnation: Incarnation(rawValue: 1),
+                    exit: .lost,
+                    consumed: nil,
+                    time: Bench.at(90)
+                )
             )
         )
         crashed.plan(at: 91)
         #expect(crashed.place(of: 1) == Bench.node(1))
-        bench.apply(.nodeLost(node: Bench.node(1), reason: "silent", time: Bench.at(90)))
+        bench.apply(.node(.nodeLost(node: Bench.node(1), reason: "silent", time: Bench.at(90))))
         var cordoned = bench
         bench.plan(at: 91)
         #expect(bench.place(of: 1) == second)
-        cordoned.apply(.cordon(node: second, by: Bench.user, time: Bench.at(91)))
+        cordoned.apply(.node(.cordon(node: second, by: Bench.user, time: Bench.at(91))))
         cordoned.plan(at: 92)
         #expect(cordoned.place(of: 1) != nil)
         #expect(cordoned.state.job(Bench.id(1))?.message.contains("fetches its checkpoint") == true)
@@ -337,7 +343,9 @@ struct CopyPlanTests {
 struct DrainPlanTests {
     private static func key(_ bench: inout Bench) {
         let secret = SecretBytes([UInt8](repeating: 1, count: 32))
-        bench.apply(.addCheckpointKey(CheckpointKey(number: 1, secret: secret, gossipKey: 1, time: Bench.at(0))))
+        bench.apply(
+            .trust(.addCheckpointKey(CheckpointKey(number: 1, secret: secret, gossipKey: 1, time: Bench.at(0))))
+        )
     }
 
     @Test("jobs leave a drained node a few at a time, as long as another node can take them")
@@ -349,7 +357,7 @@ struct DrainPlanTests {
         for number in 1...4 { bench.runningJob(number, on: 1) { $0.resources.memory = .gibibytes(1) } }
         bench.runningJob(5, on: 1) { $0.resources.memory = .gibibytes(3) }
         bench.runningJob(6, on: 1) { $0.checkpoint.recovery = .fail }
-        bench.apply(.drain(node: Bench.node(1), restartsJobs: false, by: Bench.user, time: Bench.at(5)))
+        bench.apply(.node(.drain(node: Bench.node(1), restartsJobs: false, by: Bench.user, time: Bench.at(5))))
         let plan = DrainPlan()
         #expect(plan.commands(bench.state, now: Bench.at(6)).isEmpty, "without a key no checkpoint leaves its node")
         Self.key(&bench)

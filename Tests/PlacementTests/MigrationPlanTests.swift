@@ -57,10 +57,10 @@ struct MigrationPlanTests {
 
     @Test func whatStandsInTheWayIsSaid() {
         var bench = Bench.threeNodes()
-        bench.apply(.cordon(node: Bench.node(2), by: Bench.user, time: Bench.at(3)))
+        bench.apply(.node(.cordon(node: Bench.node(2), by: Bench.user, time: Bench.at(3))))
         #expect(bench.move(1, to: "node2")?.reason == "Node node2 cannot take it: it is cordoned.")
         #expect(bench.move(1)?.to == Bench.node(3))
-        bench.apply(.cordon(node: Bench.node(3), by: Bench.user, time: Bench.at(3)))
+        bench.apply(.node(.cordon(node: Bench.node(3), by: Bench.user, time: Bench.at(3))))
         #expect(bench.move(1)?.reason == "No other node can take it: node2 is cordoned; node3 is cordoned.")
     }
 
@@ -80,7 +80,7 @@ struct MigrationPlanTests {
         var bench = Bench.threeNodes(jobs: 4)
         let plan = MigrationPlan()
         #expect(plan.commands(bench.state, now: Bench.at(2)).isEmpty)
-        bench.apply(.drain(node: Bench.node(1), restartsJobs: false, by: Bench.user, time: Bench.at(3)))
+        bench.apply(.node(.drain(node: Bench.node(1), restartsJobs: false, by: Bench.user, time: Bench.at(3))))
         for command in plan.commands(bench.state, now: Bench.at(3)) { bench.apply(command) }
         #expect(bench.state.liveJobs.count { $0.migration != nil } == 2)
         #expect(plan.commands(bench.state, now: Bench.at(4)).isEmpty, "two are on their way")
@@ -89,14 +89,14 @@ struct MigrationPlanTests {
         #expect(messages.prefix(2).allSatisfy { $0.hasSuffix(" prepares for it") })
         #expect(messages.suffix(2) == ["waits for its turn", "waits for its turn"])
         let late = plan.commands(bench.state, now: Bench.at(3) + Migration.preparationLimit + .seconds(1))
-        #expect(late.count { if case .abortMigration = $0 { true } else { false } } == 2)
+        #expect(late.count { if case .migration(.abortMigration) = $0 { true } else { false } } == 2)
     }
 
     @Test func movesThatBeginTogetherDoNotTakeTheSameRoom() {
         var bench = Bench.threeNodes(jobs: 2) { $0.resources.memory = .gibibytes(2) }
         bench.runningJob(3, on: 3) { $0.resources.memory = .gibibytes(4) }
         bench.runningJob(4, on: 2) { $0.resources.memory = .gibibytes(1) }
-        bench.apply(.drain(node: Bench.node(1), restartsJobs: false, by: Bench.user, time: Bench.at(3)))
+        bench.apply(.node(.drain(node: Bench.node(1), restartsJobs: false, by: Bench.user, time: Bench.at(3))))
         for command in MigrationPlan().commands(bench.state, now: Bench.at(3)) { bench.apply(command) }
         #expect(bench.state.liveJobs.count { $0.migration?.destination == Bench.node(2) } == 1)
         #expect(bench.state.liveJobs.count { $0.migration != nil } == 1)
@@ -104,7 +104,7 @@ struct MigrationPlanTests {
 
     @Test func nothingMovesBeforeAllNodesKnowHow() {
         var bench = Bench.threeNodes(speaks: 5)
-        bench.apply(.drain(node: Bench.node(1), restartsJobs: false, by: Bench.user, time: Bench.at(3)))
+        bench.apply(.node(.drain(node: Bench.node(1), restartsJobs: false, by: Bench.user, time: Bench.at(3))))
         #expect(MigrationPlan().commands(bench.state, now: Bench.at(3)).isEmpty)
     }
 }

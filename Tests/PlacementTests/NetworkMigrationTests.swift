@@ -25,27 +25,29 @@ struct NetworkMigrationTests {
         specification.network = .init()
         specification.checkpoint.tcpEstablished = true
         let nodes = (1...4).map { number in
-            Command.registerNode(
-                NodeRegistration(
-                    node: node(number),
-                    member: UInt64(number),
-                    site: SiteID(rawValue: "here"),
-                    address: "10.0.0.\(number):7420",
-                    vcpus: 4,
-                    memory: .gibibytes(4),
-                    network: networks[number],
-                    speaks: ClusterState.newestVersion,
-                    time: start
+            Command.node(
+                .registerNode(
+                    NodeRegistration(
+                        node: node(number),
+                        member: UInt64(number),
+                        site: SiteID(rawValue: "here"),
+                        address: "10.0.0.\(number):7420",
+                        vcpus: 4,
+                        memory: .gibibytes(4),
+                        network: networks[number],
+                        speaks: ClusterState.newestVersion,
+                        time: start
+                    )
                 )
             )
         }
         let user = UserID(rawValue: "ada")
         var state = ClusterState()
         for command in nodes + [
-            .submit(Submission(id: job, specification: specification, submitter: user, time: start)),
-            .assign(job: job, node: node(1), reason: "It fits.", time: start),
-            .begin(job: job, node: node(1), time: start, network: home),
-            .started(job: job, incarnation: Incarnation(rawValue: 1), time: start),
+            .job(.submit(Submission(id: job, specification: specification, submitter: user, time: start))),
+            .job(.assign(job: job, node: node(1), reason: "It fits.", time: start)),
+            .job(.begin(job: job, node: node(1), time: start, network: home)),
+            .job(.started(job: job, incarnation: Incarnation(rawValue: 1), time: start)),
         ] { if let refusal = state.apply(command).refusal { Issue.record("\(refusal)") } }
         return state
     }
@@ -75,8 +77,10 @@ struct NetworkMigrationTests {
     @Test func aDrainMovesItWhileItRuns() throws {
         var state = try Self.state()
         #expect(
-            state.apply(.drain(node: Self.node(1), restartsJobs: false, by: UserID(rawValue: "ada"), time: Self.start))
-                .refusal == nil
+            state.apply(
+                .node(.drain(node: Self.node(1), restartsJobs: false, by: UserID(rawValue: "ada"), time: Self.start))
+            )
+            .refusal == nil
         )
         let now = Self.start + .seconds(1)
         let commands = MigrationPlan().commands(state, now: now)

@@ -61,7 +61,7 @@ struct NetworkPlacementTests {
         #expect((1...3).map { bench.place(of: $0) } == [Bench.node(2), Bench.node(2), nil])
         let network = bench.state.node(Bench.node(2))?.network
         for number in 1...2 {
-            bench.apply(.begin(job: Bench.id(number), node: Bench.node(2), time: Bench.at(2), network: network))
+            bench.apply(.job(.begin(job: Bench.id(number), node: Bench.node(2), time: Bench.at(2), network: network)))
         }
         let full = bench.choice {
             $0.network = .init(); $0.constraints.nodes = [Bench.node(2)]
@@ -70,12 +70,14 @@ struct NetworkPlacementTests {
         #expect(full.refusals.contains { $0.description.contains("all addresses of its range 10.42.0.10-10.42.0.11") })
         // A job that has its address goes where that is, whatever else is free.
         bench.apply(
-            .exited(
-                job: Bench.id(1),
-                incarnation: Incarnation(rawValue: 1),
-                exit: .lost,
-                consumed: nil,
-                time: Bench.at(3)
+            .job(
+                .exited(
+                    job: Bench.id(1),
+                    incarnation: Incarnation(rawValue: 1),
+                    exit: .lost,
+                    consumed: nil,
+                    time: Bench.at(3)
+                )
             )
         )
         bench.plan(at: 4)

@@ -22,11 +22,11 @@ extension Bench {
             bytes: bytes,
             isLazy: isLazy
         )
-        apply(.beginMigration(order))
-        apply(.migrationPrepared(job: job, number: 1, time: Self.at(seconds + 1)))
-        apply(.handOver(job: job, number: 1, handover: handover, time: Self.at(seconds + 1.1)))
+        apply(.migration(.beginMigration(order)))
+        apply(.migration(.migrationPrepared(job: job, number: 1, time: Self.at(seconds + 1))))
+        apply(.migration(.handOver(job: job, number: 1, handover: handover, time: Self.at(seconds + 1.1))))
         let incarnation = state.job(job)?.incarnation ?? Incarnation(rawValue: 0)
-        apply(.started(job: job, incarnation: incarnation, time: Self.at(seconds + 1 + stoodStill)))
+        apply(.job(.started(job: job, incarnation: incarnation, time: Self.at(seconds + 1 + stoodStill))))
     }
 
     fileprivate func pause(of number: Int, _ size: ByteCount) -> PauseForecast.Pause {

@@ -44,7 +44,7 @@ struct PlanTests {
             bench.plan(at: 10)
             guard let job = bench.state.jobs.first(where: { $0.assignedNode != nil }) else { break }
             order.append(job.id)
-            bench.apply(.requestCancel(job: job.id, grace: .zero, by: Bench.user, time: Bench.at(11)))
+            bench.apply(.job(.requestCancel(job: job.id, grace: .zero, by: Bench.user, time: Bench.at(11))))
         }
         #expect(order == [4, 3, 2, 1].map(Bench.id))
     }
@@ -93,7 +93,7 @@ struct PlanTests {
         bench.node(1)
         bench.job(1)
         bench.plan()
-        bench.apply(.cordon(node: Bench.node(1), by: Bench.user, time: Bench.at(2)))
+        bench.apply(.node(.cordon(node: Bench.node(1), by: Bench.user, time: Bench.at(2))))
         bench.plan(at: 3)
         #expect(bench.place(of: 1) == nil)
         #expect(bench.state.job(Bench.id(1))?.message == "Waits for a node: node1 is cordoned.")
@@ -113,12 +113,14 @@ struct PlanTests {
         bench.plan()
         bench.run(1)
         bench.apply(
-            .exited(
-                job: Bench.id(1),
-                incarnation: Incarnation(rawValue: 1),
-                exit: .exited(code: 1),
-                consumed: nil,
-                time: Bench.at(10)
+            .job(
+                .exited(
+                    job: Bench.id(1),
+                    incarnation: Incarnation(rawValue: 1),
+                    exit: .exited(code: 1),
+                    consumed: nil,
+                    time: Bench.at(10)
+                )
             )
         )
         #expect(bench.plan(at: 69) == [])
@@ -131,7 +133,7 @@ struct PlanTests {
         for number in 1...8 { bench.job(number) }
         bench.plan()
         for number in 1...8 { bench.run(number) }
-        bench.apply(.nodeLost(node: Bench.node(1), reason: "no answer for 40 s", time: Bench.at(60)))
+        bench.apply(.node(.nodeLost(node: Bench.node(1), reason: "no answer for 40 s", time: Bench.at(60))))
         #expect(bench.plan(at: 61).count == 2)
         let places = (1...8).map { bench.place(of: $0) }
         #expect(!places.contains(nil) && !places.contains(Bench.node(1)))
@@ -142,7 +144,7 @@ struct PlanTests {
         for number in 1...2 { bench.node(number) }
         bench.runningJob(1, on: 2)
         bench.sealed(1, at: 50)
-        bench.apply(.nodeLost(node: Bench.node(2), reason: "no answer for 40 s", time: Bench.at(60)))
+        bench.apply(.node(.nodeLost(node: Bench.node(2), reason: "no answer for 40 s", time: Bench.at(60))))
         #expect(bench.plan(at: 61) == [], "what it waits for was told when the node was lost")
         #expect(bench.state.job(Bench.id(1))?.message.contains("so the job waits for that") == true)
         bench.node(2)
@@ -301,7 +303,7 @@ struct PlanTests {
             }
             for command in Placement.plan(bench.state, now: now) { bench.apply(command) }
             if source.below(4) == 0, let old = bench.state.liveJobs.first {
-                bench.apply(.requestCancel(job: old.id, grace: .zero, by: Bench.user, time: now))
+                bench.apply(.job(.requestCancel(job: old.id, grace: .zero, by: Bench.user, time: now)))
             }
         }
         #expect(compared > 10)
@@ -318,22 +320,24 @@ struct PlanTests {
             seconds += Double(source.below(20))
             let node = Bench.node(1 + source.below(6))
             switch source.below(8) {
-            case 0: _ = bench.state.apply(.cordon(node: node, by: Bench.user, time: Bench.at(seconds)))
-            case 1, 2: _ = bench.state.apply(.undrain(node: node, by: Bench.user, time: Bench.at(seconds)))
-            case 3: _ = bench.state.apply(.nodeLost(node: node, reason: "silent", time: Bench.at(seconds)))
+            case 0: _ = bench.state.apply(.node(.cordon(node: node, by: Bench.user, time: Bench.at(seconds))))
+            case 1, 2: _ = bench.state.apply(.node(.undrain(node: node, by: Bench.user, time: Bench.at(seconds))))
+            case 3: _ = bench.state.apply(.node(.nodeLost(node: node, reason: "silent", time: Bench.at(seconds))))
             case 4: bench.node(1 + source.below(6)) { source.node(&$0) }
             default: bench.job(number, at: seconds) { source.job(&$0) }
             }
             let suspects: Set<NodeID> = source.below(3) == 0 ? [Bench.node(1 + source.below(6))] : []
             let plan = bench.plan(suspects: suspects, at: seconds)
             #expect(bench.plan(suspects: suspects, at: seconds) == [], "seed \(seed), step \(number)")
-            for case .assign(let job, let node, let reason, _) in plan {
+            for case .job(.assign(let job, let node, let reason, _)) in plan {
                 #expect(!suspects.contains(node) && reason.hasSuffix("."), "seed \(seed): \(job) \(reason)")
             }
             if source.below(2) == 0,
                 let job = bench.state.liveJobs.first(where: { $0.state == .queued && $0.assignedNode != nil })
             {
-                _ = bench.state.apply(.begin(job: job.id, node: job.assignedNode ?? node, time: Bench.at(seconds)))
+                _ = bench.state.apply(
+                    .job(.begin(job: job.id, node: job.assignedNode ?? node, time: Bench.at(seconds)))
+                )
             }
         }
     }

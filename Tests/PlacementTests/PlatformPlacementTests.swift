@@ -24,8 +24,8 @@ extension Bench {
     fileprivate static func with(kind: Int) -> Bench {
         var bench = Bench()
         bench.node(1, kind: kind)
-        let secret = SecretBytes([UInt8](repeating: 7, count: ClusterState.checkpointKeyByteCount))
-        bench.apply(.addCheckpointKey(CheckpointKey(number: 1, secret: secret, gossipKey: 1, time: at(0))))
+        let secret = SecretBytes([UInt8](repeating: 7, count: CheckpointKeys.byteCount))
+        bench.apply(.trust(.addCheckpointKey(CheckpointKey(number: 1, secret: secret, gossipKey: 1, time: at(0)))))
         return bench
     }
 
@@ -34,9 +34,11 @@ extension Bench {
         runningJob(number, on: 2, change)
         sealed(number, at: 50)
         let generation = CheckpointGeneration(rawValue: 1)
-        apply(.placeCopies(job: Self.id(number), generation: generation, nodes: [Self.node(1)], time: Self.at(52)))
-        apply(.copyHeld(job: Self.id(number), generation: generation, node: Self.node(1), time: Self.at(53)))
-        apply(.nodeLost(node: Self.node(2), reason: "silent", time: Self.at(100)))
+        apply(
+            .copy(.placeCopies(job: Self.id(number), generation: generation, nodes: [Self.node(1)], time: Self.at(52)))
+        )
+        apply(.copy(.copyHeld(job: Self.id(number), generation: generation, node: Self.node(1), time: Self.at(53))))
+        apply(.node(.nodeLost(node: Self.node(2), reason: "silent", time: Self.at(100))))
     }
 
     fileprivate func move(_ number: Int, to wish: String = "") -> MigrationPlan.Choice {
@@ -62,7 +64,7 @@ struct PlatformPlacementTests {
         bench.runningJob(2, on: 2)
         #expect(bench.move(2).to == Bench.node(1))
         // A drain says why, and stops nobody for nothing.
-        bench.apply(.drain(node: Bench.node(1), restartsJobs: false, by: Bench.user, time: Bench.at(10)))
+        bench.apply(.node(.drain(node: Bench.node(1), restartsJobs: false, by: Bench.user, time: Bench.at(10))))
         #expect(MigrationPlan().commands(bench.state, now: Bench.at(20)).isEmpty)
         #expect(DrainPlan().commands(bench.state, now: Bench.at(20)).isEmpty)
         let job = bench.state.job(Bench.id(1))
@@ -134,7 +136,7 @@ struct PlatformPlacementTests {
             bench.fetchAll(at: 12)
         }
         // A copy that must be fetched from there for a restore is better than none.
-        bench.apply(.drain(node: Bench.node(3), restartsJobs: false, by: Bench.user, time: Bench.at(30)))
+        bench.apply(.node(.drain(node: Bench.node(3), restartsJobs: false, by: Bench.user, time: Bench.at(30))))
         bench.sealed(1, at: 40)
         bench.copyPlan(at: 41)
         #expect(bench.newest(1)?.wantedCopies.count == 1)
@@ -148,7 +150,7 @@ struct PlatformPlacementTests {
         bench.orphan(1)
         bench.plan(at: 101)
         #expect(bench.place(of: 1) == Bench.node(3), "the copy is fetched from node 1")
-        other.apply(.cordon(node: Bench.node(3), by: Bench.user, time: Bench.at(2)))
+        other.apply(.node(.cordon(node: Bench.node(3), by: Bench.user, time: Bench.at(2))))
         other.orphan(1)
         other.plan(at: 101)
         #expect(other.place(of: 1) == Bench.node(1))
@@ -170,8 +172,10 @@ struct PlatformPlacementTests {
         #expect(waiting?.message.contains("Add one that can, bring node2 back, or begin the job anew") == true)
         #expect(bench.plan(at: 9_000).isEmpty, "the same is said once")
         bench.apply(
-            .nodeLeft(
-                NodeDeparture(node: Bench.node(2), by: Bench.user, abandonsCheckpoints: true, time: Bench.at(9_001))
+            .node(
+                .nodeLeft(
+                    NodeDeparture(node: Bench.node(2), by: Bench.user, abandonsCheckpoints: true, time: Bench.at(9_001))
+                )
             )
         )
         bench.plan(at: 9_002)
@@ -187,7 +191,9 @@ struct PlatformPlacementTests {
         #expect(bench.plan(at: 99_000).isEmpty, "the same is said once")
         // Who owns the job may decide otherwise.
         bench.apply(
-            .requestRestore(job: Bench.id(1), generation: .beginning, by: Bench.user, time: Bench.at(99_001))
+            .checkpoint(
+                .requestRestore(job: Bench.id(1), generation: .beginning, by: Bench.user, time: Bench.at(99_001))
+            )
         )
         bench.plan(at: 99_002)
         #expect(bench.place(of: 1) == Bench.node(1))

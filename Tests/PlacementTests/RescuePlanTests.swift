@@ -82,7 +82,7 @@ struct RescuePlanTests {
         bench.dueJob(1, on: 1, work: 1000, within: 400)
         var calm = bench
         bench.dueJob(2, on: 1, work: 1000, within: 400)
-        calm.apply(.requestCancel(job: Bench.id(1), grace: .zero, by: Bench.user, time: Bench.at(3)))
+        calm.apply(.job(.requestCancel(job: Bench.id(1), grace: .zero, by: Bench.user, time: Bench.at(3))))
         var plan = RescuePlan()
         #expect(plan.steps(bench.state, now: Bench.at(100)).isEmpty)
         #expect(plan.steps(calm.state, now: Bench.at(103)).isEmpty)
@@ -151,7 +151,11 @@ struct RescuePlanTests {
         }
         for command in RescuePlan.commands(bench.rescue(), now: Bench.at(106)) { bench.apply(command) }
         #expect(bench.rescue(at: 107).isEmpty, "it is on its way")
-        bench.apply(.abortMigration(job: Bench.id(1), number: 1, reason: "No.", declinedBy: first, time: Bench.at(108)))
+        bench.apply(
+            .migration(
+                .abortMigration(job: Bench.id(1), number: 1, reason: "No.", declinedBy: first, time: Bench.at(108))
+            )
+        )
         #expect(bench.rescue(at: 105).isEmpty)
         let again = bench.rescue(at: 114).first?.way
         #expect(again != nil && again != .move(to: first))

@@ -19,7 +19,7 @@ struct SpacePlanTests {
 
     private static func released(_ commands: [Command]) -> [(job: JobID, generation: UInt32)] {
         commands.compactMap {
-            guard case .releaseCheckpoint(let release) = $0 else { return nil }
+            guard case .checkpoint(.releaseCheckpoint(let release)) = $0 else { return nil }
             return (release.job, release.generation.rawValue)
         }
     }
@@ -72,6 +72,6 @@ struct SpacePlanTests {
             time: Bench.at(61)
         )
         var state = bench.state
-        #expect(state.apply(.releaseCheckpoint(needed)).refusal?.code == .conflict)
+        #expect(state.apply(.checkpoint(.releaseCheckpoint(needed))).refusal?.code == .conflict)
     }
 }

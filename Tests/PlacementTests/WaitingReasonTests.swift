@@ -6,7 +6,7 @@ import Testing
 /// A job that waits says why, with the numbers that decide, and says it once.
 struct WaitingReasonTests {
     private static func messages(_ commands: [Command]) -> [String] {
-        commands.compactMap { if case .waiting(_, let reason, _) = $0 { reason } else { nil } }
+        commands.compactMap { if case .job(.waiting(_, let reason, _)) = $0 { reason } else { nil } }
     }
 
     @Test func aJobThatIsTooLargeNamesTheLargestNode() {
@@ -51,12 +51,14 @@ struct WaitingReasonTests {
         for node in [Bench.node(1), Bench.node(2)] {
             for number in (1...14).filter({ places[$0 - 1] == node }).prefix(3) {
                 bench.apply(
-                    .exited(
-                        job: Bench.id(number),
-                        incarnation: Incarnation(rawValue: 1),
-                        exit: .exited(code: 0),
-                        consumed: nil,
-                        time: Bench.at(4)
+                    .job(
+                        .exited(
+                            job: Bench.id(number),
+                            incarnation: Incarnation(rawValue: 1),
+                            exit: .exited(code: 0),
+                            consumed: nil,
+                            time: Bench.at(4)
+                        )
                     )
                 )
                 #expect(bench.plan(at: 4) == [])
@@ -65,10 +67,10 @@ struct WaitingReasonTests {
         }
         // A node that says it in its own words gets no answer.
         let own = "Waits for memory: it asks for 8 GiB, and 4 GiB of 8 GiB are promised to other jobs."
-        bench.apply(.waiting(job: Bench.id(15), reason: own, time: Bench.at(5)))
+        bench.apply(.job(.waiting(job: Bench.id(15), reason: own, time: Bench.at(5))))
         #expect(bench.plan(at: 6) == [])
         // Another reason is told, once.
-        for number in 1...2 { bench.apply(.cordon(node: Bench.node(number), by: Bench.user, time: Bench.at(7))) }
+        for number in 1...2 { bench.apply(.node(.cordon(node: Bench.node(number), by: Bench.user, time: Bench.at(7)))) }
         #expect(Self.messages(bench.plan(at: 8)).first?.hasPrefix("Waits for a node: all 2 are cordoned.") == true)
         #expect(bench.plan(at: 9) == [])
     }
@@ -88,7 +90,9 @@ struct WaitingReasonTests {
         var bench = Bench()
         bench.node(1)
         bench.job(1)
-        bench.apply(.requestResize(Resize(job: Bench.id(1), allocation: .pin(64), by: Bench.user, time: Bench.at(0))))
+        bench.apply(
+            .job(.requestResize(Resize(job: Bench.id(1), allocation: .pin(64), by: Bench.user, time: Bench.at(0))))
+        )
         #expect(
             Self.messages(bench.plan())
                 == ["Waits for vCPUs: it needs 64.00; node1 has 4.00. Ask for less, or add a node that has more."]

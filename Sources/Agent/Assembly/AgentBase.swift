@@ -53,7 +53,9 @@ struct AgentBase: Sendable {
         await replica.listen { [hub] jobs in hub.publish(jobs) }
         directory.lineage = await replica.lineage
         guard isAlone else { return }
-        if await replica.state.limits != settings.limits { try await replica.propose(.configure(settings.limits)) }
+        if await replica.state.limits != settings.limits {
+            try await replica.propose(.job(.configure(settings.limits)))
+        }
         let steps = try CheckpointKeyDuty.steps(await replica.state, at: now()) { try SecureRandom.bytes($0) }
         for case .propose(let command, let notice, let metadata) in steps {
             if try await replica.propose(command).acceptance != nil, let notice {

@@ -102,12 +102,12 @@ extension ClusterSimulation {
         case (.read, _): return agent.requestRead(for: .reader(number, attempt: attempt, key: pending.key))
         case (.submit, _):
             let isMarked = pending.attempts == 1 || !options.bugs.contains(.dropsIdempotencyKey)
-            command = .submit(submission(of: pending.key, time: time, isMarked: isMarked))
+            command = .job(.submit(submission(of: pending.key, time: time, isMarked: isMarked)))
         case (.write(let value), let job?):
             let pin = Resize.Allocation.pin(VCPUCount(Double(value) / 100))
-            command = .requestResize(Resize(job: job, allocation: pin, by: Self.user, time: time))
+            command = .job(.requestResize(Resize(job: job, allocation: pin, by: Self.user, time: time)))
         case (.cancel, let job?):
-            command = .requestCancel(job: job, grace: .zero, by: Self.user, time: time)
+            command = .job(.requestCancel(job: job, grace: .zero, by: Self.user, time: time))
         case (.write, nil), (.cancel, nil): return
         }
         agent.propose(values.proposal(of: command, padding: draw(0..<200)), for: .client(number, attempt: attempt))

@@ -124,7 +124,7 @@ extension ClusterSimulation {
         guard !raft.membership.isJoint, others.count > raft.membership.voters.count / 2 else { return }
         agent.excluded = agents[revoked].member
         let subject = Revocation.Subject.identity(agents[revoked].identity)
-        agent.propose(.revoke(Revocation(subject, by: Self.user, time: agent.wall)), as: "revoke \(revoked)")
+        agent.propose(.trust(.revoke(Revocation(subject, by: Self.user, time: agent.wall))), as: "revoke \(revoked)")
     }
 
     private func crash(_ number: Int, losesPower: Bool, down: Range<Int>) {

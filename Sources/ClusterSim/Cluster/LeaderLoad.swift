@@ -19,7 +19,7 @@ package struct LeaderLoad: Sendable {
         var state = ClusterState()
         var limits = state.limits
         limits.liveJobs = max(limits.liveJobs, jobs)
-        guard state.apply(.configure(limits)).refusal == nil else { return nil }
+        guard state.apply(.job(.configure(limits))).refusal == nil else { return nil }
         for number in 0..<nodes {
             let registration = NodeRegistration(
                 node: NodeID(rawValue: "node-\(number)"),
@@ -30,7 +30,7 @@ package struct LeaderLoad: Sendable {
                 memory: .gibibytes(8),
                 time: start
             )
-            guard state.apply(.registerNode(registration)).refusal == nil else { return nil }
+            guard state.apply(.node(.registerNode(registration))).refusal == nil else { return nil }
         }
         for number in 0..<jobs {
             var job = JobSpecification(name: "job-\(number)", kind: .batch, image: .rootFolder(path: "/r"))
@@ -44,7 +44,7 @@ package struct LeaderLoad: Sendable {
                 submitter: UserID(rawValue: "someone"),
                 time: start
             )
-            guard state.apply(.submit(submission)).refusal == nil else { return nil }
+            guard state.apply(.job(.submit(submission))).refusal == nil else { return nil }
         }
         self.state = state
         members = (0..<nodes).map { number in

@@ -124,7 +124,7 @@ extension ClusterSimulation {
     private func write(until end: Int64, _ condition: () -> Bool) -> Bool {
         while now < end {
             for agent in agents where agent.raft?.isLeader == true {
-                agent.propose(values.proposal(of: .note([]), padding: 100), for: .nobody)
+                agent.propose(values.proposal(of: .job(.note([])), padding: 100), for: .nobody)
                 agent.drain()
             }
             // A client whose write failed tries again soon.

@@ -71,7 +71,7 @@ extension SimulatedAgent {
             memory: .gibibytes(8),
             time: wall
         )
-        propose(.registerNode(registration), as: "register")
+        propose(.node(.registerNode(registration)), as: "register")
     }
 
     /// Brings the containers to what the applied state says.
@@ -106,12 +106,12 @@ extension SimulatedAgent {
             guard job.assignedNode == node, mayRun, until.map({ $0 <= wall }) ?? true,
                 !containers.contains(where: { $0.job == job.id && !$0.isGone && !$0.isForgotten })
             else { return }
-            propose(.begin(job: job.id, node: node, time: wall), as: what + "begin")
+            propose(.job(.begin(job: job.id, node: node, time: wall)), as: what + "begin")
         case .start, .restore:
             guard job.node == node else { return }
             if let own {
                 if own.phase == .running {
-                    propose(.started(job: job.id, incarnation: job.incarnation, time: wall), as: what + "started")
+                    propose(.job(.started(job: job.id, incarnation: job.incarnation, time: wall)), as: what + "started")
                 } else if let exit = own.exit {
                     report(exit, of: job)
                 }
@@ -135,7 +135,9 @@ extension SimulatedAgent {
 
     private func report(_ exit: ContainerExit, of job: JobRecord) {
         propose(
-            .exited(job: job.id, incarnation: job.incarnation, exit: exit, consumed: .milliseconds(10), time: wall),
+            .job(
+                .exited(job: job.id, incarnation: job.incarnation, exit: exit, consumed: .milliseconds(10), time: wall)
+            ),
             as: "\(job.id) \(job.incarnation) exited"
         )
     }

@@ -12,7 +12,7 @@ extension SimulatedAgent {
         for record in machine.state.nodes where record.state.isLive && mayDeclareLost(record.node, by: liveness) {
             world.statistics.lost += 1
             proposeHere(
-                .nodeLost(node: record.node, reason: "It did not answer.", time: wall),
+                .node(.nodeLost(node: record.node, reason: "It did not answer.", time: wall)),
                 as: "lost \(record.node)"
             )
             world.noteDeclaringLost(record.node, by: number)
@@ -20,9 +20,9 @@ extension SimulatedAgent {
         if bugs.contains(.takesJobsOfSilentNode) { takeJobs(of: suspects) }
         for command in Placement.plan(machine.state, suspects: suspects, now: wall) {
             switch command {
-            case .assign(let job, _, _, _): proposeHere(command, as: "\(job) assign")
-            case .unassign(let job, _, _): proposeHere(command, as: "\(job) unassign")
-            case .waiting(let job, _, _): proposeHere(command, as: "\(job) waiting")
+            case .job(.assign(let job, _, _, _)): proposeHere(command, as: "\(job) assign")
+            case .job(.unassign(let job, _, _)): proposeHere(command, as: "\(job) unassign")
+            case .job(.waiting(let job, _, _)): proposeHere(command, as: "\(job) waiting")
             default: world.checkers.report("placement: proposes \(command)")
             }
         }
@@ -36,12 +36,14 @@ extension SimulatedAgent {
 
     private func takeJobs(of silent: Set<NodeID>) {
         for job in machine.state.liveJobs where job.state.mayHaveContainer && job.node.map(silent.contains) ?? false {
-            let command = Command.exited(
-                job: job.id,
-                incarnation: job.incarnation,
-                exit: .lost,
-                consumed: nil,
-                time: wall
+            let command = Command.job(
+                .exited(
+                    job: job.id,
+                    incarnation: job.incarnation,
+                    exit: .lost,
+                    consumed: nil,
+                    time: wall
+                )
             )
             proposeHere(command, as: "\(job.id) \(job.incarnation) taken")
         }

@@ -294,11 +294,11 @@ final class SimulatedAgent {
             machine.applied = entry.index
             var outcome: Outcome?
             if case .proposal(let bytes) = entry.payload, var command = world.values.command(bytes) {
-                if bugs.contains(.readsClockWhileApplying), case .started(let job, let incarnation, _) = command {
-                    command = .started(job: job, incarnation: incarnation, time: clock.wall(at: world.now))
+                if bugs.contains(.readsClockWhileApplying), case .job(.started(let job, let incarnation, _)) = command {
+                    command = .job(.started(job: job, incarnation: incarnation, time: clock.wall(at: world.now)))
                 }
                 outcome = machine.state.apply(command)
-                if case .nodeLost(node, _, _) = command, outcome?.acceptance != nil { authority.withdraw() }
+                if case .node(.nodeLost(node, _, _)) = command, outcome?.acceptance != nil { authority.withdraw() }
             }
             world.checkers.noteApplied(entry, outcome: outcome, state: machine.state, by: number)
             world.mix(entry.index &+ machine.state.lastDecision << 32)
@@ -350,6 +350,9 @@ final class SimulatedAgent {
     /// Puts a command into the log, here or through the leader.
     func propose(_ bytes: [UInt8], for asker: Asker) {
         guard isUp else { return }
+        if let objection = world.values.command(bytes).flatMap(machine.state.objection) {
+            return answer(asker, .outcome(.refused(objection)))
+        }
         if raft?.isLeader == true {
             guard let receipt = try? self.raft?.propose([bytes], now: now),
                 case .appended(let term, let range) = receipt
@@ -365,7 +368,7 @@ final class SimulatedAgent {
     }
 
     private func acknowledgeEarly(_ bytes: [UInt8], to asker: Asker) -> Bool {
-        guard let command = world.values.command(bytes), case .submit = command else { return false }
+        guard let command = world.values.command(bytes), case .job(.submit) = command else { return false }
         var state = machine.state
         answer(asker, .outcome(state.apply(command)))
         return true

@@ -52,7 +52,7 @@ extension MigrationSimulation {
                 machines[machine].kill(incarnation)
                 continue
             }
-            propose(machine, .adopted(job: Self.job, incarnation: incarnation, time: now), .ordinary)
+            propose(machine, .job(.adopted(job: Self.job, incarnation: incarnation, time: now)), .ordinary)
         }
         if machines[machine].agent?.source == nil {
             machines[machine].mark = nil
@@ -168,7 +168,9 @@ extension MigrationSimulation {
                 if machines[machine].agent?.steps.contains(step) != true { machines[machine].agent?.steps.append(step) }
                 return
             }
-            let drained = Command.migrationDrained(job: Self.job, number: migration.number, sent: .zero, time: now)
+            let drained = Command.migration(
+                .migrationDrained(job: Self.job, number: migration.number, sent: .zero, time: now)
+            )
             propose(machine, drained, .ordinary)
         case .hold: break
         }
@@ -178,7 +180,9 @@ extension MigrationSimulation {
     private mutating func ordinary(_ machine: Int, _ record: JobRecord) {
         let node = machines[machine].node
         for incarnation in machines[machine].agent?.ended ?? [] {
-            let exited = Command.exited(job: Self.job, incarnation: incarnation, exit: .lost, consumed: nil, time: now)
+            let exited = Command.job(
+                .exited(job: Self.job, incarnation: incarnation, exit: .lost, consumed: nil, time: now)
+            )
             propose(machine, exited, .exit(incarnation))
         }
         guard machines[machine].agent?.ended.isEmpty == true, machines[machine].agent?.isReporting == false else {
@@ -192,11 +196,11 @@ extension MigrationSimulation {
         let mayRun = machines[machine].mayRun(at: clock)
         switch record.task {
         case .wait where record.assignedNode == node && mayRun:
-            propose(machine, .begin(job: Self.job, node: node, time: now), .ordinary)
+            propose(machine, .job(.begin(job: Self.job, node: node, time: now)), .ordinary)
         case .start(let incarnation), .restore(let incarnation, _):
             let step = SimulatedStep.start(incarnation)
             if record.node == node, machines[machine].container(incarnation) != nil {
-                return propose(machine, .adopted(job: Self.job, incarnation: incarnation, time: now), .ordinary)
+                return propose(machine, .job(.adopted(job: Self.job, incarnation: incarnation, time: now)), .ordinary)
             }
             guard record.node == node, machines[machine].containers.isEmpty,
                 machines[machine].agent?.steps.contains(step) != true
@@ -204,10 +208,12 @@ extension MigrationSimulation {
             machines[machine].agent?.steps.append(step)
         case .run(let incarnation), .stop(let incarnation, _), .checkpoint(let incarnation, _):
             guard record.node == node, machines[machine].container(incarnation) == nil else { return }
-            let exited = Command.exited(job: Self.job, incarnation: incarnation, exit: .lost, consumed: nil, time: now)
+            let exited = Command.job(
+                .exited(job: Self.job, incarnation: incarnation, exit: .lost, consumed: nil, time: now)
+            )
             propose(machine, exited, .ordinary)
         case .receive(let incarnation) where record.node == node && machines[machine].container(incarnation) != nil:
-            propose(machine, .adopted(job: Self.job, incarnation: incarnation, time: now), .ordinary)
+            propose(machine, .job(.adopted(job: Self.job, incarnation: incarnation, time: now)), .ordinary)
         case .wait, .receive, .none: break
         }
     }
@@ -254,17 +260,21 @@ extension MigrationSimulation {
                 bytes: .mebibytes(64),
                 isLazy: request.isLazy
             )
-            let command = Command.handOver(job: Self.job, number: request.number, handover: handover, time: now)
+            let command = Command.migration(
+                .handOver(job: Self.job, number: request.number, handover: handover, time: now)
+            )
             propose(machine, command, .handOver)
         case .settle:
-            propose(machine, .adopted(job: Self.job, incarnation: request.incarnation, time: now), .settle)
+            propose(machine, .job(.adopted(job: Self.job, incarnation: request.incarnation, time: now)), .settle)
         case .giveUp(let reason):
-            let abort = Command.abortMigration(
-                job: Self.job,
-                number: request.number,
-                reason: reason,
-                declinedBy: nil,
-                time: now
+            let abort = Command.migration(
+                .abortMigration(
+                    job: Self.job,
+                    number: request.number,
+                    reason: reason,
+                    declinedBy: nil,
+                    time: now
+                )
             )
             propose(machine, abort, .giveUp)
         case .cancelDump:
@@ -304,9 +314,9 @@ extension MigrationSimulation {
             machines[machine].agent?.steps.append(.destination(.cleanUp))
         case .announce:
             guard let incarnation = machines[machine].agent?.destinationIncarnation else { return }
-            propose(machine, .started(job: Self.job, incarnation: incarnation, time: now), .announce)
+            propose(machine, .job(.started(job: Self.job, incarnation: incarnation, time: now)), .announce)
         case .conclude:
-            let drained = Command.migrationDrained(job: Self.job, number: number, sent: .zero, time: now)
+            let drained = Command.migration(.migrationDrained(job: Self.job, number: number, sent: .zero, time: now))
             propose(machine, drained, .conclude)
         case .tell(let reason):
             let isHandedOver = record?.migration?.number == number && record?.migration?.isHandedOver == true
@@ -317,15 +327,17 @@ extension MigrationSimulation {
             {
                 return propose(
                     machine,
-                    .exited(job: Self.job, incarnation: incarnation, exit: .lost, consumed: nil, time: now),
+                    .job(.exited(job: Self.job, incarnation: incarnation, exit: .lost, consumed: nil, time: now)),
                     .tell
                 )
             }
             propose(
                 machine,
                 isHandedOver
-                    ? .migrationFailed(job: Self.job, number: number, reason: reason, time: now)
-                    : .abortMigration(job: Self.job, number: number, reason: reason, declinedBy: node, time: now),
+                    ? .migration(.migrationFailed(job: Self.job, number: number, reason: reason, time: now))
+                    : .migration(
+                        .abortMigration(job: Self.job, number: number, reason: reason, declinedBy: node, time: now)
+                    ),
                 .tell
             )
         case .hangUp:

@@ -21,8 +21,10 @@ extension MigrationSimulation {
             propose(
                 machine,
                 fails
-                    ? .abortMigration(job: Self.job, number: number, reason: "No room.", declinedBy: node, time: now)
-                    : .migrationPrepared(job: Self.job, number: number, time: now),
+                    ? .migration(
+                        .abortMigration(job: Self.job, number: number, reason: "No room.", declinedBy: node, time: now)
+                    )
+                    : .migration(.migrationPrepared(job: Self.job, number: number, time: now)),
                 .ordinary
             )
         case .kill(let incarnation): machines[machine].kill(incarnation)
@@ -33,7 +35,7 @@ extension MigrationSimulation {
             guard machines[machine].mayRun(at: clock), machines[machine].containers.isEmpty, task == .start(incarnation)
             else { return }
             machines[machine].containers.append(.init(incarnation: incarnation))
-            propose(machine, .started(job: Self.job, incarnation: incarnation, time: now), .ordinary)
+            propose(machine, .job(.started(job: Self.job, incarnation: incarnation, time: now)), .ordinary)
         }
         reconcile(machine)
     }
@@ -226,12 +228,14 @@ extension MigrationSimulation {
             case .released: tellSource(machine, .released)
             case .undecided:
                 // Refused although the move goes on: nothing will be accepted of it after it is given up.
-                let abort = Command.abortMigration(
-                    job: Self.job,
-                    number: request.number,
-                    reason: "It was refused.",
-                    declinedBy: nil,
-                    time: now
+                let abort = Command.migration(
+                    .abortMigration(
+                        job: Self.job,
+                        number: request.number,
+                        reason: "It was refused.",
+                        declinedBy: nil,
+                        time: now
+                    )
                 )
                 propose(machine, abort, proposal.purpose)
             }
@@ -244,7 +248,9 @@ extension MigrationSimulation {
             let number = machines[machine].agent?.destinationMove ?? 0
             if let migration = record.migration, migration.number == number, migration.phase == .handedOver {
                 // It was handed over between the failure and its news.
-                let failed = Command.migrationFailed(job: Self.job, number: number, reason: "It broke", time: now)
+                let failed = Command.migration(
+                    .migrationFailed(job: Self.job, number: number, reason: "It broke", time: now)
+                )
                 propose(machine, failed, .tell)
             } else {
                 tellDestination(machine, .accepted)

@@ -145,7 +145,7 @@ package struct MigrationSimulation {
         for machine in machines.indices { commit(registration(machine)) }
         let specification = JobSpecification(name: "job", kind: .batch, image: .rootFolder(path: "/r"))
         let user = UserID(rawValue: "ada")
-        commit(.submit(Submission(id: Self.job, specification: specification, submitter: user, time: now)))
+        commit(.job(.submit(Submission(id: Self.job, specification: specification, submitter: user, time: now))))
         for machine in machines.indices {
             machines[machine].lease = Self.leaseTime
             startAgent(machine)
@@ -153,15 +153,17 @@ package struct MigrationSimulation {
     }
 
     func registration(_ machine: Int) -> Command {
-        .registerNode(
-            NodeRegistration(
-                node: machines[machine].node,
-                member: machines[machine].member,
-                site: SiteID(rawValue: "s"),
-                address: "10.0.0.\(machine):7420",
-                vcpus: 4,
-                memory: .gibibytes(4),
-                time: now
+        .node(
+            .registerNode(
+                NodeRegistration(
+                    node: machines[machine].node,
+                    member: machines[machine].member,
+                    site: SiteID(rawValue: "s"),
+                    address: "10.0.0.\(machine):7420",
+                    vcpus: 4,
+                    memory: .gibibytes(4),
+                    time: now
+                )
             )
         )
     }
@@ -169,6 +171,7 @@ package struct MigrationSimulation {
     /// Puts a command into the log.
     @discardableResult
     mutating func commit(_ command: Command) -> Outcome {
+        if let objection = truth.objection(to: command) { return .refused(objection) }
         let before = record?.migration
         log.append(command)
         let outcome = truth.apply(command)
@@ -227,7 +230,7 @@ package struct MigrationSimulation {
             let record = truth.node(machines[machine].node)
             if record?.state == .active, clock - contacts[machine] > lossTime {
                 tell("node \(machines[machine].node) is declared lost")
-                commit(.nodeLost(node: machines[machine].node, reason: "silent", time: now))
+                commit(.node(.nodeLost(node: machines[machine].node, reason: "silent", time: now)))
             } else if record?.state == .lost, machines[machine].isReached, machines[machine].agent != nil,
                 clock >= machines[machine].lease
             {
@@ -238,7 +241,7 @@ package struct MigrationSimulation {
         if record.state == .queued, record.notBefore.map({ $0 <= now }) ?? true {
             let node = machines[below(3)].node
             if record.assignedNode.map({ truth.node($0)?.state != .active }) ?? true {
-                commit(.assign(job: Self.job, node: node, reason: "It fits.", time: now))
+                commit(.job(.assign(job: Self.job, node: node, reason: "It fits.", time: now)))
             }
         }
         if record.state == .running, record.migration == nil, !isCalm, chance(60) {
@@ -249,17 +252,19 @@ package struct MigrationSimulation {
                 reason: "Somebody asked.",
                 time: now
             )
-            if commit(.beginMigration(order)).acceptance != nil { tell("moves to \(order.to)") }
+            if commit(.migration(.beginMigration(order))).acceptance != nil { tell("moves to \(order.to)") }
         }
         if let migration = record.migration, !migration.isHandedOver, chance(isCalm || !hasFaults ? 0 : 8) {
             tell("the leader gives the move up")
             commit(
-                .abortMigration(
-                    job: Self.job,
-                    number: migration.number,
-                    reason: "It took too long.",
-                    declinedBy: nil,
-                    time: now
+                .migration(
+                    .abortMigration(
+                        job: Self.job,
+                        number: migration.number,
+                        reason: "It took too long.",
+                        declinedBy: nil,
+                        time: now
+                    )
                 )
             )
         }
@@ -350,10 +355,10 @@ package struct MigrationSimulation {
         guard let migration, let next = migration.next else { return }
         switch command {
         // Of that mistake it is the lesser evil.
-        case .migrationFailed where ranInVain.contains(next) && mistake != .forgetsToCleanUp:
+        case .migration(.migrationFailed) where ranInVain.contains(next) && mistake != .forgetsToCleanUp:
             report.violation =
                 "the job goes back to \(migration.source) although \(next) has run on \(migration.destination)"
-        case .migrationDrained:
+        case .migration(.migrationDrained):
             let isMissing = machines.contains { machine in
                 machine.containers.contains { $0.incarnation == next && $0.lacksMemoryOf != nil }
             }

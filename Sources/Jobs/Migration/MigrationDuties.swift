@@ -34,13 +34,13 @@ struct RescueDuty: LeaderDuty {
         let steps = plan.steps(view.state, suspects: view.suspects, now: view.now)
         return RescuePlan.commands(steps, now: view.now).map { command in
             switch command {
-            case .beginMigration(let order):
+            case .migration(.beginMigration(let order)):
                 .propose(
                     command,
                     notice: "deadline.rescue.moved",
                     metadata: ["job": "\(order.job)", "to": "\(order.to)"]
                 )
-            case .preempt(let job, let other, _, _):
+            case .migration(.preempt(let job, let other, _, _)):
                 .propose(command, notice: "deadline.rescue.preempted", metadata: ["job": "\(job)", "for": "\(other)"])
             default: .propose(command)
             }

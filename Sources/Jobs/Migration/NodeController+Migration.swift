@@ -40,7 +40,7 @@ extension NodeController {
                     if status.exit == nil { end(status.key, grace: .zero) }
                 } else if status.exit == nil {
                     // An agent before this one made it and could not tell.
-                    let started = Command.started(job: record.id, incarnation: incarnation, time: now())
+                    let started = Command.job(.started(job: record.id, incarnation: incarnation, time: now()))
                     operate(.report, on: record.id) { [self] in await report([started]) }
                 }
             } else if fence.mayRun {
@@ -54,7 +54,7 @@ extension NodeController {
             let sent = arrivedBytes.removeValue(forKey: record.id) ?? migration.handover?.bytes ?? .zero
             operate(.report, on: record.id) { [self] in
                 await report([
-                    .migrationDrained(job: record.id, number: migration.number, sent: sent, time: now())
+                    .migration(.migrationDrained(job: record.id, number: migration.number, sent: sent, time: now()))
                 ])
             }
             return true
@@ -157,16 +157,20 @@ extension NodeController {
     private nonisolated func voice(of key: ContainerKey, move number: UInt64) -> MigrationSourceShell.Voice {
         MigrationSourceShell.Voice(
             handOver: { [self] handover in
-                let command = Command.handOver(job: key.job, number: number, handover: handover, time: now())
+                let command = Command.migration(
+                    .handOver(job: key.job, number: number, handover: handover, time: now())
+                )
                 return await judge([command], key, move: number)
             },
             settle: { [self] in
-                let command = Command.adopted(job: key.job, incarnation: key.incarnation, time: now())
+                let command = Command.job(.adopted(job: key.job, incarnation: key.incarnation, time: now()))
                 return await judge([command], key, move: number)
             },
             giveUp: { [self] reason in
                 await report([
-                    .abortMigration(job: key.job, number: number, reason: reason, declinedBy: nil, time: now())
+                    .migration(
+                        .abortMigration(job: key.job, number: number, reason: reason, declinedBy: nil, time: now())
+                    )
                 ])
             }
         )
@@ -183,7 +187,9 @@ extension NodeController {
             guard verdict == .undecided else { return verdict }
             // It was refused and the move goes on: once that is given up, no hand-over of it can be accepted any more.
             let reason = outcomes.first?.refusal?.message ?? "the hand-over was not accepted"
-            commands = [.abortMigration(job: key.job, number: number, reason: reason, declinedBy: nil, time: now())]
+            commands = [
+                .migration(.abortMigration(job: key.job, number: number, reason: reason, declinedBy: nil, time: now()))
+            ]
         }
     }
 
@@ -228,7 +234,7 @@ extension NodeController {
                 let isLate = error is CancellationError
                 return await decline(job, number, isLate ? "it was not ready in time" : "\(error)")
             }
-            await report([.migrationPrepared(job: job, number: number, time: now())])
+            await report([.migration(.migrationPrepared(job: job, number: number, time: now()))])
         }
     }
 
@@ -254,7 +260,7 @@ extension NodeController {
     private func decline(_ job: JobID, _ number: UInt64, _ reason: String) async {
         guard await replica.state.job(job)?.migration?.number == number else { return }
         await report([
-            .abortMigration(job: job, number: number, reason: reason, declinedBy: node, time: now())
+            .migration(.abortMigration(job: job, number: number, reason: reason, declinedBy: node, time: now()))
         ])
     }
 
@@ -316,25 +322,27 @@ extension NodeController {
         let key = plan.key
         return MigrationDestinationShell.Voice(
             announce: { [self] in
-                let started = Command.started(job: key.job, incarnation: key.incarnation, time: now())
+                let started = Command.job(.started(job: key.job, incarnation: key.incarnation, time: now()))
                 if await report([started]).first?.acceptance != nil { return true }
                 // It may have been told before, by an answer that got lost.
                 let record = await replica.state.job(key.job)
                 return record?.incarnation == key.incarnation && record?.state == .running
             },
             conclude: { [self] sent in
-                await report([.migrationDrained(job: key.job, number: number, sent: sent, time: now())])
+                await report([.migration(.migrationDrained(job: key.job, number: number, sent: sent, time: now()))])
             },
             tell: { [self] reason, hasRun in
                 if hasRun {
                     // What it did in that moment cannot be taken back, so the source's container must not go on either.
                     await report([
-                        .exited(
-                            job: key.job,
-                            incarnation: key.incarnation,
-                            exit: .lost,
-                            consumed: nil,
-                            time: now()
+                        .job(
+                            .exited(
+                                job: key.job,
+                                incarnation: key.incarnation,
+                                exit: .lost,
+                                consumed: nil,
+                                time: now()
+                            )
                         )
                     ])
                 }
@@ -344,13 +352,15 @@ extension NodeController {
                     // A hand-over that came between failure and news is seen in the second round.
                     let outcomes = await report([
                         migration.isHandedOver
-                            ? .migrationFailed(job: key.job, number: number, reason: reason, time: now())
-                            : .abortMigration(
-                                job: key.job,
-                                number: number,
-                                reason: reason,
-                                declinedBy: node,
-                                time: now()
+                            ? .migration(.migrationFailed(job: key.job, number: number, reason: reason, time: now()))
+                            : .migration(
+                                .abortMigration(
+                                    job: key.job,
+                                    number: number,
+                                    reason: reason,
+                                    declinedBy: node,
+                                    time: now()
+                                )
                             )
                     ])
                     if outcomes.isEmpty { return }

@@ -52,7 +52,8 @@ package struct ExitDiagnosis: Sendable, Equatable {
         }
     }
 
-    /// Whether a container was taken from the job, rather than ending by itself: the recovery rule applies, not retries.
+    /// Whether a container was taken from the job, rather than ending by itself: the recovery rule applies, not
+    /// retries.
     ///
     /// A kill signal that neither the program nor the kernel's memory limit explains comes from outside.
     package static func isLoss(_ exit: ContainerExit) -> Bool {

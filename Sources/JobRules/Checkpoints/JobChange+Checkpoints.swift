@@ -1,4 +1,6 @@
 import ClusterModel
+import NodeRules
+import StateCore
 
 // Taking, keeping and losing checkpoints.
 extension JobChange {
@@ -167,7 +169,8 @@ extension JobChange {
         waitOut(reason, what, [.init(name: "generation", value: Double(resumption.generation.rawValue))])
     }
 
-    /// Puts the job back into the queue until a cause outside of it is gone: `what` is told once for each reason, the pauses grow.
+    /// Puts the job back into the queue until a cause outside of it is gone: `what` is told once for each reason, the
+    /// pauses grow.
     mutating func waitOut(_ reason: String, _ what: String, _ numbers: [Decision.Number] = []) {
         let isNews = record.restoreObstacle.map { Self.words(of: $0.reason) } != Self.words(of: reason)
         let obstacle = RestoreObstacle(reason: reason, tries: (record.restoreObstacle?.tries ?? 0) + 1)
@@ -238,7 +241,8 @@ extension JobChange {
         }
     }
 
-    /// The newest complete generation on a node that is there and that was not tried in vain, older than `bound` if there is one.
+    /// The newest complete generation on a node that is there and that was not tried in vain, older than `bound` if
+    /// there is one.
     func restorable(before bound: CheckpointGeneration?) -> CatalogEntry? {
         record.catalog.last { entry in
             entry.state == .complete && nodes.holds(entry) && !record.failedRestores.contains(entry.generation)
@@ -249,8 +253,9 @@ extension JobChange {
 
     /// Retires what is over the number of generations kept: the oldest complete ones and every damaged one before them.
     ///
-    /// Kept besides: the newest one that outlives its node, and a newer one whose copies are under way. So a node's end costs no more work than
-    /// copies take, and checkpoints that come faster than they can be copied do not keep each other from being copied.
+    /// Kept besides: the newest one that outlives its node, and a newer one whose copies are under way. So a node's end
+    /// costs no more work than copies take, and checkpoints that come faster than they can be copied do not keep each
+    /// other from being copied.
     mutating func retireSurplus() {
         let rules = record.specification.checkpoint
         let complete = record.catalog.filter { $0.state == .complete }

@@ -1,4 +1,6 @@
 import ClusterModel
+import NodeRules
+import StateCore
 
 // What users ask of a job. A request is kept in the record until it is done, so that a crash in between resumes it.
 extension JobChange {
@@ -94,7 +96,8 @@ extension JobChange {
         )
     }
 
-    /// Puts the job into the queue to go on from a generation, or from the newest good one; without any it is suspended.
+    /// Puts the job into the queue to go on from a generation, or from the newest good one; without any it is
+    /// suspended.
     mutating func resume(from generation: CheckpointGeneration?, origin: Resumption.Origin) {
         record.restoreObstacle = nil
         guard generation != .beginning else { return beginAnew() }
@@ -119,7 +122,8 @@ extension JobChange {
         requeue("Waits to go on from checkpoint \(entry.generation).")
     }
 
-    /// Puts the job into the queue to start from its beginning, because a user wants it to: nothing of before is needed any more.
+    /// Puts the job into the queue to start from its beginning, because a user wants it to: nothing of before is needed
+    /// any more.
     private mutating func beginAnew() {
         let lost = lostWork(since: record.iterationBase, isTold: true)
         fallBack(to: record.iterationBase)

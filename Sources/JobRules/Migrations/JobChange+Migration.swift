@@ -1,4 +1,6 @@
 package import ClusterModel
+import NodeRules
+import StateCore
 
 // Moving a job from node to node while it runs.
 extension JobChange {
@@ -157,7 +159,8 @@ extension JobChange {
         goBack(because: "node \(migration.destination) could not go on with it: \(Self.clause(reason))")
     }
 
-    /// Lets the source's container, which stands still, run on; where it is gone, too, the recovery rule says what follows.
+    /// Lets the source's container, which stands still, run on; where it is gone, too, the recovery rule says what
+    /// follows.
     private mutating func goBack(because reason: String) {
         guard let migration = record.migration else { return }
         let destination = migration.destination

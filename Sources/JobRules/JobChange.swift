@@ -1,4 +1,6 @@
 import ClusterModel
+import NodeRules
+import StateCore
 
 /// One transition of one job: works on a copy of the record and gathers the decisions that come with it.
 struct JobChange {
@@ -6,15 +8,15 @@ struct JobChange {
     let time: Timestamp
     /// As they are when the transition happens.
     let nodes: NodeTable
-    /// See `ClusterState.keepsWaitingRestores`.
+    /// See `JobSurroundings.keepsWaitingRestores`.
     let keepsWaitingRestores: Bool
     private(set) var decisions: [Decision] = []
 
-    init(record: JobRecord, time: Timestamp, nodes: NodeTable, keepsWaitingRestores: Bool) {
+    init(_ record: JobRecord, at time: Timestamp, in cluster: JobSurroundings) {
         self.record = record
         self.time = time
-        self.nodes = nodes
-        self.keepsWaitingRestores = keepsWaitingRestores
+        nodes = cluster.nodes
+        keepsWaitingRestores = cluster.keepsWaitingRestores
     }
 
     /// Adds a decision of this transition.
@@ -211,7 +213,8 @@ extension JobChange {
         record.lastExit = exit
         record.openCheckpoint = nil
         if case .checkpoint = record.request { record.request = nil }
-        // Versions before 7 left the request of a drain behind when it broke a restore off; a real one has the job in `stopping`.
+        // Versions before 7 left the request of a drain behind when it broke a restore off; a real one has the job in
+        // `stopping`.
         if keepsWaitingRestores, record.state != .stopping, case .move = record.request { record.request = nil }
         checkObjective()
         switch record.request {
@@ -253,7 +256,7 @@ extension JobChange {
             )
         )
         record.measuredIterations.removeFirst(
-            max(0, record.measuredIterations.count - ClusterState.measuredIterationLimit)
+            max(0, record.measuredIterations.count - JobRecord.measuredIterationLimit)
         )
         decide(
             .iterationCompleted,
@@ -281,7 +284,8 @@ extension JobChange {
     private mutating func retry(_ exit: ContainerExit, ran: Duration?) {
         let diagnosis = ExitDiagnosis(exit, of: record)
         if case .notStarted = exit, keepsWaitingRestores, record.firstStarted != nil {
-            // As it was started before, it will be again: a mount that is absent after a restart of the machine, or a missing file, ends nothing.
+            // As it was started before, it will be again: a mount that is absent after a restart of the machine, or a
+            // missing file, ends nothing.
             let next =
                 record.specification.kind == .iterative
                 ? "Waits to start iteration \(record.completedIterations + 1) of \(record.totalIterations)."
@@ -309,23 +313,23 @@ extension JobChange {
     private mutating func recover(_ exit: ContainerExit, ran: Duration?, cause: String?) {
         let diagnosis = cause ?? ExitDiagnosis(exit, of: record).sentence
         let began = ran.map { time - $0 }
-        record.quickLosses = (ran ?? .zero) < ClusterState.quickLoss ? record.quickLosses + 1 : 0
+        record.quickLosses = (ran ?? .zero) < JobRecord.quickLoss ? record.quickLosses + 1 : 0
         let rule = record.specification.checkpoint.recovery
         let entry = rule == .restore ? restorable(before: nil) : nil
         let absent = rule == .restore && keepsWaitingRestores ? self.absent : nil
-        // A node that is fenced again and again is no fault of the job's, and work that is saved is not given up for what happens outside
-        // of it: such a job waits longer and longer, but does not fail for that.
+        // A node that is fenced again and again is no fault of the job's, and work that is saved is not given up for
+        // what happens outside of it: such a job waits longer and longer, but does not fail for that.
         if exit == .fenced || keepsWaitingRestores && (entry ?? absent) != nil {
-            record.quickLosses = min(record.quickLosses, ClusterState.quickLossLimit)
+            record.quickLosses = min(record.quickLosses, JobRecord.quickLossLimit)
         }
         guard rule != .fail else {
             return finish(.failed, "\(diagnosis) The job says `checkpoint.recovery: fail`.")
         }
-        guard record.quickLosses <= ClusterState.quickLossLimit else {
+        guard record.quickLosses <= JobRecord.quickLossLimit else {
             return finish(
                 .failed,
-                "\(diagnosis) That happened \(record.quickLosses) times in a row, each time within \(ClusterState.quickLoss.text) "
-                    + "of a start, so it is not started again."
+                "\(diagnosis) That happened \(record.quickLosses) times in a row, each time within "
+                    + "\(JobRecord.quickLoss.text) of a start, so it is not started again."
             )
         }
         // The first loss costs no time; a container that is lost again and again waits longer and longer.
@@ -377,8 +381,8 @@ extension JobChange {
 
     /// What is lost of the ledger when the job falls back, in words and as a number.
     ///
-    /// `isTold`: on one machine alone, too, where the words are left out when the job goes on from a checkpoint. `from` is since when its lost
-    /// container did what no checkpoint has: a job that uses little CPU does something as well.
+    /// `isTold`: on one machine alone, too, where the words are left out when the job goes on from a checkpoint. `from`
+    /// is since when its lost container did what no checkpoint has: a job that uses little CPU does something as well.
     func lostWork(
         since consumed: Duration,
         from: Timestamp? = nil,
@@ -448,7 +452,8 @@ extension JobChange {
     /// Lets the ledger fall back: work after `consumed` is lost.
     mutating func fallBack(to consumed: Duration) {
         let lost = record.ledger.total - consumed
-        // Of a job that has not run since, a newer checkpoint that is tried again gives back what an older one had cost.
+        // Of a job that has not run since, a newer checkpoint that is tried again gives back what an older one had
+        // cost.
         let mayGiveBack = keepsWaitingRestores && record.incarnationStarted == nil
         record.lost = mayGiveBack ? max(.zero, record.lost + lost) : record.lost + max(.zero, lost)
         record.ledger.rollBack(to: consumed)

@@ -2,8 +2,9 @@ import ClusterModel
 
 /// The records by identity, cheap to copy.
 ///
-/// The agent applies commands to a copy of the state and keeps the original until the disk has them, so the state is copied with every
-/// write. A record is large; behind a reference only the table of references is copied, and only changed records are new.
+/// The agent applies commands to a copy of the state and keeps the original until the disk has them, so the state is
+/// copied with every write. A record is large; behind a reference only the table of references is copied, and only
+/// changed records are new.
 struct RecordTable: Sendable, Equatable {
     private final class Box: Sendable {
         let record: JobRecord

@@ -2,14 +2,15 @@ package import ClusterModel
 
 /// Everything the cluster knows about one job: what was asked for, where it stands, and what it has behind it.
 ///
-/// Records change only through `ClusterState.apply(_:)`. What an agent must do about a record follows from the record alone
-/// (`task`), so an agent that was killed at any moment reads it again and goes on.
+/// Records change only through `ClusterState.apply(_:)`. What an agent must do about a record follows from the record
+/// alone (`task`), so an agent that was killed at any moment reads it again and goes on.
 package struct JobRecord: Sendable, Codable, Equatable {
     package let id: JobID
     package let specification: JobSpecification
     package let submitter: UserID
     package let submitted: Timestamp
-    /// The submitter's own mark of the request: a second submission with the same mark finds this job instead of making one.
+    /// The submitter's own mark of the request: a second submission with the same mark finds this job instead of making
+    /// one.
     package let idempotencyKey: String?
     /// What admission control said when the job came; nil when nobody asked.
     package let admission: AdmissionSummary?
@@ -46,7 +47,7 @@ package struct JobRecord: Sendable, Codable, Equatable {
 
     /// Iterations done, of an iterative job.
     package internal(set) var completedIterations = 0
-    /// The newest measured iterations, oldest first; at most `ClusterState.measuredIterationLimit`.
+    /// The newest measured iterations, oldest first; at most `JobRecord.measuredIterationLimit`.
     package internal(set) var measuredIterations: [IterationMeasurement] = []
     /// The ledger when the present iteration began: where an iteration that fails falls back to.
     package internal(set) var iterationBase: Duration = .zero
@@ -74,7 +75,8 @@ package struct JobRecord: Sendable, Codable, Equatable {
     package internal(set) var restoreObstacle: RestoreObstacle?
     /// When a checkpoint last ended, well or not; the interval counts from it.
     package internal(set) var lastCheckpointAttempt: Timestamp?
-    /// Checkpoints of the present container that failed one after the other; nil means none, as in states of older versions.
+    /// Checkpoints of the present container that failed one after the other; nil means none, as in states of older
+    /// versions.
     package internal(set) var failedCheckpoints: Int?
     /// Whether the objective was reached in time; nil while that is open.
     package internal(set) var metDeadline: Bool?
@@ -105,6 +107,13 @@ package struct JobRecord: Sendable, Codable, Equatable {
 }
 
 extension JobRecord {
+    /// Newest measured iterations that a record keeps.
+    package static let measuredIterationLimit = 64
+    /// A container that ended sooner than this after its start was lost quickly.
+    package static let quickLoss: Duration = .seconds(60)
+    /// Quick losses in a row after which a job fails instead of being started once more.
+    package static let quickLossLimit = 10
+
     /// When the job must be done; nil without an objective.
     package var deadline: Timestamp? {
         switch specification.objective {
@@ -114,7 +123,8 @@ extension JobRecord {
         }
     }
 
-    /// Whether the job kept its deadline; nil while that is open, without one, and where the job was cancelled before it was settled.
+    /// Whether the job kept its deadline; nil while that is open, without one, and where the job was cancelled before
+    /// it was settled.
     package var keptDeadline: Bool? {
         guard let deadline else { return nil }
         // What was declared may be granted in time, and the job all the same not be done by then.
@@ -148,8 +158,8 @@ extension JobRecord {
     /// Complete checkpoints that a restore can take, oldest first.
     package var goodCheckpoints: [CatalogEntry] { catalog.filter { $0.state == .complete } }
 
-    /// Whether a checkpoint must stay whatever the room: the newest good one, the newest that outlives its node, the one that the job waits to go on
-    /// from, and one whose copies are under way.
+    /// Whether a checkpoint must stay whatever the room: the newest good one, the newest that outlives its node, the
+    /// one that the job waits to go on from, and one whose copies are under way.
     package func isNeeded(_ entry: CatalogEntry) -> Bool {
         entry.generation == newestGoodCheckpoint?.generation || entry.generation == newestSafeCheckpoint?.generation
             || entry.generation == resumption?.generation || !entry.wantedCopies.isEmpty
@@ -171,9 +181,9 @@ extension JobRecord {
 
     /// When the next automatic checkpoint is due; nil when there is none to take.
     ///
-    /// Each failure doubles the pause, up to an hour or one interval: what made it fail is often still there, and each try may cost a
-    /// freeze. A moment that has passed means now. What happened later than `now` happened before the clock was set back: nobody knows how
-    /// long ago, so it does not count.
+    /// Each failure doubles the pause, up to an hour or one interval: what made it fail is often still there, and each
+    /// try may cost a freeze. A moment that has passed means now. What happened later than `now` happened before the
+    /// clock was set back: nobody knows how long ago, so it does not count.
     ///
     /// `fallback` is the interval where the job gives none.
     package func nextCheckpointDue(now: Timestamp, everyNow fallback: Duration? = nil) -> Timestamp? {
@@ -193,8 +203,8 @@ extension JobRecord {
         return min(pause, bound)
     }
 
-    /// Whether the job may be asked now to leave its node with a last checkpoint: it runs, its rule allows to go on from one, and it is time to
-    /// try again if that failed before.
+    /// Whether the job may be asked now to leave its node with a last checkpoint: it runs, its rule allows to go on
+    /// from one, and it is time to try again if that failed before.
     package func mayMoveAway(at now: Timestamp) -> Bool {
         guard state == .running, request == nil, migration == nil, specification.checkpoint.recovery == .restore else {
             return false
@@ -242,7 +252,7 @@ package enum JobTask: Sendable, Equatable {
     case receive(Incarnation)
     /// The container of this incarnation should run.
     case run(Incarnation)
-    /// Take a checkpoint on demand: begin with `Command.beginCheckpoint`.
+    /// Take a checkpoint on demand: begin with `CheckpointCommand.beginCheckpoint`.
     case checkpoint(Incarnation, stops: Bool)
     /// End the container of this incarnation, forcibly after the grace, and report its exit (`lost` if there is none).
     case stop(Incarnation, grace: Duration)
@@ -250,8 +260,8 @@ package enum JobTask: Sendable, Equatable {
 
 /// What a user asked for and the agent has still to do.
 package enum PendingRequest: Sendable, Codable, Equatable {
-    /// Take a checkpoint; `stops` ends the container with it, and with `moves` the job goes on from it on another node, or, when it yields
-    /// its place to another job, as soon as there is room; nil is false.
+    /// Take a checkpoint; `stops` ends the container with it, and with `moves` the job goes on from it on another node,
+    /// or, when it yields its place to another job, as soon as there is room; nil is false.
     case checkpoint(stops: Bool, requested: Timestamp, moves: Bool? = nil, yieldsTo: JobID? = nil)
     /// Stop what runs, then continue from a generation, or from the newest good one when nil.
     case restore(generation: CheckpointGeneration?, requested: Timestamp)
@@ -288,8 +298,8 @@ package struct LimitOverride: Sendable, Codable, Equatable {
     package init() {}
 }
 
-/// What admission control answered, kept with the job: the policy's own type stays with the policy, so that a change there
-/// cannot change how an old log is read.
+/// What admission control answered, kept with the job: the policy's own type stays with the policy, so that a change
+/// there cannot change how an old log is read.
 package struct AdmissionSummary: Sendable, Codable, Equatable {
     /// The answer.
     package enum Verdict: String, Sendable, Codable, CaseIterable {
@@ -350,7 +360,8 @@ package struct OpenCheckpoint: Sendable, Codable, Equatable {
     package var stops: Bool
     /// Whether a user asked for it, rather than the interval.
     package var isRequested: Bool
-    /// The container's end, when it was seen before the images were complete: with `stops` that is the dump's own doing.
+    /// The container's end, when it was seen before the images were complete: with `stops` that is the dump's own
+    /// doing.
     package var exit: ContainerExit?
 }
 
@@ -389,7 +400,7 @@ package struct CatalogEntry: Sendable, Codable, Equatable {
         case complete
         /// A restore or a scrub found it damaged; kept until it is retired.
         case damaged
-        /// No longer wanted: its files are to be deleted, then `Command.checkpointRetired` removes the entry.
+        /// No longer wanted: its files are to be deleted, then `checkpointRetired` removes the entry.
         case retiring
     }
 
@@ -417,7 +428,8 @@ package struct CatalogEntry: Sendable, Codable, Equatable {
     package internal(set) var seal: ImageSeal?
     /// Bytes of earlier generations' data that it shares, and that stay as long as it does; nil: none.
     package internal(set) var shared: ByteCount?
-    /// Of the node whose memory it is, as it was then; nil when it is not known, as in states of older versions and of what was imported.
+    /// Of the node whose memory it is, as it was then; nil when it is not known, as in states of older versions and of
+    /// what was imported.
     package internal(set) var platform: NodePlatform?
     /// Where its files are; nil while that is its own node alone, as in states of older versions.
     package internal(set) var copies: CheckpointCopies?
@@ -455,8 +467,17 @@ package struct CatalogEntry: Sendable, Codable, Equatable {
 extension CatalogEntry {
     /// What generations of one job take together on a node that has them all, given by rising generation.
     ///
-    /// Each shares data only with the one before it and with what that shares, so what is older than all of them is what the first one shares.
+    /// Each shares data only with the one before it and with what that shares, so what is older than all of them is
+    /// what the first one shares.
     package static func occupied(by entries: [CatalogEntry]) -> ByteCount {
         entries.reduce(entries.first?.shared ?? .zero) { $0 + $1.stored }
     }
+}
+
+/// The node that a queued job is to be begun on, or that it was begun on.
+package struct JobAssignment: Sendable, Codable, Equatable {
+    package var node: NodeID
+    package var time: Timestamp
+    /// A sentence: why this node.
+    package var reason: String
 }

@@ -1,56 +1,46 @@
 package import ClusterModel
+import StateCore
 
-/// Bytes that nobody may see: they print, log and mirror as their count only.
-///
-/// Their stored form is hexadecimal text, so they stand in the log, in snapshots and in backups of both, which are as secret as they are.
-package struct SecretBytes: Sendable, Codable, Equatable, CustomStringConvertible, CustomDebugStringConvertible,
-    CustomReflectable
-{
-    /// The secret itself: only for whoever uses it, never for a message.
-    package var bytes: [UInt8]
+/// Changes who is trusted, and the secrets of the cluster.
+package enum TrustCommand: CapabilityCommand {
+    /// Gives the cluster its name, once.
+    case nameCluster(ClusterID, time: Timestamp)
+    case revoke(Revocation)
+    /// Replaces the keyring; refused unless the version follows the present one, so that of two rotations at once one
+    /// is told.
+    case setKeyring(StoredKeyring)
+    /// Seals checkpoints under another key from now on; refused unless its number follows the newest one's. Version 4.
+    case addCheckpointKey(CheckpointKey)
+    /// Destroys keys that no checkpoint needs. Version 4.
+    case dropCheckpointKeys(numbers: [UInt64], time: Timestamp)
+    case trust(TrustedAuthority)
+    case distrust(fingerprint: String, by: UserID, time: Timestamp)
+    /// Tells the audit what was done outside of the state, in one sentence of at most 512 characters; `by` as in
+    /// `AuditEntry`. Version 3.
+    case auditEntry(by: String, what: String, time: Timestamp)
 
-    /// Takes the bytes as they are.
-    package init(_ bytes: [UInt8]) { self.bytes = bytes }
-
-    package var description: String { "<\(bytes.count) secret bytes>" }
-    package var debugDescription: String { description }
-    /// Shows no children.
-    package var customMirror: Mirror { Mirror(self, children: []) }
-
-    package init(from decoder: any Decoder) throws {
-        let container = try decoder.singleValueContainer()
-        let digits = Array(try container.decode(String.self).utf8)
-        var bytes: [UInt8] = []
-        bytes.reserveCapacity(digits.count / 2)
-        guard digits.count % 2 == 0 else {
-            throw DecodingError.dataCorruptedError(in: container, debugDescription: "an odd count of digits")
-        }
-        for index in stride(from: 0, to: digits.count, by: 2) {
-            guard let high = Self.value(digits[index]), let low = Self.value(digits[index + 1]) else {
-                throw DecodingError.dataCorruptedError(in: container, debugDescription: "not hexadecimal")
-            }
-            bytes.append(high << 4 | low)
-        }
-        self.bytes = bytes
+    /// The names in the stored form.
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case nameCluster, revoke, setKeyring, addCheckpointKey, dropCheckpointKeys, trust, distrust, auditEntry
     }
 
-    package func encode(to encoder: any Encoder) throws {
-        let alphabet = Array("0123456789abcdef".utf8)
-        var digits: [UInt8] = []
-        digits.reserveCapacity(2 * bytes.count)
-        for byte in bytes {
-            digits.append(alphabet[Int(byte >> 4)])
-            digits.append(alphabet[Int(byte & 15)])
+    package var requiredVersion: Int {
+        switch self {
+        case .addCheckpointKey, .dropCheckpointKeys: 4
+        case .auditEntry: 3
+        case .nameCluster, .revoke, .setKeyring, .trust, .distrust: StateVersion.oldest
         }
-        var container = encoder.singleValueContainer()
-        try container.encode(String(decoding: digits, as: UTF8.self))
     }
 
-    private static func value(_ digit: UInt8) -> UInt8? {
-        switch digit {
-        case UInt8(ascii: "0")...UInt8(ascii: "9"): digit - UInt8(ascii: "0")
-        case UInt8(ascii: "a")...UInt8(ascii: "f"): digit - UInt8(ascii: "a") + 10
-        default: nil
+    package var time: Timestamp? {
+        switch self {
+        case .nameCluster(_, let time), .dropCheckpointKeys(_, let time), .distrust(_, _, let time),
+            .auditEntry(_, _, let time):
+            time
+        case .revoke(let revocation): revocation.time
+        case .setKeyring(let keyring): keyring.time
+        case .addCheckpointKey(let key): key.time
+        case .trust(let authority): authority.time
         }
     }
 }
@@ -132,15 +122,4 @@ package struct TrustedAuthority: Sendable, Codable, Equatable {
         self.by = by
         self.time = time
     }
-}
-
-/// Something that an administrator, or the cluster itself, did to the cluster.
-package struct AuditEntry: Sendable, Codable, Equatable {
-    /// Rises by one with each entry, from 1.
-    package var sequence: UInt64
-    package var time: Timestamp
-    /// A user, a node as `node:NAME`, or `leader`.
-    package var by: String
-    /// One sentence; never a secret.
-    package var what: String
 }

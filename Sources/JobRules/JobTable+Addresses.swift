@@ -1,13 +1,15 @@
 package import ClusterModel
+import StateCore
 
 // Addresses that jobs have for themselves: who has which, and which comes next.
-extension ClusterState {
+extension JobTable {
     /// Every address that a job has or has asked for, and that nobody else may have.
     package var usedAddresses: Set<IPv4Address> {
         Set(liveJobs.compactMap { $0.address?.address ?? $0.specification.network?.address })
     }
 
-    /// Why a job that has an address of its own cannot begin on a node that offers this; nil when it can, and for all other jobs.
+    /// Why a job that has an address of its own cannot begin on a node that offers this; nil when it can, and for all
+    /// other jobs.
     package func addressObstacle(to record: JobRecord, on network: NodeNetwork?) -> String? {
         guard let wanted = record.specification.network else { return nil }
         guard let network else {
@@ -29,14 +31,15 @@ extension ClusterState {
         _ job: JobID,
         on node: NodeID,
         offering network: NodeNetwork?,
-        at time: Timestamp
+        at time: Timestamp,
+        in cluster: JobSurroundings
     ) throws(Refusal) -> Acceptance {
         guard let record = records[job], let wanted = record.specification.network else {
-            return try change(job, at: time) { (change) throws(Refusal) in try change.begin(on: node) }
+            return try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.begin(on: node) }
         }
         let obstacle = addressObstacle(to: record, on: network)
         let address = record.address?.address ?? wanted.address ?? network?.lowestFree(except: usedAddresses)
-        return try change(job, at: time) { (change) throws(Refusal) in
+        return try change(job, at: time, in: cluster) { (change) throws(Refusal) in
             guard obstacle == nil, let address, let network else {
                 throw change.refuse(
                     obstacle ?? "no address is free",
@@ -57,18 +60,9 @@ extension ClusterState {
         else { return }
         throw Refusal(
             .conflict,
-            "The address \(address) belongs to job '\(holder.specification.name)' (\(holder.id)), which has not ended. Name another, write "
-                + "`address: automatic`, or end that job with `godwit job cancel \(holder.specification.name)`."
+            "The address \(address) belongs to job '\(holder.specification.name)' (\(holder.id)), which has not ended. "
+                + "Name another, write `address: automatic`, or end that job with `godwit job cancel "
+                + "\(holder.specification.name)`."
         )
-    }
-
-    /// Accepts what came with a version that no node has spoken of, because none has registered: the agent itself knows it.
-    mutating func acceptAlone(_ command: Command) throws(Refusal) -> Acceptance {
-        let before = version
-        version = max(version, command.requiredVersion)
-        do throws(Refusal) { return try accept(command, isKnown: true) } catch {
-            version = before
-            throw error
-        }
     }
 }

@@ -2,8 +2,8 @@ package import ClusterModel
 
 /// Which nodes may be declared lost, as a leader knows it; the twin of ``NodeAuthority``.
 ///
-/// One value belongs to one reign: a leader that was elected again begins a new one, since it does not know what others answered
-/// meanwhile. Compare ``term`` with the present one before each use.
+/// One value belongs to one reign: a leader that was elected again begins a new one, since it does not know what others
+/// answered meanwhile. Compare ``term`` with the present one before each use.
 package struct NodeLiveness: Sendable, Equatable {
     /// A moment of the leader's own clock.
     package typealias Instant = ContinuousClock.Instant
@@ -40,7 +40,8 @@ package struct NodeLiveness: Sendable, Equatable {
 
     /// From when on the node may be declared lost, unless it is heard from before.
     ///
-    /// By then its authority is over and its containers are gone, whatever it is doing and whatever happened to any message.
+    /// By then its authority is over and its containers are gone, whatever it is doing and whatever happened to any
+    /// message.
     package func lossDeadline(of node: NodeID) -> Instant { lastContact(with: node) + lossDelay }
 
     /// Whether the node may be declared lost now; the proposal must be made in this reign.

@@ -1,4 +1,5 @@
 package import ClusterModel
+import StateCore
 
 /// A checkpoint that came out of a tar and lies on a node, complete and durable.
 package struct CheckpointImport: Sendable, Codable, Equatable {
@@ -150,21 +151,24 @@ extension JobChange {
     }
 }
 
-extension ClusterState {
+extension JobTable {
     /// Takes in an imported checkpoint, and the job that it makes.
-    mutating func importCheckpoint(_ imported: CheckpointImport) throws(Refusal) -> Acceptance {
+    mutating func importCheckpoint(
+        _ imported: CheckpointImport,
+        in cluster: JobSurroundings
+    ) throws(Refusal) -> Acceptance {
         guard let submission = imported.submission else {
-            return try change(imported.job, at: imported.time) { (change) throws(Refusal) in
+            return try change(imported.job, at: imported.time, in: cluster) { (change) throws(Refusal) in
                 try change.importCheckpoint(imported.entry, by: imported.by)
             }
         }
         let before = self
-        var acceptance = try submit(submission)
+        var acceptance = try submit(submission, in: cluster)
         do throws(Refusal) {
             guard acceptance.submitted == submission.id, imported.job == submission.id else {
                 throw Refusal(.conflict, "This checkpoint was imported before, as job \(imported.job).")
             }
-            let begun = try change(submission.id, at: imported.time) { (change) throws(Refusal) in
+            let begun = try change(submission.id, at: imported.time, in: cluster) { (change) throws(Refusal) in
                 try change.begun(with: imported.entry, by: imported.by)
             }
             acceptance.decisions += begun.decisions

@@ -2,9 +2,9 @@ internal import ClusterModel
 
 /// The bounds of fencing; all agents of a cluster must use the same.
 ///
-/// A node's authority ends `partitionTimeout` after it *sent* the last request that a leader answered; the leader counts from when it
-/// *received* that request, which was later. So no delay of any message can let a node outlive its authority: what remains are clocks, and the
-/// time that a container takes to be gone.
+/// A node's authority ends `partitionTimeout` after it *sent* the last request that a leader answered; the leader
+/// counts from when it *received* that request, which was later. So no delay of any message can let a node outlive its
+/// authority: what remains are clocks, and the time that a container takes to be gone.
 package struct FencingConfiguration: Sendable, Equatable {
     /// For so long after the last answered request a node may run containers (`cluster.partitionTimeout`).
     package var partitionTimeout: Duration
@@ -24,11 +24,12 @@ package struct FencingConfiguration: Sendable, Equatable {
 
     /// How long a leader waits, on its own clock, before a node that does not answer may be declared lost.
     ///
-    /// The node's clock may be slow and the leader's fast: `timeout * (1 + drift) / (1 - drift)`, rounded up, and on top twice the time in
-    /// which the node's containers end, so that a stop that is a little late does no harm.
+    /// The node's clock may be slow and the leader's fast: `timeout * (1 + drift) / (1 - drift)`, rounded up, and on
+    /// top twice the time in which the node's containers end, so that a stop that is a little late does no harm.
     package var lossDelay: Duration {
         let timeout = partitionTimeout.nanoseconds
-        // (1 + d) / (1 - d) = 1 + 2d / (1 - d); nanoseconds of 292 years times two million would not fit, so divide first.
+        // (1 + d) / (1 - d) = 1 + 2d / (1 - d); nanoseconds of 292 years times two million would not fit, so divide
+        // first.
         let million: Int64 = 1_000_000
         let twice = 2 * clockDriftPPM
         let rest = million - clockDriftPPM
@@ -51,16 +52,19 @@ package struct FencingConfiguration: Sendable, Equatable {
 
 /// Until when a node may start and run containers, as the node itself knows it.
 ///
-/// The node asks the leader at short intervals (the report of each second will do) and remembers when it sent the request. A leader
-/// answers with the last index of its log, and only after it has made sure that it leads, as for a linearizable read, and after
-/// ``NodeLiveness/heard(from:at:)``. From then on, and until ``deadline``, nobody declares the node lost.
+/// The node asks the leader at short intervals (the report of each second will do) and remembers when it sent the
+/// request. A leader answers with the last index of its log, and only after it has made sure that it leads, as for a
+/// linearizable read, and after ``NodeLiveness/heard(from:at:)``. From then on, and until ``deadline``, nobody declares
+/// the node lost.
 ///
-/// The index is there because the node may have been declared lost before: it counts an answer only when it has applied the entries up to
-/// that index, so it has seen what was decided about it while it was away, and does not start a container that is another's now.
+/// The index is there because the node may have been declared lost before: it counts an answer only when it has applied
+/// the entries up to that index, so it has seen what was decided about it while it was away, and does not start a
+/// container that is another's now.
 ///
-/// What the agent must do at `deadline` must also happen when the agent is stopped, hangs or crashes: whoever supervises a container
-/// holds the deadline too. The instants are those of `ContinuousClock`, which is one clock for all processes of a machine and goes on while
-/// the machine sleeps. Nothing of this is written to a disk: an agent that starts has no authority before its first answer.
+/// What the agent must do at `deadline` must also happen when the agent is stopped, hangs or crashes: whoever
+/// supervises a container holds the deadline too. The instants are those of `ContinuousClock`, which is one clock for
+/// all processes of a machine and goes on while the machine sleeps. Nothing of this is written to a disk: an agent that
+/// starts has no authority before its first answer.
 package struct NodeAuthority: Sendable, Equatable {
     /// A moment of the node's own clock.
     package typealias Instant = ContinuousClock.Instant
@@ -85,8 +89,8 @@ package struct NodeAuthority: Sendable, Equatable {
 
     /// Whether containers may run, be started or be restored now.
     ///
-    /// Read `now` after everything that the start depends on, and pass on ``deadline`` to the container's supervisor: a pause between
-    /// this answer and the start must not outlast it.
+    /// Read `now` after everything that the start depends on, and pass on ``deadline`` to the container's supervisor: a
+    /// pause between this answer and the start must not outlast it.
     package func mayRun(at now: Instant) -> Bool { deadline.map { now < $0 } ?? false }
 
     /// Takes a leader's answer.

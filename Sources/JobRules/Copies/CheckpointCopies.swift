@@ -1,4 +1,5 @@
 package import ClusterModel
+import NodeRules
 
 /// Which nodes have the files of a generation, and which are to get them.
 package struct CheckpointCopies: Sendable, Codable, Equatable {
@@ -47,7 +48,8 @@ extension CatalogEntry {
     /// Nodes that are to fetch its files from a holder.
     package var wantedCopies: [NodeID] { copies?.wanted ?? [] }
 
-    /// Whether so many nodes beside the first have it that it outlives its node: a majority of all copies that the job asks for.
+    /// Whether so many nodes beside the first have it that it outlives its node: a majority of all copies that the job
+    /// asks for.
     ///
     /// One that is not sealed never leaves its node, so nothing more is to be waited for.
     package func isSafe(replicas: Int) -> Bool {
@@ -65,6 +67,16 @@ extension CatalogEntry {
 }
 
 extension NodeTable {
+    /// Whether files on this node can be had: of an agent that never registered, always.
+    func holds(_ entry: CatalogEntry) -> Bool {
+        all.isEmpty || entry.holders.contains { self[$0]?.state.isLive == true }
+    }
+
+    /// The nodes that are there and have the files.
+    func liveHolders(of entry: CatalogEntry) -> [NodeID] {
+        all.isEmpty ? entry.holders : entry.holders.filter { self[$0]?.state.isLive == true }
+    }
+
     /// Whether a node can restore from a generation: it has the files, or can get them from a node that is there.
     func canRestore(_ entry: CatalogEntry, on node: NodeID) -> Bool {
         entry.holders.contains(node) || (entry.seal != nil && holds(entry))

@@ -1,4 +1,6 @@
 import ClusterModel
+import NodeRules
+import StateCore
 
 // Which node runs the job, and what follows when that node is gone.
 extension JobChange {
@@ -126,7 +128,8 @@ extension JobChange {
     /// Whether a node that has the files is lost, but has not left for good.
     private func mayReturn(_ entry: CatalogEntry) -> Bool { entry.holders.contains { nodes[$0]?.state == .lost } }
 
-    /// Lets the job wait for the node that alone has its work: only who owns it knows whether that is worth less than the time.
+    /// Lets the job wait for the node that alone has its work: only who owns it knows whether that is worth less than
+    /// the time.
     mutating func waitForNode(
         with entry: CatalogEntry,
         because why: String,

@@ -1,4 +1,6 @@
 import ClusterModel
+import NodeRules
+import StateCore
 
 // Copies of checkpoints on other nodes: who is to have one, who has one, and what follows when one is gone.
 extension JobChange {

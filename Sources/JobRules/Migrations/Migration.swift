@@ -1,10 +1,11 @@
 package import ClusterModel
 
-/// A job's way from one node to another, from the choice of the destination until the source holds nothing of it any more.
+/// A job's way from one node to another, from the choice of the destination until the source holds nothing of it any
+/// more.
 ///
-/// Up to the hand-over the job is the source's, and whoever gives the move up costs it nothing. From then on it is the destination's: the
-/// source's container stands still until this record says that the destination has everything, and it is thawed only when the record says that
-/// the destination has failed. So never two of its containers run.
+/// Up to the hand-over the job is the source's, and whoever gives the move up costs it nothing. From then on it is the
+/// destination's: the source's container stands still until this record says that the destination has everything, and
+/// it is thawed only when the record says that the destination has failed. So never two of its containers run.
 package struct Migration: Sendable, Codable, Equatable {
     /// How far it is.
     package enum Phase: String, Sendable, Codable, CaseIterable {
@@ -70,7 +71,8 @@ package struct Migration: Sendable, Codable, Equatable {
     var settled: Duration = .zero
     var current: Duration = .zero
 
-    init(_ order: MigrationOrder, number: UInt64, source: NodeID, incarnation: Incarnation) {
+    /// A move that has just begun.
+    package init(_ order: MigrationOrder, number: UInt64, source: NodeID, incarnation: Incarnation) {
         (self.number, self.source, self.incarnation) = (number, source, incarnation)
         (destination, by, reason, began, phaseSince) = (order.to, order.by, order.reason, order.time, order.time)
     }
@@ -78,7 +80,8 @@ package struct Migration: Sendable, Codable, Equatable {
     /// Whether only the destination may have a running container.
     package var isHandedOver: Bool { phase == .handedOver || phase == .running }
 
-    /// How long the job may be on its way to the hand-over; it runs meanwhile, but for the freeze, which the source bounds closer.
+    /// How long the job may be on its way to the hand-over; it runs meanwhile, but for the freeze, which the source
+    /// bounds closer.
     package static let preparationLimit: Duration = .seconds(900)
 }
 
@@ -142,11 +145,6 @@ package enum MigrationTask: Sendable, Equatable {
     case drain(Incarnation)
 }
 
-extension ClusterState {
-    /// Whether every node knows moves and preemption.
-    package var knowsMigrations: Bool { version >= 6 }
-}
-
 extension JobRecord {
     /// What a node has to do about the job's migration; nil when it has no part in one, or only goes on as usual.
     package func migrationTask(on node: NodeID) -> MigrationTask? {
@@ -162,8 +160,8 @@ extension JobRecord {
         }
     }
 
-    /// Whether the leader may have the job moved now of its own accord: it runs, nothing else was asked for, and it is time to try again if that
-    /// failed before.
+    /// Whether the leader may have the job moved now of its own accord: it runs, nothing else was asked for, and it is
+    /// time to try again if that failed before.
     package func mayMigrate(at now: Timestamp) -> Bool {
         guard state == .running, request == nil, migration == nil else { return false }
         return failedMigrations.map { $0.last > now || $0.pauseEnd <= now } ?? true
@@ -192,7 +190,8 @@ package enum MigrationVerdict: Sendable, Equatable {
 extension JobRecord {
     /// What is true of a node's container and of one move.
     ///
-    /// For whoever proposed a hand-over or cannot know whether it did, only what is read after the answer to a later proposal counts.
+    /// For whoever proposed a hand-over or cannot know whether it did, only what is read after the answer to a later
+    /// proposal counts.
     package func verdict(on incarnation: Incarnation, at node: NodeID, move number: UInt64) -> MigrationVerdict {
         if let migration, migration.number == number, migration.source == node, migration.isHandedOver {
             return .handedOver

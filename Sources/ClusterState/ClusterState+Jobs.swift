@@ -1,0 +1,55 @@
+package import ClusterModel
+
+// What can be read of jobs.
+extension ClusterState {
+    var surroundings: JobSurroundings { JobSurroundings(nodes: nodeTable, version: version) }
+
+    /// The bounds of the state.
+    package var limits: StateLimits { jobTable.limits }
+
+    /// The number of the newest decision.
+    package var lastDecision: UInt64 { jobTable.lastDecision }
+
+    /// Every job, by rising submission time.
+    package var jobs: [JobRecord] { jobTable.jobs }
+
+    /// Jobs that have not ended, by rising submission time.
+    package var liveJobs: [JobRecord] { jobTable.liveJobs }
+
+    /// How many jobs have not ended.
+    package var liveJobCount: Int { jobTable.liveJobCount }
+
+    /// How many jobs are known.
+    package var jobCount: Int { jobTable.jobCount }
+
+    /// Checkpoints whose files are to be deleted.
+    package var retiringCheckpoints: [(job: JobID, generation: CheckpointGeneration)] { jobTable.retiringCheckpoints }
+
+    /// Every address that a job has or has asked for, and that nobody else may have.
+    package var usedAddresses: Set<IPv4Address> { jobTable.usedAddresses }
+
+    /// The record of a job.
+    package func job(_ id: JobID) -> JobRecord? { jobTable.job(id) }
+
+    /// The job that a user's submission with this idempotency key made, while it is remembered.
+    package func job(submittedBy user: UserID, withKey key: String) -> JobID? {
+        jobTable.job(submittedBy: user, withKey: key)
+    }
+
+    /// Finds a job by the name of one that has not ended, by its identity, by the name of the newest ended one, or by
+    /// an identity's unambiguous beginning, in this order.
+    package func resolve(_ reference: String) throws(Refusal) -> JobRecord { try jobTable.resolve(reference) }
+
+    /// Jobs with a container on a node, or about to have one, by rising submission time: what a drain waits for.
+    package func jobsLeft(on node: NodeID) -> [JobRecord] { jobTable.jobsLeft(on: node) }
+
+    /// The nodes that alone have the checkpoint with which a queued job waits; empty when one of them is there, or it
+    /// waits with none.
+    package func absentHolders(for job: JobRecord) -> [NodeID] { jobTable.absentHolders(for: job, in: surroundings) }
+
+    /// Why a job that has an address of its own cannot begin on a node that offers this; nil when it can, and for all
+    /// other jobs.
+    package func addressObstacle(to record: JobRecord, on network: NodeNetwork?) -> String? {
+        jobTable.addressObstacle(to: record, on: network)
+    }
+}

@@ -1,0 +1,158 @@
+package import ClusterModel
+package import NodeRules
+package import StateCore
+
+// What follows for jobs when a node comes, goes or is drained.
+extension JobTable {
+    /// Grace for a container that a drain stops.
+    static let moveGrace: Duration = .seconds(10)
+
+    /// Jobs with a container on a node, or about to have one, by rising submission time: what a drain waits for.
+    package func jobsLeft(on node: NodeID) -> [JobRecord] {
+        liveJobs.filter { job in
+            (job.state.mayHaveContainer && job.node == node) || job.assignedNode == node
+                || (job.migration?.source == node && job.migration?.isSourceLost == false)
+        }
+    }
+
+    /// The nodes that alone have the checkpoint with which a queued job waits; empty when one of them is there, or it
+    /// waits with none.
+    package func absentHolders(for job: JobRecord, in cluster: JobSurroundings) -> [NodeID] {
+        guard job.state == .queued, let resumption = job.resumption, let entry = job.checkpoint(resumption.generation),
+            !cluster.nodes.holds(entry)
+        else { return [] }
+        return entry.holders
+    }
+
+    /// Lets jobs go on from what a lost node brings back.
+    package mutating func nodeReturned(
+        _ node: NodeID,
+        at time: Timestamp,
+        in cluster: JobSurroundings,
+        into acceptance: inout Acceptance
+    ) {
+        for job in liveJobs where !absentHolders(for: job, in: cluster).isEmpty {
+            var change = JobChange(job, at: time, in: cluster)
+            change.nodeReturned(node)
+            take(change, into: &acceptance)
+        }
+    }
+
+    /// Refuses a departure that would take containers, or work that is nowhere else, with it.
+    package func requireHarmless(_ departure: NodeDeparture, in cluster: JobSurroundings) throws(Refusal) {
+        let node = departure.node
+        let left = liveJobs.filter {
+            ($0.state.mayHaveContainer && $0.node == node)
+                || ($0.migration?.isSourceLost == false && $0.occupiedNodes.contains(node))
+        }
+        guard left.isEmpty else {
+            throw Refusal(
+                .conflict,
+                "Node \(node) still runs \(Self.names(left)). Drain it first with `godwit node drain \(node)`; if it "
+                    + "is dead, wait until it is declared lost."
+            )
+        }
+        let needing = liveJobs.filter {
+            JobChange($0, at: departure.time, in: cluster).needsFiles(of: node)
+        }
+        guard needing.isEmpty || departure.abandonsCheckpoints else {
+            throw Refusal(
+                .conflict,
+                "Node \(node) has the only checkpoints of \(Self.names(needing)). Restore or cancel them first, or "
+                    + "abandon the checkpoints with --force."
+            )
+        }
+    }
+
+    /// Goes on without a node that has left, and forgets its files.
+    package mutating func nodeLeft(
+        _ node: NodeID,
+        at time: Timestamp,
+        in cluster: JobSurroundings,
+        into acceptance: inout Acceptance
+    ) {
+        goOn(without: node, cause: "Node \(node) left the cluster.", at: time, in: cluster, into: &acceptance)
+        for job in jobs
+        where job.catalog.contains(where: {
+            $0.holders.contains(node) || $0.wantedCopies.contains(node) || $0.copies?.declined.contains(node) == true
+        }) {
+            var change = JobChange(job, at: time, in: cluster)
+            change.forgetFiles(of: node)
+            take(change, into: &acceptance)
+        }
+        acceptance.changed = Set(acceptance.changed).sorted()
+    }
+
+    /// Goes on without a node that is lost; `cause` is a sentence that says so.
+    package mutating func nodeLost(
+        _ node: NodeID,
+        cause: String,
+        at time: Timestamp,
+        in cluster: JobSurroundings,
+        into acceptance: inout Acceptance
+    ) {
+        goOn(without: node, cause: cause, at: time, in: cluster, into: &acceptance)
+        for job in jobs where job.catalog.contains(where: { $0.state == .retiring && $0.holders.contains(node) }) {
+            var change = JobChange(job, at: time, in: cluster)
+            change.forgetRetiringFiles(of: node)
+            take(change, into: &acceptance)
+        }
+        acceptance.changed = Set(acceptance.changed).sorted()
+    }
+
+    /// Takes back what has not begun on a node, and with `restartsJobs` stops what has.
+    package mutating func drain(
+        _ node: NodeID,
+        restartsJobs: Bool,
+        by user: UserID,
+        at time: Timestamp,
+        in cluster: JobSurroundings,
+        into acceptance: inout Acceptance
+    ) throws(Refusal) {
+        for job in liveJobs {
+            var change = JobChange(job, at: time, in: cluster)
+            if job.state == .queued, job.assignedNode == node {
+                try change.unassign(because: "Waits for another node, because \(user) drains \(node).")
+            } else if restartsJobs, job.node == node {
+                _ = change.requestMove(grace: Self.moveGrace, by: user)
+            }
+            take(change, into: &acceptance)
+        }
+    }
+
+    /// Lets the jobs stay that were to leave a node.
+    package mutating func undrain(
+        _ node: NodeID,
+        at time: Timestamp,
+        in cluster: JobSurroundings,
+        into acceptance: inout Acceptance
+    ) {
+        for job in liveJobs
+        where job.node == node && (job.request?.isMovingAway == true || job.migration?.source == node) {
+            var change = JobChange(job, at: time, in: cluster)
+            change.stay()
+            take(change, into: &acceptance)
+        }
+    }
+
+    /// Lets every job that needs a node that is gone go on without it, in the order of submission.
+    private mutating func goOn(
+        without node: NodeID,
+        cause: String,
+        at time: Timestamp,
+        in cluster: JobSurroundings,
+        into acceptance: inout Acceptance
+    ) {
+        for job in liveJobs {
+            var change = JobChange(job, at: time, in: cluster)
+            guard change.depends(on: node) else { continue }
+            change.nodeGone(node, cause: cause)
+            take(change, into: &acceptance)
+        }
+    }
+
+    private static func names(_ jobs: [JobRecord]) -> String {
+        let some = jobs.prefix(3).map { "'\($0.specification.name)'" }.joined(separator: ", ")
+        return jobs.count > 3 ? "\(jobs.count) jobs (\(some), ...)" : "\(some)"
+    }
+}

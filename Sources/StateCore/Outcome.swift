@@ -1,0 +1,53 @@
+package import ClusterModel
+
+/// What became of a command.
+package enum Outcome: Sendable, Equatable {
+    case accepted(Acceptance)
+    /// The state is as before.
+    case refused(Refusal)
+
+    /// The acceptance, or nil.
+    package var acceptance: Acceptance? { if case .accepted(let acceptance) = self { acceptance } else { nil } }
+    /// The refusal, or nil.
+    package var refusal: Refusal? { if case .refused(let refusal) = self { refusal } else { nil } }
+}
+
+/// What a command changed; the decisions are to be made durable together with the command.
+package struct Acceptance: Sendable, Equatable {
+    /// In the order in which they were made.
+    package var decisions: [NumberedDecision] = []
+    /// Jobs whose records changed, sorted.
+    package var changed: [JobID] = []
+    /// Jobs that are forgotten: their history and folders can go.
+    package var pruned: [JobID] = []
+    /// The job that a submission made, or found when it was a repetition.
+    package var submitted: JobID?
+    /// Nodes whose records changed, sorted.
+    package var changedNodes: [NodeID] = []
+    /// Whether the cluster's name, keyring, trusted authorities or revocations changed.
+    package var changedTrust = false
+
+    /// Nothing changed.
+    package init() {}
+}
+
+/// Why a command was not accepted: one line for people, with the remedy.
+package struct Refusal: Error, Sendable, Equatable, CustomStringConvertible {
+    /// What kind of refusal, for programs.
+    package enum Code: String, Sendable, Equatable {
+        case notFound, conflict, invalid, exhausted
+        /// It speaks of an incarnation or generation that is past; nothing needs to be done.
+        case stale
+    }
+
+    package var code: Code
+    /// One line for people: what was refused, why, and what to do instead.
+    package var message: String
+    package var description: String { message }
+
+    /// Takes the values as they are.
+    package init(_ code: Code, _ message: String) {
+        self.code = code
+        self.message = message
+    }
+}

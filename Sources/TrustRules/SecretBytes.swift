@@ -1,0 +1,55 @@
+/// Bytes that nobody may see: they print, log and mirror as their count only.
+///
+/// Their stored form is hexadecimal text, so they stand in the log, in snapshots and in backups of both, which are as
+/// secret as they are.
+package struct SecretBytes: Sendable, Codable, Equatable, CustomStringConvertible, CustomDebugStringConvertible,
+    CustomReflectable
+{
+    /// The secret itself: only for whoever uses it, never for a message.
+    package var bytes: [UInt8]
+
+    /// Takes the bytes as they are.
+    package init(_ bytes: [UInt8]) { self.bytes = bytes }
+
+    package var description: String { "<\(bytes.count) secret bytes>" }
+    package var debugDescription: String { description }
+    /// Shows no children.
+    package var customMirror: Mirror { Mirror(self, children: []) }
+
+    package init(from decoder: any Decoder) throws {
+        let container = try decoder.singleValueContainer()
+        let digits = Array(try container.decode(String.self).utf8)
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(digits.count / 2)
+        guard digits.count % 2 == 0 else {
+            throw DecodingError.dataCorruptedError(in: container, debugDescription: "an odd count of digits")
+        }
+        for index in stride(from: 0, to: digits.count, by: 2) {
+            guard let high = Self.value(digits[index]), let low = Self.value(digits[index + 1]) else {
+                throw DecodingError.dataCorruptedError(in: container, debugDescription: "not hexadecimal")
+            }
+            bytes.append(high << 4 | low)
+        }
+        self.bytes = bytes
+    }
+
+    package func encode(to encoder: any Encoder) throws {
+        let alphabet = Array("0123456789abcdef".utf8)
+        var digits: [UInt8] = []
+        digits.reserveCapacity(2 * bytes.count)
+        for byte in bytes {
+            digits.append(alphabet[Int(byte >> 4)])
+            digits.append(alphabet[Int(byte & 15)])
+        }
+        var container = encoder.singleValueContainer()
+        try container.encode(String(decoding: digits, as: UTF8.self))
+    }
+
+    private static func value(_ digit: UInt8) -> UInt8? {
+        switch digit {
+        case UInt8(ascii: "0")...UInt8(ascii: "9"): digit - UInt8(ascii: "0")
+        case UInt8(ascii: "a")...UInt8(ascii: "f"): digit - UInt8(ascii: "a") + 10
+        default: nil
+        }
+    }
+}
