@@ -1,2 +1,5 @@
 /// The version of all of Godwit's programs: they are released together.
-package let productVersion = "0.1.0"
+///
+/// It must change whenever the version of the state does. Agents of 0.1.0 register anew only when this text differs
+/// from their record, so one that was taken back would go on counting as upgraded.
+package let productVersion = "0.2.0"
