@@ -623,60 +623,113 @@ package nonisolated struct WireStatusReply: @unchecked Sendable {
 }
 
 /// Whether the cluster can decide and act, as the agent that answers sees it. What `godwit status` says to do follows from these numbers.
-package nonisolated struct WireClusterHealth: Sendable {
+package nonisolated struct WireClusterHealth: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
   /// node name of the agent whose view this is
-  package var answeredBy: String = String()
+  package var answeredBy: String {
+    get {_storage._answeredBy}
+    set {_uniqueStorage()._answeredBy = newValue}
+  }
 
-  package var voterCount: UInt32 = 0
+  package var voterCount: UInt32 {
+    get {_storage._voterCount}
+    set {_uniqueStorage()._voterCount = newValue}
+  }
 
   /// of them, the answering agent included when it votes
-  package var votersAnswering: UInt32 = 0
+  package var votersAnswering: UInt32 {
+    get {_storage._votersAnswering}
+    set {_uniqueStorage()._votersAnswering = newValue}
+  }
 
   /// node names of the others
-  package var silentVoters: [String] = []
+  package var silentVoters: [String] {
+    get {_storage._silentVoters}
+    set {_uniqueStorage()._silentVoters = newValue}
+  }
 
-  package var learnerCount: UInt32 = 0
+  package var learnerCount: UInt32 {
+    get {_storage._learnerCount}
+    set {_uniqueStorage()._learnerCount = newValue}
+  }
 
-  package var nodesAlive: UInt32 = 0
+  package var nodesAlive: UInt32 {
+    get {_storage._nodesAlive}
+    set {_uniqueStorage()._nodesAlive = newValue}
+  }
 
   /// gossip doubts that they live
-  package var suspectNodes: [String] = []
+  package var suspectNodes: [String] {
+    get {_storage._suspectNodes}
+    set {_uniqueStorage()._suspectNodes = newValue}
+  }
 
   /// declared lost: their jobs were queued anew
-  package var lostNodes: [String] = []
+  package var lostNodes: [String] {
+    get {_storage._lostNodes}
+    set {_uniqueStorage()._lostNodes = newValue}
+  }
 
-  package var joiningNodes: [String] = []
+  package var joiningNodes: [String] {
+    get {_storage._joiningNodes}
+    set {_uniqueStorage()._joiningNodes = newValue}
+  }
 
   /// neither draining
-  package var cordonedNodes: [String] = []
+  package var cordonedNodes: [String] {
+    get {_storage._cordonedNodes}
+    set {_uniqueStorage()._cordonedNodes = newValue}
+  }
 
-  package var drainingNodes: [String] = []
+  package var drainingNodes: [String] {
+    get {_storage._drainingNodes}
+    set {_uniqueStorage()._drainingNodes = newValue}
+  }
 
   /// 0 when there is no leader, or it is not known
-  package var leaderSinceUnixSeconds: Double = 0
+  package var leaderSinceUnixSeconds: Double {
+    get {_storage._leaderSinceUnixSeconds}
+    set {_uniqueStorage()._leaderSinceUnixSeconds = newValue}
+  }
 
   /// How long the answering agent has not heard from a leader; 0 when it leads or hears it.
-  package var leaderlessSeconds: Double = 0
+  package var leaderlessSeconds: Double {
+    get {_storage._leaderlessSeconds}
+    set {_uniqueStorage()._leaderlessSeconds = newValue}
+  }
 
   /// After this long without a leader an agent stops the jobs that do not say `onPartition: continue`.
-  package var partitionTimeoutSeconds: Double = 0
+  package var partitionTimeoutSeconds: Double {
+    get {_storage._partitionTimeoutSeconds}
+    set {_uniqueStorage()._partitionTimeoutSeconds = newValue}
+  }
 
   /// nodes' certificates past half of their life, soonest first
-  package var expiringCertificates: [WireCertificateExpiry] = []
+  package var expiringCertificates: [WireCertificateExpiry] {
+    get {_storage._expiringCertificates}
+    set {_uniqueStorage()._expiringCertificates = newValue}
+  }
 
   /// of those suspect or lost, whose certificates were revoked since they were last heard
-  package var revokedNodes: [String] = []
+  package var revokedNodes: [String] {
+    get {_storage._revokedNodes}
+    set {_uniqueStorage()._revokedNodes = newValue}
+  }
 
   /// learners that get a vote once they have answered for `cluster.voterAfter`; until then the cluster can spare fewer nodes
-  package var futureVoters: [String] = []
+  package var futureVoters: [String] {
+    get {_storage._futureVoters}
+    set {_uniqueStorage()._futureVoters = newValue}
+  }
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
+
+  fileprivate var _storage = _StorageClass.defaultInstance
 }
 
 package nonisolated struct WireCertificateExpiry: Sendable {
@@ -2920,8 +2973,10 @@ package nonisolated struct WireJobRestoreRequest: Sendable {
   /// Clears the value of `job`. Subsequent reads from it will return its default value.
   package mutating func clearJob() {self._job = nil}
 
+  /// 0: the newest good one
   package var generation: UInt32 = 0
 
+  /// without a checkpoint; absent: with one
   package var fromBeginning: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -3484,107 +3539,175 @@ nonisolated extension WireClusterHealth: SwiftProtobuf.Message, SwiftProtobuf._M
   package static let protoMessageName: String = _protobuf_package + ".ClusterHealth"
   package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}answered_by\0\u{3}voter_count\0\u{3}voters_answering\0\u{3}silent_voters\0\u{3}learner_count\0\u{3}nodes_alive\0\u{3}suspect_nodes\0\u{3}lost_nodes\0\u{3}joining_nodes\0\u{3}cordoned_nodes\0\u{3}draining_nodes\0\u{3}leader_since_unix_seconds\0\u{3}leaderless_seconds\0\u{3}partition_timeout_seconds\0\u{3}expiring_certificates\0\u{3}revoked_nodes\0\u{3}future_voters\0")
 
+  fileprivate class _StorageClass {
+    var _answeredBy: String = String()
+    var _voterCount: UInt32 = 0
+    var _votersAnswering: UInt32 = 0
+    var _silentVoters: [String] = []
+    var _learnerCount: UInt32 = 0
+    var _nodesAlive: UInt32 = 0
+    var _suspectNodes: [String] = []
+    var _lostNodes: [String] = []
+    var _joiningNodes: [String] = []
+    var _cordonedNodes: [String] = []
+    var _drainingNodes: [String] = []
+    var _leaderSinceUnixSeconds: Double = 0
+    var _leaderlessSeconds: Double = 0
+    var _partitionTimeoutSeconds: Double = 0
+    var _expiringCertificates: [WireCertificateExpiry] = []
+    var _revokedNodes: [String] = []
+    var _futureVoters: [String] = []
+
+      // This property is used as the initial default value for new instances of the type.
+      // The type itself is protecting the reference to its storage via CoW semantics.
+      // This will force a copy to be made of this reference when the first mutation occurs;
+      // hence, it is safe to mark this as `nonisolated(unsafe)`.
+      static nonisolated(unsafe) let defaultInstance = _StorageClass()
+
+    private init() {}
+
+    init(copying source: _StorageClass) {
+      _answeredBy = source._answeredBy
+      _voterCount = source._voterCount
+      _votersAnswering = source._votersAnswering
+      _silentVoters = source._silentVoters
+      _learnerCount = source._learnerCount
+      _nodesAlive = source._nodesAlive
+      _suspectNodes = source._suspectNodes
+      _lostNodes = source._lostNodes
+      _joiningNodes = source._joiningNodes
+      _cordonedNodes = source._cordonedNodes
+      _drainingNodes = source._drainingNodes
+      _leaderSinceUnixSeconds = source._leaderSinceUnixSeconds
+      _leaderlessSeconds = source._leaderlessSeconds
+      _partitionTimeoutSeconds = source._partitionTimeoutSeconds
+      _expiringCertificates = source._expiringCertificates
+      _revokedNodes = source._revokedNodes
+      _futureVoters = source._futureVoters
+    }
+  }
+
+  fileprivate mutating func _uniqueStorage() -> _StorageClass {
+    if !isKnownUniquelyReferenced(&_storage) {
+      _storage = _StorageClass(copying: _storage)
+    }
+    return _storage
+  }
+
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    while let fieldNumber = try decoder.nextFieldNumber() {
-      // The use of inline closures is to circumvent an issue where the compiler
-      // allocates stack space for every case branch when no optimizations are
-      // enabled. https://github.com/apple/swift-protobuf/issues/1034
-      switch fieldNumber {
-      case 1: try { try decoder.decodeSingularStringField(value: &self.answeredBy) }()
-      case 2: try { try decoder.decodeSingularUInt32Field(value: &self.voterCount) }()
-      case 3: try { try decoder.decodeSingularUInt32Field(value: &self.votersAnswering) }()
-      case 4: try { try decoder.decodeRepeatedStringField(value: &self.silentVoters) }()
-      case 5: try { try decoder.decodeSingularUInt32Field(value: &self.learnerCount) }()
-      case 6: try { try decoder.decodeSingularUInt32Field(value: &self.nodesAlive) }()
-      case 7: try { try decoder.decodeRepeatedStringField(value: &self.suspectNodes) }()
-      case 8: try { try decoder.decodeRepeatedStringField(value: &self.lostNodes) }()
-      case 9: try { try decoder.decodeRepeatedStringField(value: &self.joiningNodes) }()
-      case 10: try { try decoder.decodeRepeatedStringField(value: &self.cordonedNodes) }()
-      case 11: try { try decoder.decodeRepeatedStringField(value: &self.drainingNodes) }()
-      case 12: try { try decoder.decodeSingularDoubleField(value: &self.leaderSinceUnixSeconds) }()
-      case 13: try { try decoder.decodeSingularDoubleField(value: &self.leaderlessSeconds) }()
-      case 14: try { try decoder.decodeSingularDoubleField(value: &self.partitionTimeoutSeconds) }()
-      case 15: try { try decoder.decodeRepeatedMessageField(value: &self.expiringCertificates) }()
-      case 16: try { try decoder.decodeRepeatedStringField(value: &self.revokedNodes) }()
-      case 17: try { try decoder.decodeRepeatedStringField(value: &self.futureVoters) }()
-      default: break
+    _ = _uniqueStorage()
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      while let fieldNumber = try decoder.nextFieldNumber() {
+        // The use of inline closures is to circumvent an issue where the compiler
+        // allocates stack space for every case branch when no optimizations are
+        // enabled. https://github.com/apple/swift-protobuf/issues/1034
+        switch fieldNumber {
+        case 1: try { try decoder.decodeSingularStringField(value: &_storage._answeredBy) }()
+        case 2: try { try decoder.decodeSingularUInt32Field(value: &_storage._voterCount) }()
+        case 3: try { try decoder.decodeSingularUInt32Field(value: &_storage._votersAnswering) }()
+        case 4: try { try decoder.decodeRepeatedStringField(value: &_storage._silentVoters) }()
+        case 5: try { try decoder.decodeSingularUInt32Field(value: &_storage._learnerCount) }()
+        case 6: try { try decoder.decodeSingularUInt32Field(value: &_storage._nodesAlive) }()
+        case 7: try { try decoder.decodeRepeatedStringField(value: &_storage._suspectNodes) }()
+        case 8: try { try decoder.decodeRepeatedStringField(value: &_storage._lostNodes) }()
+        case 9: try { try decoder.decodeRepeatedStringField(value: &_storage._joiningNodes) }()
+        case 10: try { try decoder.decodeRepeatedStringField(value: &_storage._cordonedNodes) }()
+        case 11: try { try decoder.decodeRepeatedStringField(value: &_storage._drainingNodes) }()
+        case 12: try { try decoder.decodeSingularDoubleField(value: &_storage._leaderSinceUnixSeconds) }()
+        case 13: try { try decoder.decodeSingularDoubleField(value: &_storage._leaderlessSeconds) }()
+        case 14: try { try decoder.decodeSingularDoubleField(value: &_storage._partitionTimeoutSeconds) }()
+        case 15: try { try decoder.decodeRepeatedMessageField(value: &_storage._expiringCertificates) }()
+        case 16: try { try decoder.decodeRepeatedStringField(value: &_storage._revokedNodes) }()
+        case 17: try { try decoder.decodeRepeatedStringField(value: &_storage._futureVoters) }()
+        default: break
+        }
       }
     }
   }
 
   package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    if !self.answeredBy.isEmpty {
-      try visitor.visitSingularStringField(value: self.answeredBy, fieldNumber: 1)
-    }
-    if self.voterCount != 0 {
-      try visitor.visitSingularUInt32Field(value: self.voterCount, fieldNumber: 2)
-    }
-    if self.votersAnswering != 0 {
-      try visitor.visitSingularUInt32Field(value: self.votersAnswering, fieldNumber: 3)
-    }
-    if !self.silentVoters.isEmpty {
-      try visitor.visitRepeatedStringField(value: self.silentVoters, fieldNumber: 4)
-    }
-    if self.learnerCount != 0 {
-      try visitor.visitSingularUInt32Field(value: self.learnerCount, fieldNumber: 5)
-    }
-    if self.nodesAlive != 0 {
-      try visitor.visitSingularUInt32Field(value: self.nodesAlive, fieldNumber: 6)
-    }
-    if !self.suspectNodes.isEmpty {
-      try visitor.visitRepeatedStringField(value: self.suspectNodes, fieldNumber: 7)
-    }
-    if !self.lostNodes.isEmpty {
-      try visitor.visitRepeatedStringField(value: self.lostNodes, fieldNumber: 8)
-    }
-    if !self.joiningNodes.isEmpty {
-      try visitor.visitRepeatedStringField(value: self.joiningNodes, fieldNumber: 9)
-    }
-    if !self.cordonedNodes.isEmpty {
-      try visitor.visitRepeatedStringField(value: self.cordonedNodes, fieldNumber: 10)
-    }
-    if !self.drainingNodes.isEmpty {
-      try visitor.visitRepeatedStringField(value: self.drainingNodes, fieldNumber: 11)
-    }
-    if self.leaderSinceUnixSeconds.bitPattern != 0 {
-      try visitor.visitSingularDoubleField(value: self.leaderSinceUnixSeconds, fieldNumber: 12)
-    }
-    if self.leaderlessSeconds.bitPattern != 0 {
-      try visitor.visitSingularDoubleField(value: self.leaderlessSeconds, fieldNumber: 13)
-    }
-    if self.partitionTimeoutSeconds.bitPattern != 0 {
-      try visitor.visitSingularDoubleField(value: self.partitionTimeoutSeconds, fieldNumber: 14)
-    }
-    if !self.expiringCertificates.isEmpty {
-      try visitor.visitRepeatedMessageField(value: self.expiringCertificates, fieldNumber: 15)
-    }
-    if !self.revokedNodes.isEmpty {
-      try visitor.visitRepeatedStringField(value: self.revokedNodes, fieldNumber: 16)
-    }
-    if !self.futureVoters.isEmpty {
-      try visitor.visitRepeatedStringField(value: self.futureVoters, fieldNumber: 17)
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      if !_storage._answeredBy.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._answeredBy, fieldNumber: 1)
+      }
+      if _storage._voterCount != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._voterCount, fieldNumber: 2)
+      }
+      if _storage._votersAnswering != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._votersAnswering, fieldNumber: 3)
+      }
+      if !_storage._silentVoters.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._silentVoters, fieldNumber: 4)
+      }
+      if _storage._learnerCount != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._learnerCount, fieldNumber: 5)
+      }
+      if _storage._nodesAlive != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._nodesAlive, fieldNumber: 6)
+      }
+      if !_storage._suspectNodes.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._suspectNodes, fieldNumber: 7)
+      }
+      if !_storage._lostNodes.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._lostNodes, fieldNumber: 8)
+      }
+      if !_storage._joiningNodes.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._joiningNodes, fieldNumber: 9)
+      }
+      if !_storage._cordonedNodes.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._cordonedNodes, fieldNumber: 10)
+      }
+      if !_storage._drainingNodes.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._drainingNodes, fieldNumber: 11)
+      }
+      if _storage._leaderSinceUnixSeconds.bitPattern != 0 {
+        try visitor.visitSingularDoubleField(value: _storage._leaderSinceUnixSeconds, fieldNumber: 12)
+      }
+      if _storage._leaderlessSeconds.bitPattern != 0 {
+        try visitor.visitSingularDoubleField(value: _storage._leaderlessSeconds, fieldNumber: 13)
+      }
+      if _storage._partitionTimeoutSeconds.bitPattern != 0 {
+        try visitor.visitSingularDoubleField(value: _storage._partitionTimeoutSeconds, fieldNumber: 14)
+      }
+      if !_storage._expiringCertificates.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._expiringCertificates, fieldNumber: 15)
+      }
+      if !_storage._revokedNodes.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._revokedNodes, fieldNumber: 16)
+      }
+      if !_storage._futureVoters.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._futureVoters, fieldNumber: 17)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireClusterHealth, rhs: WireClusterHealth) -> Bool {
-    if lhs.answeredBy != rhs.answeredBy {return false}
-    if lhs.voterCount != rhs.voterCount {return false}
-    if lhs.votersAnswering != rhs.votersAnswering {return false}
-    if lhs.silentVoters != rhs.silentVoters {return false}
-    if lhs.learnerCount != rhs.learnerCount {return false}
-    if lhs.nodesAlive != rhs.nodesAlive {return false}
-    if lhs.suspectNodes != rhs.suspectNodes {return false}
-    if lhs.lostNodes != rhs.lostNodes {return false}
-    if lhs.joiningNodes != rhs.joiningNodes {return false}
-    if lhs.cordonedNodes != rhs.cordonedNodes {return false}
-    if lhs.drainingNodes != rhs.drainingNodes {return false}
-    if lhs.leaderSinceUnixSeconds != rhs.leaderSinceUnixSeconds {return false}
-    if lhs.leaderlessSeconds != rhs.leaderlessSeconds {return false}
-    if lhs.partitionTimeoutSeconds != rhs.partitionTimeoutSeconds {return false}
-    if lhs.expiringCertificates != rhs.expiringCertificates {return false}
-    if lhs.revokedNodes != rhs.revokedNodes {return false}
-    if lhs.futureVoters != rhs.futureVoters {return false}
+    if lhs._storage !== rhs._storage {
+      let storagesAreEqual: Bool = withExtendedLifetime((lhs._storage, rhs._storage)) { (_args: (_StorageClass, _StorageClass)) in
+        let _storage = _args.0
+        let rhs_storage = _args.1
+        if _storage._answeredBy != rhs_storage._answeredBy {return false}
+        if _storage._voterCount != rhs_storage._voterCount {return false}
+        if _storage._votersAnswering != rhs_storage._votersAnswering {return false}
+        if _storage._silentVoters != rhs_storage._silentVoters {return false}
+        if _storage._learnerCount != rhs_storage._learnerCount {return false}
+        if _storage._nodesAlive != rhs_storage._nodesAlive {return false}
+        if _storage._suspectNodes != rhs_storage._suspectNodes {return false}
+        if _storage._lostNodes != rhs_storage._lostNodes {return false}
+        if _storage._joiningNodes != rhs_storage._joiningNodes {return false}
+        if _storage._cordonedNodes != rhs_storage._cordonedNodes {return false}
+        if _storage._drainingNodes != rhs_storage._drainingNodes {return false}
+        if _storage._leaderSinceUnixSeconds != rhs_storage._leaderSinceUnixSeconds {return false}
+        if _storage._leaderlessSeconds != rhs_storage._leaderlessSeconds {return false}
+        if _storage._partitionTimeoutSeconds != rhs_storage._partitionTimeoutSeconds {return false}
+        if _storage._expiringCertificates != rhs_storage._expiringCertificates {return false}
+        if _storage._revokedNodes != rhs_storage._revokedNodes {return false}
+        if _storage._futureVoters != rhs_storage._futureVoters {return false}
+        return true
+      }
+      if !storagesAreEqual {return false}
+    }
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

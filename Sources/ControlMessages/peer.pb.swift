@@ -95,10 +95,10 @@ package nonisolated struct WireProposeReply: Sendable {
   /// HOST:PORT
   package var leaderAddress: String = String()
 
-  /// of each command, in order; opaque here
-  package var outcomes: [Data] = []
+  /// in which each command was appended: 8 bytes, most significant first
+  package var terms: [Data] = []
 
-  /// of the last command in the log: whoever has applied it sees the outcomes
+  /// of the last command in the log: whoever has applied it knows what came of them
   package var index: UInt64 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -849,7 +849,7 @@ nonisolated extension WireProposeRequest: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension WireProposeReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ProposeReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}not_leader\0\u{1}leader\0\u{3}leader_address\0\u{1}outcomes\0\u{1}index\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}not_leader\0\u{1}leader\0\u{3}leader_address\0\u{1}terms\0\u{1}index\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -860,7 +860,7 @@ nonisolated extension WireProposeReply: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 1: try { try decoder.decodeSingularBoolField(value: &self.notLeader) }()
       case 2: try { try decoder.decodeSingularStringField(value: &self.leader) }()
       case 3: try { try decoder.decodeSingularStringField(value: &self.leaderAddress) }()
-      case 4: try { try decoder.decodeRepeatedBytesField(value: &self.outcomes) }()
+      case 4: try { try decoder.decodeRepeatedBytesField(value: &self.terms) }()
       case 5: try { try decoder.decodeSingularUInt64Field(value: &self.index) }()
       default: break
       }
@@ -877,8 +877,8 @@ nonisolated extension WireProposeReply: SwiftProtobuf.Message, SwiftProtobuf._Me
     if !self.leaderAddress.isEmpty {
       try visitor.visitSingularStringField(value: self.leaderAddress, fieldNumber: 3)
     }
-    if !self.outcomes.isEmpty {
-      try visitor.visitRepeatedBytesField(value: self.outcomes, fieldNumber: 4)
+    if !self.terms.isEmpty {
+      try visitor.visitRepeatedBytesField(value: self.terms, fieldNumber: 4)
     }
     if self.index != 0 {
       try visitor.visitSingularUInt64Field(value: self.index, fieldNumber: 5)
@@ -890,7 +890,7 @@ nonisolated extension WireProposeReply: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs.notLeader != rhs.notLeader {return false}
     if lhs.leader != rhs.leader {return false}
     if lhs.leaderAddress != rhs.leaderAddress {return false}
-    if lhs.outcomes != rhs.outcomes {return false}
+    if lhs.terms != rhs.terms {return false}
     if lhs.index != rhs.index {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true

@@ -149,7 +149,7 @@ extension ProposeAnswer {
             switch self {
             case .appended(let term, let index):
                 let bytes = stride(from: 56, through: 0, by: -8).map { UInt8(truncatingIfNeeded: term >> $0) }
-                reply.outcomes = Array(repeating: Data(bytes), count: commandCount)
+                reply.terms = Array(repeating: Data(bytes), count: commandCount)
                 reply.index = index
             case .notLeader(let leader, let address):
                 reply.notLeader = true
@@ -167,13 +167,13 @@ extension ProposeAnswer {
                 address: try? PeerAddress(wire.leaderAddress)
             )
         } else {
-            guard wire.outcomes.count == commandCount else {
+            guard wire.terms.count == commandCount else {
                 throw RPCFailure(
                     .internal,
-                    "the leader told \(wire.outcomes.count) terms of \(commandCount) commands: upgrade the older agent"
+                    "the leader told \(wire.terms.count) terms of \(commandCount) commands: upgrade the older agent"
                 )
             }
-            let term = wire.outcomes.first?.prefix(8).reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
+            let term = wire.terms.first?.prefix(8).reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
             self = .appended(term: term ?? 0, index: wire.index)
         }
     }
