@@ -229,7 +229,7 @@ package final class ClusterNode: CallRouting, Service {
         let wanted = registration(isReady: true, version: state.version)
         if let record = state.node(facts.node), record.state == .active, record.member == wanted.member,
             record.address == wanted.address, record.vcpus == wanted.vcpus, record.memory == wanted.memory,
-            record.deviceCount == wanted.deviceCount, record.version == wanted.version,
+            record.deviceCount == wanted.deviceCount, record.version == wanted.version, record.speaks == wanted.speaks,
             record.takesJobs == wanted.takesJobs, record.labels == wanted.labels,
             record.network == wanted.network, record.platform == wanted.platform
         {
@@ -247,7 +247,7 @@ package final class ClusterNode: CallRouting, Service {
         }
     }
 
-    /// `version` is that of the cluster: before version 5 nobody is told of a network, before version 6 of the platform.
+    /// `version` is that of the cluster: what its oldest member could not read is left out until that is upgraded.
     func registration(isReady: Bool, version: Int) -> NodeRegistration {
         NodeRegistration(
             node: facts.node,
@@ -259,12 +259,12 @@ package final class ClusterNode: CallRouting, Service {
             memory: offer.memory,
             deviceCount: offer.deviceCount,
             takesJobs: offer.takesJobs && offer.hasRoom(),
-            network: version >= 5 ? offer.network : nil,
-            platform: version >= 6 ? offer.platform : nil,
+            network: offer.network,
+            platform: offer.platform,
             labels: offer.labels,
             isReady: isReady,
             time: now()
-        )
+        ).reduced(to: version)
     }
 
     // MARK: Where a call belongs
@@ -284,12 +284,7 @@ package final class ClusterNode: CallRouting, Service {
     package func isUpToDate() async -> Bool { await replica.isUpToDate() }
 
     package func require(version: Int) async throws {
-        let state = await replica.state
-        guard !state.nodes.isEmpty, state.version < version else { return }
-        throw RPCFailure(
-            .conflict,
-            "Not every node runs a version of godwitd that knows this; upgrade all nodes first."
-        )
+        if let refusal = await replica.state.objection(toVersion: version) { throw RPCFailure(refusal) }
     }
 
     package func holder(ofJob reference: String) async -> JobHolder {

@@ -4,11 +4,13 @@ import ClusterModel
 extension ClusterState {
     /// Why a command must not enter the log; nil when every live node reads it and applies it as this program does.
     ///
-    /// The leader asks, and so does whoever passes a command on to it, since the leader may be the older one. The
-    /// version never falls, so a state that lags behind the log errs only towards objecting.
-    package func objection(to command: Command) -> Refusal? {
-        let needed = command.content.safeVersion
-        return nodeTable.all.isEmpty || needed <= version ? nil : upgradeNeeded(to: needed)
+    /// Whoever proposes it asks: the leader may be the older one, which cannot read it. The version never falls, so a
+    /// state that lags behind the log errs only towards objecting.
+    package func objection(to command: Command) -> Refusal? { objection(toVersion: command.content.safeVersion) }
+
+    /// Who must be upgraded before something of this version is done; nil when nobody.
+    package func objection(toVersion needed: Int) -> Refusal? {
+        nodeTable.all.isEmpty || needed <= version ? nil : upgradeNeeded(to: needed)
     }
 
     func upgradeNeeded(to needed: Int) -> Refusal {

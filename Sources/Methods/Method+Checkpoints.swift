@@ -43,11 +43,12 @@ extension Method<WireCheckpointImportRequest, WireCheckpointImportReply> {
         .checkpointImport,
         place: .here,
         right: .user(.submit),
+        since: 6,
         timeout: { $0.isLast ? .forMemory : .seconds(30) }
     )
 }
 
 extension Method<WireCheckpointRemoveRequest, WireCheckpointRemoveReply> {
     /// Removes a checkpoint from all nodes.
-    package static let checkpointRemove = Self(.checkpointRemove, place: .leader, right: .user(.submit))
+    package static let checkpointRemove = Self(.checkpointRemove, place: .leader, right: .user(.submit), since: 6)
 }

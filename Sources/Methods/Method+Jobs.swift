@@ -98,6 +98,7 @@ extension Method<WireJobMigrateRequest, WireJobMigrateReply> {
         .jobMigrate,
         place: .leader,
         right: .user(.submit),
+        since: 6,
         timeout: { _ in .forMemory }
     )
 }

@@ -36,6 +36,14 @@ extension Replica {
             try await history.write()
             return []
         }
+        // An older member would stand still at an entry that it cannot read, so none gets into the log.
+        let objections = commands.map(state.objection(to:))
+        let admitted = zip(commands, objections).filter { $0.1 == nil }.map(\.0)
+        var outcomes = admitted.isEmpty ? [] : try await log(admitted, in: term)[...]
+        return objections.map { $0.map(Outcome.refused) ?? outcomes.removeFirst() }
+    }
+
+    private func log(_ commands: [Command], in term: Term?) async throws -> [Outcome] {
         guard proposalCount < queueLimit else {
             throw StorageError(.failed, "\(queueLimit) changes wait for the disk; try again when it keeps up.")
         }
