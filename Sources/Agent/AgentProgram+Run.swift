@@ -37,7 +37,8 @@ extension AgentProgram {
             }
         }
         let registry = MetricsRegistry()
-        let logger = bootstrap(configuration, registry: registry, node: node)
+        let past = StructuredLogHandler.Past()
+        let logger = bootstrap(configuration, registry: registry, past: past)
         try prepareFolders(configuration)
 
         if let problem = await CRIUKernelCache.renew(criuCandidates(configuration)) {
@@ -71,6 +72,7 @@ extension AgentProgram {
             store: store,
             registry: registry,
             logger: logger,
+            recentLines: past.lines,
             now: { WallClock.now() }
         )
         let host = try SystemContainerHost(
@@ -109,11 +111,10 @@ extension AgentProgram {
     private static func bootstrap(
         _ configuration: AgentConfiguration,
         registry: MetricsRegistry,
-        node: NodeID
+        past: StructuredLogHandler.Past
     ) -> Logger {
         let level = Logger.Level(rawValue: configuration.log.level.rawValue) ?? .info
         let format: StructuredLogHandler.Format = configuration.log.format == .json ? .json : .text
-        let past = StructuredLogHandler.Past()
         LoggingSystem.bootstrap { label in
             StructuredLogHandler(label: label, level: level, format: format, past: past) {
                 WallClock.now().description

@@ -23,6 +23,7 @@ package struct StructuredLogHandler: LogHandler {
     /// What all loggers of a process have written of late.
     package final class Past: Sendable {
         let repeated = Mutex(RepeatedLines())
+        package let lines = RecentLines()
 
         package init() {}
     }
@@ -68,6 +69,7 @@ package struct StructuredLogHandler: LogHandler {
             case .text: textLine(level: event.level, message: event.message.description, fields: sorted)
             case .json: jsonLine(level: event.level, message: event.message.description, fields: sorted)
             }
+        past.lines.append(line.dropLast())
         // A log that cannot be written has nowhere to complain to.
         let bytes = Array(line.utf8)
         _ = unsafe bytes.withUnsafeBytes { unsafe write(STDERR_FILENO, $0.baseAddress, $0.count) }

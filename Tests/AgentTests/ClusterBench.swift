@@ -195,6 +195,7 @@ final class ClusterAgent: Sendable {
             store: store,
             registry: MetricsRegistry(),
             logger: Logger(label: node.rawValue) { [log] _ in log },
+            recentLines: RecentLines(),
             clock: { [clock = bench.clock] in clock.now },
             now: { WallClock.now() }
         )

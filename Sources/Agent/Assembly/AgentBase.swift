@@ -21,6 +21,8 @@ struct AgentBase: Sendable {
     let registry: MetricsRegistry
     let metrics: AgentMetrics
     let logger: Logger
+    /// What `logger` has written of late.
+    let recentLines: RecentLines
     let now: @Sendable () -> Timestamp
     /// Whether this agent was the whole cluster when it started.
     let isAlone: Bool
@@ -33,10 +35,12 @@ struct AgentBase: Sendable {
         store: any StateStoring,
         registry: MetricsRegistry,
         logger: Logger,
+        recentLines: RecentLines,
         clock: @escaping @Sendable () -> ContinuousClock.Instant = { .now },
         now: @escaping @Sendable () -> Timestamp
     ) async throws {
         (self.settings, self.store, self.registry, self.logger, self.now) = (settings, store, registry, logger, now)
+        self.recentLines = recentLines
         metrics = AgentMetrics(registry: registry)
         replica = try await Replica(
             store: store,

@@ -1,0 +1,88 @@
+import Synchronization
+
+/// The last lines of the agent's log, in a ring of bounded size.
+///
+/// Writing never waits for a reader: one that is too slow is told how many lines it has missed.
+package final class RecentLines: Sendable {
+    /// Lines that follow each other, oldest first.
+    package struct Batch: Sendable, Equatable {
+        /// Without line ends.
+        package var lines: [String]
+        /// Lines before these that were overwritten before the reader came to them.
+        package var missedCount: Int
+    }
+
+    private struct State {
+        var ring: [String] = []
+        /// Numbers of the lines that are kept, counted from the agent's start.
+        var kept = 0..<0
+        var byteCount = 0
+        var readers: [Int: AsyncStream<Void>.Continuation] = [:]
+        var nextReader = 0
+    }
+
+    /// A longer line is cut, and ends in three dots.
+    static let lineByteLimit = 8 << 10
+    /// A batch ends with the line that reaches this.
+    static let batchByteLimit = 32 << 10
+    private let lineLimit: Int
+    private let byteLimit: Int
+    private let state = Mutex(State())
+
+    /// Keeps as many of the newest lines as fit both bounds, and the very newest in any case.
+    package init(lineLimit: Int = 5000, byteLimit: Int = 1 << 20) {
+        (self.lineLimit, self.byteLimit) = (lineLimit, byteLimit)
+    }
+
+    func append(_ whole: Substring) {
+        let start = whole.utf8.prefix(Self.lineByteLimit)
+        let line = String(decoding: start, as: UTF8.self) + (start.count < whole.utf8.count ? "..." : "")
+        let readers = state.withLock { state in
+            state.byteCount += line.utf8.count
+            while state.kept.count == lineLimit || state.byteCount > byteLimit, let oldest = state.kept.popFirst() {
+                state.byteCount -= state.ring[oldest % lineLimit].utf8.count
+                state.ring[oldest % lineLimit] = ""
+            }
+            if state.ring.count < lineLimit { state.ring.append("") }
+            state.ring[state.kept.upperBound % lineLimit] = line
+            state.kept = state.kept.lowerBound..<state.kept.upperBound + 1
+            return state.readers
+        }
+        for reader in readers.values { reader.yield() }
+    }
+
+    /// Hands out the `last` lines, or all that are kept; when it `follows`, also those that come, until the task is cancelled.
+    package func read(last: Int?, follows: Bool, _ emit: (Batch) async throws -> Void) async throws {
+        let (changes, changed) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+        let (reader, first) = state.withLock { state in
+            state.nextReader += 1
+            state.readers[state.nextReader] = changed
+            return (state.nextReader, state.kept.suffix(last ?? lineLimit))
+        }
+        defer { state.withLock { $0.readers[reader] = nil } }
+        var wanted = follows ? first.lowerBound..<Int.max : first
+        changed.yield()
+        for await _ in changes {
+            while let batch = take(&wanted) { try await emit(batch) }
+            if wanted.isEmpty { return }
+        }
+        throw CancellationError()
+    }
+
+    /// Takes lines off the front of `wanted`; nil when none of them has been written yet.
+    private func take(_ wanted: inout Range<Int>) -> Batch? {
+        state.withLock { state in
+            guard let first = wanted.first, first < state.kept.upperBound else { return nil }
+            var batch = Batch(lines: [], missedCount: wanted.clamped(to: 0..<state.kept.lowerBound).count)
+            var byteCount = 0
+            for number in wanted.clamped(to: state.kept) {
+                let line = state.ring[number % lineLimit]
+                batch.lines.append(line)
+                byteCount += line.utf8.count
+                if byteCount >= Self.batchByteLimit { break }
+            }
+            wanted = first + batch.missedCount + batch.lines.count..<wanted.upperBound
+            return batch
+        }
+    }
+}
