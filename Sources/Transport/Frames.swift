@@ -19,11 +19,17 @@ extension ByteBuffer {
     }
 
     /// Appends a request frame.
-    mutating func writeRequest(stream: UInt32, method: UInt16, timeoutMilliseconds: UInt32, _ payload: ByteBuffer) {
+    mutating func writeRequest(
+        stream: UInt32,
+        flags: UInt8,
+        method: UInt16,
+        timeoutMilliseconds: UInt32,
+        _ payload: ByteBuffer
+    ) {
         writeMultipleIntegers(
             UInt32(payload.readableBytes + RequestPrefix.byteCount),
             FrameKind.request.rawValue,
-            UInt8(0),
+            flags,
             stream,
             method,
             timeoutMilliseconds

@@ -49,6 +49,7 @@ package final class RPCClient: Sendable {
     private let queue: LoopQueue<ClientEvent>
     private let connection: NIOLoopBound<RPCClientConnection>
     private let window: Int
+    private let agentFrameLimit: Int
     private let nextStream = Atomic<UInt32>(1)
     private let isClosed = Atomic(false)
 
@@ -61,7 +62,7 @@ package final class RPCClient: Sendable {
     ) {
         (self.channel, self.queue, self.connection, self.window) = (channel, queue, connection, window)
         (peer, agentSoftware, version) = (greeting.peer, greeting.software, greeting.version)
-        certificate = greeting.certificate
+        (certificate, agentFrameLimit) = (greeting.certificate, greeting.frameLimit)
         eventLoop = channel.eventLoop
     }
 
@@ -233,6 +234,44 @@ package final class RPCClient: Sendable {
             )
         )
         return RPCByteStream(storage)
+    }
+
+    /// Calls a method that streams both ways.
+    ///
+    /// `timeout` is for the whole call. With an agent that speaks only protocol version 1 nothing is sent: sending and
+    /// reading fail with `unimplemented`, not begun, and the connection stays good for other calls.
+    package func exchange<Further: Message, Reply: Message>(
+        _ method: WireMethod,
+        _ request: some Message,
+        timeout: Duration? = nil,
+        further: Further.Type = Further.self,
+        reply: Reply.Type = Reply.self
+    ) -> RPCExchange<Further, Reply> {
+        RPCExchange(bytes: exchange(method, payload: ByteBuffer(message: request), timeout: timeout))
+    }
+
+    /// Calls a method that streams both ways, with messages in their binary form.
+    package func exchange(_ method: WireMethod, payload: ByteBuffer, timeout: Duration? = nil) -> RPCByteExchange {
+        let stream = takeStream()
+        let outbox = Outbox(stream: stream, frameLimit: agentFrameLimit, queue: queue)
+        let storage = RPCStreamStorage(stream: stream, window: window, queue: queue, outbox: outbox)
+        if version >= .bothWays {
+            queue.push(
+                .call(
+                    stream: stream,
+                    method: UInt16(method.rawValue),
+                    payload,
+                    timeoutMilliseconds: Self.milliseconds(timeout),
+                    .stream(storage)
+                )
+            )
+        } else {
+            let why =
+                "this call streams both ways, which takes protocol version \(ProtocolVersion.bothWays), but \(peer)"
+                + " (\(quoted(agentSoftware))) speaks version \(version): upgrade that agent"
+            storage.finish(.failure(RPCFailure(.unimplemented, why, wasNotBegun: true)))
+        }
+        return RPCByteExchange(storage, outbox)
     }
 
     /// Calls a method from code that runs on `eventLoop`, without a task; `complete` is called there.

@@ -10,6 +10,9 @@ enum ClientReceiver: Sendable {
     /// Exactly one message.
     case unary(@Sendable (Result<ByteBuffer, RPCFailure>) -> Void)
     case stream(RPCStreamStorage)
+
+    /// Nil unless the call streams both ways.
+    var outbox: Outbox? { if case .stream(let storage) = self { storage.outbox } else { nil } }
 }
 
 /// What tasks tell a client connection.
@@ -17,6 +20,9 @@ enum ClientEvent: Sendable {
     case call(stream: UInt32, method: UInt16, ByteBuffer, timeoutMilliseconds: UInt32, ClientReceiver)
     case cancel(stream: UInt32)
     case credit(stream: UInt32, bytes: Int)
+    /// A further message, for which credit was taken already.
+    case send(stream: UInt32, ByteBuffer)
+    case finish(stream: UInt32)
     case close
 }
 
@@ -26,6 +32,7 @@ struct ClientGreeting: Sendable {
     let certificate: CertificateSummary?
     let version: ProtocolVersion
     let software: String
+    let frameLimit: Int
 }
 
 /// One connection to an agent: all its state on its event loop.
@@ -198,6 +205,9 @@ final class RPCClientConnection: ChannelInboundHandler {
         case (.awaitingHello(let peer, let timeout), .hello): receiveHello(peer, timeout, payload)
         case (.open, .message): receiveMessage(header, payload)
         case (.open, .trailer): receiveTrailer(header.stream, payload)
+        case (.open, .credit):
+            guard let bytes = payload.getInteger(at: payload.readerIndex, as: UInt32.self) else { return }
+            calls[header.stream]?.receiver.outbox?.addCredit(Int(bytes))
         case (_, .goodbye): receiveGoodbye(payload)
         case (.open, .ping): outbound.writeFrame(.pong, stream: 0, payload)
         case (.open, .pong): break
@@ -238,7 +248,15 @@ final class RPCClientConnection: ChannelInboundHandler {
         reader.payloadLimit = configuration.limits.maximumFrameBytes
         state = .open
         greetOnce(
-            .success(ClientGreeting(peer: peer, certificate: certificate, version: version, software: hello.software))
+            .success(
+                ClientGreeting(
+                    peer: peer,
+                    certificate: certificate,
+                    version: version,
+                    software: hello.software,
+                    frameLimit: agentFrameLimit
+                )
+            )
         )
         watchLife()
     }
@@ -323,6 +341,12 @@ final class RPCClientConnection: ChannelInboundHandler {
         case .credit(let stream, let bytes):
             guard calls[stream] != nil else { return }
             outbound.writeCredit(stream: stream, bytes: UInt32(clamping: bytes))
+        case .send(let stream, let message):
+            guard calls[stream] != nil else { return }
+            outbound.writeFrame(.message, stream: stream, message)
+            if outbound.readableBytes > gatherLimit { flushFrames() }
+        case .finish(let stream):
+            if calls[stream] != nil { outbound.writeTrailer(stream: stream, nil) }
         case .close: close()
         }
     }
@@ -343,6 +367,7 @@ final class RPCClientConnection: ChannelInboundHandler {
         calls[stream] = call
         outbound.writeRequest(
             stream: stream,
+            flags: receiver.outbox == nil ? 0 : FrameHeader.bothWaysFlag,
             method: method,
             timeoutMilliseconds: timeoutMilliseconds,
             payload

@@ -99,10 +99,17 @@ package final class RPCCall: Sendable {
     package let deadline: ContinuousClock.Instant?
     /// Where the answer goes.
     package let sink: any RPCSink
+    /// What the caller sends after its request; nothing unless the call streams both ways.
+    package let incoming: RPCIncoming
     private let hasReplied = Mutex(false)
 
-    package init(request: RPCRequest, deadline: ContinuousClock.Instant?, sink: any RPCSink) {
-        (self.request, self.deadline, self.sink) = (request, deadline, sink)
+    package init(
+        request: RPCRequest,
+        deadline: ContinuousClock.Instant?,
+        sink: any RPCSink,
+        incoming: RPCIncoming = RPCIncoming()
+    ) {
+        (self.request, self.deadline, self.sink, self.incoming) = (request, deadline, sink, incoming)
     }
 
     /// Which method is called; always one that this version knows.
@@ -170,6 +177,8 @@ enum ServerEvent: Sendable {
     case send(stream: UInt32, ByteBuffer, CheckedContinuation<Void, any Error>)
     /// The handler's task was cancelled; what it waits for is refused.
     case stopSending(stream: UInt32)
+    /// The handler takes so much more of what the caller sends.
+    case credit(stream: UInt32, bytes: Int)
     case finished(stream: UInt32, RPCFailure?)
     /// The server stops: no new streams; close when the open ones are done.
     case drain

@@ -22,6 +22,10 @@ package struct RPCLimits: Sendable {
     package var maximumNodeRequestBytesInProgress: Int
     /// See `maximumHeldBytes`.
     package var maximumNodeHeldBytes: Int
+    /// Most calls of one connection that stream both ways; each can hold a window and one frame.
+    package var maximumExchangesPerConnection: Int
+    /// The same for a connection of a node.
+    package var maximumExchangesPerNodeConnection: Int
     /// Most connections; further ones are closed before the handshake, which costs next to nothing.
     package var maximumConnections: Int
     /// Most connections that have not finished their handshake, so that strangers cannot use up `maximumConnections`.
@@ -44,6 +48,8 @@ package struct RPCLimits: Sendable {
         maximumStreamsPerNodeConnection: 1024,
         maximumNodeRequestBytesInProgress: 32 << 20,
         maximumNodeHeldBytes: 128 << 20,
+        maximumExchangesPerConnection: 32,
+        maximumExchangesPerNodeConnection: 256,
         maximumConnections: 4096,
         maximumHandshakes: 128,
         handshakeTimeout: .seconds(5),
@@ -67,12 +73,15 @@ extension RPCLimits {
         limits.maximumStreamsPerConnection = maximumStreamsPerNodeConnection
         limits.maximumRequestBytesInProgress = maximumNodeRequestBytesInProgress
         limits.maximumHeldBytes = maximumNodeHeldBytes
+        limits.maximumExchangesPerConnection = maximumExchangesPerNodeConnection
         return limits
     }
 }
 
 /// The largest first frame; a peer that was not believed yet gets no more room.
 let helloPayloadLimit = 4096
+/// Credit never adds up to more than the largest window anybody may ask for, in bytes.
+let creditLimit = 64 << 20
 /// How long a refused peer may take to read why.
 let lingerTime = TimeAmount.seconds(1)
 /// How long an answer that nobody waits for waits for others to leave with, and how many do: fewer than callers let be unanswered.

@@ -44,6 +44,9 @@ final class RPCServerConnection: ChannelDuplexHandler {
     private var certificate: CertificateSummary?
     private var reader = FrameReader(payloadLimit: helloPayloadLimit)
     private var streams: [UInt32: Stream] = [:]
+    /// Of those streams that go both ways, until they fall silent.
+    private var inboxes: [UInt32: Inbox] = [:]
+    private var allowsBothWays = false
     private var outbound = ByteBuffer()
     /// Answers that wait for others to leave with.
     private var patient = (frames: ByteBuffer(), count: 0)
@@ -219,7 +222,9 @@ final class RPCServerConnection: ChannelDuplexHandler {
         case (.awaitingHello(let peer, let timeout), .hello):
             timeout.cancel()
             receiveHello(peer, payload)
-        case (.open(let peer), .request): receiveRequest(peer, header.stream, payload)
+        case (.open(let peer), .request): receiveRequest(peer, header, payload)
+        case (.open, .message), (.draining, .message), (.open, .trailer), (.draining, .trailer):
+            receiveFurther(header, payload)
         case (.draining, .request):
             var refusal = Self.stopping
             refusal.wasNotBegun = true
@@ -231,14 +236,21 @@ final class RPCServerConnection: ChannelDuplexHandler {
         case (.open, .ping), (.draining, .ping): outbound.writeFrame(.pong, stream: 0, payload)
         case (.open, .pong), (.draining, .pong): break
         case (.open, .goodbye), (.draining, .goodbye): break
-        default:
-            refuse(
-                RPCFailure(
-                    .invalid,
-                    "a \(header.kind) frame has no place here: the client does not follow the Godwit protocol"
-                )
-            )
+        default: refuse(misplaced: "a \(header.kind) frame")
         }
+    }
+
+    private func receiveFurther(_ header: FrameHeader, _ payload: ByteBuffer) {
+        if let inbox = inboxes[header.stream] {
+            if let fault = inbox.receive(header, payload) { refuse(misplaced: "a \(header.kind) frame \(fault)") }
+            return
+        }
+        let hasCrossedTheEnd = allowsBothWays && streams[header.stream]?.isSilent != false
+        if !hasCrossedTheEnd { refuse(misplaced: "a \(header.kind) frame") }
+    }
+
+    private func refuse(misplaced frame: String) {
+        refuse(RPCFailure(.invalid, "\(frame) has no place here: the client does not follow the Godwit protocol"))
     }
 
     private func receiveHello(_ peer: PeerIdentity, _ payload: ByteBuffer) {
@@ -250,7 +262,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         }
         let theirs = ProtocolVersion(rawValue: hello.minimumVersion)...ProtocolVersion(rawValue: hello.maximumVersion)
         let ours = server.configuration.versions
-        guard ProtocolVersion.agreed(ours, theirs) != nil else {
+        guard let version = ProtocolVersion.agreed(ours, theirs) else {
             let older = theirs.upperBound < ours.lowerBound ? "client" : "agent"
             refuse(
                 RPCFailure(
@@ -271,6 +283,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
             )
             return
         }
+        allowsBothWays = version >= .bothWays
         initialCredit = Int(hello.receiveWindowBytes)
         peerFrameLimit = hello.maximumFrameBytes == 0 ? 1 << 20 : Int(hello.maximumFrameBytes)
         peerFrameLimit = min(peerFrameLimit, FrameHeader.absolutePayloadLimit)
@@ -280,7 +293,9 @@ final class RPCServerConnection: ChannelDuplexHandler {
         watchIdleness()
     }
 
-    private func receiveRequest(_ peer: PeerIdentity, _ stream: UInt32, _ payload: ByteBuffer) {
+    private func receiveRequest(_ peer: PeerIdentity, _ header: FrameHeader, _ payload: ByteBuffer) {
+        let (stream, isBothWays) = (header.stream, header.flags & FrameHeader.bothWaysFlag != 0)
+        guard allowsBothWays || !isBothWays else { return refuse(misplaced: "a request that streams both ways") }
         guard let prefix = try? RequestPrefix.decode(payload.readableBytesUInt8Span) else { return }
         var message = payload
         message.moveReaderIndex(forwardBy: RequestPrefix.byteCount)
@@ -305,14 +320,14 @@ final class RPCServerConnection: ChannelDuplexHandler {
             outbound.writeFrame(.message, flags: FrameHeader.endFlag, stream: stream, answer)
             return
         }
-        if let refusal = refusal(of: stream, message.readableBytes) {
+        if let refusal = refusal(of: stream, message.readableBytes, isBothWays: isBothWays) {
             outbound.writeTrailer(stream: stream, refusal)
             return
         }
-        open(stream, request, timeoutMilliseconds: prefix.timeoutMilliseconds)
+        open(stream, request, timeoutMilliseconds: prefix.timeoutMilliseconds, isBothWays: isBothWays)
     }
 
-    private func refusal(of stream: UInt32, _ byteCount: Int) -> RPCFailure? {
+    private func refusal(of stream: UInt32, _ byteCount: Int, isBothWays: Bool) -> RPCFailure? {
         if streams[stream] != nil {
             return RPCFailure(.invalid, "stream \(stream) is open already: the client uses a stream number twice")
         }
@@ -320,6 +335,14 @@ final class RPCServerConnection: ChannelDuplexHandler {
             return RPCFailure(
                 .exhausted,
                 "\(streams.count) calls are in progress on this connection, the most that this agent takes: wait for one to end",
+                wasNotBegun: true
+            )
+        }
+        if isBothWays, inboxes.count >= limits.maximumExchangesPerConnection {
+            return RPCFailure(
+                .exhausted,
+                "\(inboxes.count) calls stream both ways on this connection, the most that this agent takes:"
+                    + " wait for one to end",
                 wasNotBegun: true
             )
         }
@@ -333,14 +356,17 @@ final class RPCServerConnection: ChannelDuplexHandler {
         return nil
     }
 
-    private func open(_ stream: UInt32, _ request: RPCRequest, timeoutMilliseconds: UInt32) {
+    private func open(_ stream: UInt32, _ request: RPCRequest, timeoutMilliseconds: UInt32, isBothWays: Bool) {
         guard let queue else { return }
+        let inbox = isBothWays ? Inbox(stream: stream, window: limits.receiveWindowBytes, queue: queue) : nil
+        if let inbox { inboxes[stream] = inbox }
         let byteCount = request.payload.readableBytes
         let timeout = Duration.milliseconds(Int64(timeoutMilliseconds))
         let call = RPCCall(
             request: request,
             deadline: timeoutMilliseconds == 0 ? nil : .now + timeout,
-            sink: ConnectionSink(stream: stream, queue: queue)
+            sink: ConnectionSink(stream: stream, queue: queue),
+            incoming: inbox?.incoming ?? RPCIncoming()
         )
         var opened = Stream(credit: initialCredit, request: request, requestByteCount: byteCount)
         requestByteCount += byteCount
@@ -383,6 +409,8 @@ final class RPCServerConnection: ChannelDuplexHandler {
             case .reply(let stream, let bytes): send(bytes, on: stream, sent: nil, isLast: true)
             case .send(let stream, let bytes, let sent): send(bytes, on: stream, sent: sent, isLast: false)
             case .stopSending(let stream): stopSending(stream)
+            case .credit(let stream, let bytes):
+                if inboxes[stream] != nil { outbound.writeCredit(stream: stream, bytes: UInt32(clamping: bytes)) }
             case .finished(let stream, let failure): finish(stream, failure)
             case .drain: drain()
             case .disconnect(let failure): refuse(failure)
@@ -465,7 +493,10 @@ final class RPCServerConnection: ChannelDuplexHandler {
     }
 
     private func removeIfDone(_ stream: UInt32) {
-        guard let entry = streams[stream], entry.task == nil, entry.isSilent else { return }
+        guard let entry = streams[stream], entry.isSilent else { return }
+        // The caller sends no more: a handler that still reads would wait for ever.
+        if !inboxes.isEmpty { inboxes.removeValue(forKey: stream)?.breakOff() }
+        guard entry.task == nil else { return }
         streams[stream] = nil
         requestByteCount -= entry.requestByteCount
         if streams.isEmpty, case .draining = state { closeGently() }
@@ -497,8 +528,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
 
     private func addCredit(_ bytes: Int, to stream: UInt32) {
         guard let credit = streams[stream]?.credit else { return }
-        // Credit never adds up to more than the largest window anybody may ask for.
-        streams[stream]?.credit = min(credit + bytes, 64 << 20)
+        streams[stream]?.credit = min(credit + bytes, creditLimit)
         sendWaiting(stream)
         resumeReading()
     }
@@ -608,6 +638,8 @@ final class RPCServerConnection: ChannelDuplexHandler {
             streams[stream]?.task?.cancel()
         }
         streams.removeAll()
+        for inbox in inboxes.values { inbox.breakOff() }
+        inboxes.removeAll()
         heldByteCount = 0
         slowReaderCheck?.cancel()
         idleCheck?.cancel()

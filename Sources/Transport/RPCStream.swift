@@ -81,9 +81,11 @@ final class RPCStreamStorage: Sendable {
     private let window: Int
     private let stream: UInt32
     private let queue: LoopQueue<ClientEvent>
+    /// The other direction of a call that streams both ways; it ends with this one.
+    let outbox: Outbox?
 
-    init(stream: UInt32, window: Int, queue: LoopQueue<ClientEvent>) {
-        (self.stream, self.window, self.queue) = (stream, window, queue)
+    init(stream: UInt32, window: Int, queue: LoopQueue<ClientEvent>, outbox: Outbox? = nil) {
+        (self.stream, self.window, self.queue, self.outbox) = (stream, window, queue, outbox)
     }
 
     /// Cancels the call unless it has ended.
@@ -114,6 +116,7 @@ final class RPCStreamStorage: Sendable {
 
     /// Ends the stream; what arrived before can still be read.
     func finish(_ end: Result<Void, any Error>) {
+        outbox?.end(end)
         let reader = state.withLock { state in
             guard state.end == nil else { return CheckedContinuation<ByteBuffer?, any Error>?.none }
             state.end = end

@@ -6,13 +6,13 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     case hello = 1
     /// Opens a stream: method, time limit and request message.
     case request = 2
-    /// One message of an answer.
+    /// One message of an answer, or one that a caller sends after its request.
     case message = 3
-    /// Ends a stream; the payload says why it failed, and is empty when it did not.
+    /// Ends a stream, or the caller's side of it; the payload says why it failed, and is empty when it did not.
     case trailer = 4
     /// The caller no longer wants the answer.
     case cancel = 5
-    /// The caller takes that many more bytes on a stream.
+    /// Its sender takes that many more bytes on a stream.
     case credit = 6
     /// The connection takes no new streams; the payload says why when that is a refusal.
     case goodbye = 7
@@ -31,11 +31,16 @@ package struct FrameHeader: Sendable, Equatable {
 
     /// Marks the last message of a stream, which then needs no trailer.
     package static let endFlag: UInt8 = 1
+    /// Marks a request after which the caller goes on sending; from `ProtocolVersion.bothWays` on.
+    package static let bothWaysFlag: UInt8 = 2
+
+    /// The credit that a caller's message takes: more than its length, or empty ones could fill the callee's memory.
+    package static func callerCredit(for payloadByteCount: Int) -> Int { payloadByteCount + 128 }
 
     /// Bytes that follow the header.
     package var payloadByteCount: Int
     package var kind: FrameKind
-    /// `endFlag` or nothing; other bits are refused, so that they can be given a meaning in a later version.
+    /// `endFlag`, `bothWaysFlag` or nothing; other bits are refused, so that a later version can give them a meaning.
     package var flags: UInt8
     /// Zero for frames of the connection; else a number that the caller chose and used once, counting up from 1.
     package var stream: UInt32
@@ -60,7 +65,7 @@ package struct FrameHeader: Sendable, Equatable {
             throw .invalid(field: "frame type", value: UInt64(bytes[4]))
         }
         let flags = bytes[5]
-        guard flags & ~(kind == .message ? endFlag : 0) == 0 else {
+        guard flags & ~(kind == .message ? endFlag : kind == .request ? bothWaysFlag : 0) == 0 else {
             throw .invalid(field: "frame flags", value: UInt64(flags))
         }
         guard length <= payloadLimit else {

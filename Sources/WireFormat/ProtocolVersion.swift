@@ -6,7 +6,9 @@ package struct ProtocolVersion: RawRepresentable, Hashable, Comparable, Sendable
     package init(rawValue: UInt32) { self.rawValue = rawValue }
 
     /// What this program speaks.
-    package static let supported = ProtocolVersion(rawValue: 1)...ProtocolVersion(rawValue: 1)
+    package static let supported = ProtocolVersion(rawValue: 1)...bothWays
+    /// The first in which a caller may send messages after its request.
+    package static let bothWays = ProtocolVersion(rawValue: 2)
 
     package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
     package var description: String { String(rawValue) }

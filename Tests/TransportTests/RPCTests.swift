@@ -25,7 +25,7 @@ struct RPCTests {
             let client = try await connect(cluster.user(.submit), port)
             #expect(client.peer == cluster.node.identity)
             #expect(client.agentSoftware == "godwitd test")
-            #expect(client.version.rawValue == 1)
+            #expect(client.version.rawValue == 2)
             let request = WireJobShowRequest.with { $0.job.nameOrID = "linpack" }
             let reply: WireJobShowReply = try await client.call(.jobShow, request, timeout: Self.longWait)
             #expect(reply.exit == "linpack")

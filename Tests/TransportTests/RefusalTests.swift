@@ -12,9 +12,9 @@ import WireFormat
 /// Whoever does not belong here, or misbehaves, gets a sentence and costs next to nothing.
 @Suite(.timeLimit(.minutes(5)))
 struct RefusalTests {
-    private func frame(_ kind: FrameKind, stream: UInt32 = 0, _ payload: [UInt8] = []) -> [UInt8] {
+    private func frame(_ kind: FrameKind, flags: UInt8 = 0, stream: UInt32 = 0, _ payload: [UInt8] = []) -> [UInt8] {
         var bytes: [UInt8] = []
-        FrameHeader(kind: kind, stream: stream, payloadByteCount: payload.count).encode(into: &bytes)
+        FrameHeader(kind: kind, flags: flags, stream: stream, payloadByteCount: payload.count).encode(into: &bytes)
         return bytes + payload
     }
 
@@ -135,6 +135,38 @@ struct RefusalTests {
         }
     }
 
+    @Test(arguments: [
+        "a request that streams both ways", "a message frame", "a trailer frame", "a message frame without credit",
+        "a message frame with a flag", "a trailer frame with a payload", "a message frame after the caller's end",
+    ])
+    func `What a caller may not send after its request`(what: String) async throws {
+        let cluster = try TestCluster()
+        let greeting = try hello { $0.maximumVersion = 2 }
+        let oneWay = frame(.request, stream: 1, [0, 1, 0, 0, 0, 0])
+        let bothWays = frame(.request, flags: FrameHeader.bothWaysFlag, stream: 1, [0, 1, 0, 0, 0, 0])
+        let (message, end) = (frame(.message, stream: 1), frame(.trailer, stream: 1))
+        let frames: [[UInt8]] =
+            switch what {
+            case "a request that streams both ways": [try hello(), bothWays]
+            case "a message frame": [greeting, oneWay, message]
+            // The first message is for a stream that is not open, and is ignored.
+            case "a trailer frame": [greeting, message, oneWay, end]
+            case "a message frame without credit": [greeting, bothWays, message]
+            case "a message frame with a flag": [greeting, bothWays, frame(.message, flags: 1, stream: 1)]
+            case "a trailer frame with a payload": [greeting, bothWays, frame(.trailer, stream: 1, [1])]
+            default: [greeting, bothWays, end, message]
+            }
+        try await withServer(cluster) { _ in
+            await untilCancelled()
+        } body: { _, port in
+            let raw = try await RawClient(cluster.user(), port)
+            try await raw.send(Array(frames.joined()))
+            let failure = try goodbye(await raw.readToEnd())
+            #expect(failure?.code == .invalid)
+            #expect(failure?.message.hasPrefix("\(what) has no place here") == true)
+        }
+    }
+
     @Test func `A request cut off in the middle reaches no handler`() async throws {
         let cluster = try TestCluster()
         let closed = Signal<Void>()
@@ -251,7 +283,7 @@ struct RefusalTests {
             var generator = SeededGenerator(seed: seed)
             for _ in 0..<10 {
                 let raw = try await RawClient(cluster.user(), port)
-                var bytes = try hello()
+                var bytes = try hello { $0.maximumVersion = seed.isMultiple(of: 2) ? 1 : 2 }
                 for _ in 0..<20 {
                     let kind = FrameKind.allCases.randomElement(using: &generator) ?? .request
                     var part = frame(

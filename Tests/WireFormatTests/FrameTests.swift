@@ -27,7 +27,7 @@ struct FrameTests {
 
     @Test(arguments: [
         "hello", "request", "message", "message-end", "trailer-success", "trailer-failure", "cancel", "credit",
-        "goodbye", "ping", "pong",
+        "goodbye", "ping", "pong", "hello-version-2", "request-both-ways",
     ])
     func `Golden bytes mean what their JSON says, and are written again alike`(name: String) throws {
         let bytes = try Self.bytes(ofHex: name)
@@ -53,8 +53,8 @@ struct FrameTests {
 
     @Test func `Every file of vectors is tested`() throws {
         let names = try FileManager.default.contentsOfDirectory(atPath: Self.folder.path)
-        #expect(names.filter { $0.hasSuffix(".hex") }.count == 11)
-        #expect(names.filter { $0.hasSuffix(".json") }.count == 11)
+        #expect(names.filter { $0.hasSuffix(".hex") }.count == 13)
+        #expect(names.filter { $0.hasSuffix(".json") }.count == 13)
     }
 
     private func header(_ bytes: [UInt8], limit: Int = 1 << 20) throws -> FrameHeader? {
@@ -74,6 +74,8 @@ struct FrameTests {
             ([0, 0, 0, 0, 10, 0, 0, 0, 0, 1], "frame type is 10, which means nothing"),
             ([0, 0, 0, 0, 3, 2, 0, 0, 0, 1], "frame flags is 2, which means nothing"),
             ([0, 0, 0, 0, 4, 1, 0, 0, 0, 1], "frame flags is 1, which means nothing"),
+            ([0, 0, 0, 6, 2, 1, 0, 0, 0, 1], "frame flags is 1, which means nothing"),
+            ([0, 0, 0, 6, 2, 6, 0, 0, 0, 1], "frame flags is 6, which means nothing"),
             ([0, 16, 0, 1, 3, 0, 0, 0, 0, 1], "frame is 1048577 bytes long, more than 1048576"),
             ([255, 255, 255, 255, 3, 0, 0, 0, 0, 1], "frame is 4294967295 bytes long, more than 1048576"),
             ([0, 0, 0, 0, 3, 0, 0, 0, 0, 0], "stream of a message frame is 0, which means nothing"),
@@ -103,7 +105,7 @@ struct FrameTests {
             if bytes.count > 10, Bool.random(using: &generator) {
                 bytes.replaceSubrange(0..<3, with: [0, 0, 0])
                 bytes[4] = UInt8.random(in: 0...10, using: &generator)
-                bytes[5] &= 1
+                bytes[5] &= UInt8.random(in: 1...2, using: &generator)
                 if Bool.random(using: &generator) { bytes.replaceSubrange(6..<10, with: [0, 0, 0, 0]) }
             }
             guard let header = try? header(bytes, limit: 200) else { continue }

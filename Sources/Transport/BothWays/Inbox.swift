@@ -1,0 +1,78 @@
+import NIO
+import WireFormat
+
+/// A caller's further messages between the event loop that receives them and the handler that reads them.
+struct Inbox: Sendable {
+    private enum Phase {
+        case open
+        /// The caller has ended its side; what it sent can still be read.
+        case finished
+        case brokenOff
+    }
+
+    private struct State {
+        var phase = Phase.open
+        var messages = CircularBuffer<ByteBuffer>()
+        /// What the caller was given and has not used.
+        var credit = 0
+        /// What it is yet to be given; at first the whole window: a handler that never reads is sent nothing.
+        var owed: Int
+    }
+
+    private let state: Watched<State>
+    private let stream: UInt32
+    private let window: Int
+    private let queue: LoopQueue<ServerEvent>
+
+    init(stream: UInt32, window: Int, queue: LoopQueue<ServerEvent>) {
+        (self.stream, self.window, self.queue) = (stream, window, queue)
+        state = Watched(State(owed: window))
+    }
+
+    /// The handler's end.
+    var incoming: RPCIncoming { RPCIncoming { try await next() } }
+
+    /// Takes in a message or a trailer; says what is wrong with it when no correct caller sends that.
+    func receive(_ header: FrameHeader, _ payload: ByteBuffer) -> String? {
+        // A slice would keep all that was read with it, which credit does not count.
+        var message = ByteBufferAllocator().buffer(capacity: payload.readableBytes)
+        message.writeImmutableBuffer(payload)
+        return state.change { state in
+            guard state.phase == .open else { return "after the caller's end" }
+            if header.kind == .trailer {
+                guard header.payloadByteCount == 0 else { return "with a payload" }
+                state.phase = .finished
+                return nil
+            }
+            guard header.flags == 0 else { return "with a flag" }
+            guard state.credit > 0 else { return "without credit" }
+            state.credit -= FrameHeader.callerCredit(for: message.readableBytes)
+            state.messages.append(message)
+            return nil
+        }
+    }
+
+    /// Drops what was not read, and tells whoever still reads that the call is over.
+    func breakOff() {
+        state.change { state in
+            state.phase = .brokenOff
+            state.messages.removeAll()
+        }
+    }
+
+    private func next() async throws -> ByteBuffer? {
+        try await state.wait { (state) -> ByteBuffer?? in
+            guard state.phase != .brokenOff else { throw CancellationError() }
+            let message = state.messages.popFirst()
+            guard state.phase == .open else { return .some(message) }
+            if let message { state.owed += FrameHeader.callerCredit(for: message.readableBytes) }
+            // Half a window at a time, so that credit frames stay rare.
+            if state.owed > window / 2 {
+                queue.push(.credit(stream: stream, bytes: state.owed))
+                (state.credit, state.owed) = (state.credit + state.owed, 0)
+            }
+            guard let message else { return .none }
+            return .some(message)
+        }
+    }
+}

@@ -1,0 +1,66 @@
+import NIO
+import WireFormat
+
+/// Lets a caller's further messages through to the connection as far as the callee has given credit.
+///
+/// It holds none: a message that has to wait stays with its task.
+struct Outbox: Sendable {
+    private struct State {
+        var credit = 0
+        var isFinished = false
+        var end: Result<Void, any Error>?
+    }
+
+    private let state = Watched(State())
+    private let stream: UInt32
+    private let frameLimit: Int
+    private let queue: LoopQueue<ClientEvent>
+
+    init(stream: UInt32, frameLimit: Int, queue: LoopQueue<ClientEvent>) {
+        (self.stream, self.frameLimit, self.queue) = (stream, frameLimit, queue)
+    }
+
+    var hasEnded: Bool { state.value.end != nil }
+
+    func addCredit(_ bytes: Int) { state.change { $0.credit = min($0.credit + bytes, creditLimit) } }
+
+    /// Tells senders how the call ended.
+    func end(_ end: Result<Void, any Error>) { state.change { $0.end = $0.end ?? end } }
+
+    /// Waits until a message could be sent; false when the call has ended well.
+    func hasRoom() async throws -> Bool { try await withCredit { _ in } }
+
+    func send(_ message: ByteBuffer) async throws -> Bool {
+        guard message.readableBytes <= frameLimit else {
+            throw RPCFailure(
+                .exhausted,
+                "the message is \(message.readableBytes) bytes long, more than the \(frameLimit) that the agent takes:"
+                    + " send it in pieces"
+            )
+        }
+        return try await withCredit { credit in
+            credit -= FrameHeader.callerCredit(for: message.readableBytes)
+            // Under the lock, so that frames leave in the order in which credit was taken, and none behind the end.
+            queue.push(.send(stream: stream, message))
+        }
+    }
+
+    func finish() {
+        state.change { state in
+            if !state.isFinished, state.end == nil { queue.push(.finish(stream: stream)) }
+            state.isFinished = true
+        }
+    }
+
+    private func withCredit(_ use: (inout Int) -> Void) async throws -> Bool {
+        try await state.wait { (state) -> Bool? in
+            guard !state.isFinished else {
+                throw RPCFailure(.invalid, "this side of the call is finished: nothing more can be sent")
+            }
+            if let end = state.end { return try end.map { false }.get() }
+            guard state.credit > 0 else { return nil }
+            use(&state.credit)
+            return true
+        }
+    }
+}

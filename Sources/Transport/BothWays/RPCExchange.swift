@@ -1,0 +1,80 @@
+package import NIO
+package import SwiftProtobuf
+
+/// A call that streams both ways, as its caller sees it, with messages in their binary form.
+///
+/// Send in one task and read in another: each direction waits for its reader. Only `replies` tell whether the call
+/// succeeded; dropping both them and this cancels it.
+package struct RPCByteExchange: Sendable {
+    package let replies: RPCByteStream
+    private let storage: RPCStreamStorage
+    private let outbox: Outbox
+
+    init(_ storage: RPCStreamStorage, _ outbox: Outbox) {
+        (replies, self.storage, self.outbox) = (RPCByteStream(storage), storage, outbox)
+    }
+
+    /// Sends a message as soon as the handler has room for it; false when it has ended well and takes no more.
+    ///
+    /// Throws the call's failure once it has failed. A message that is too long (`exhausted`), comes after `finish`
+    /// (`invalid`) or whose task is cancelled (`CancellationError`) is not sent, and the call goes on.
+    @discardableResult
+    package func send(_ message: ByteBuffer) async throws -> Bool { try await outbox.send(message) }
+
+    /// Ends this side behind what was sent; replies go on.
+    package func finish() { outbox.finish() }
+
+    /// Ends both directions and cancels the handler, unless the call has ended.
+    package func cancel() { storage.abandon() }
+
+    /// Passes another call through this one, in both directions, until this one ends.
+    ///
+    /// Nothing is taken from `incoming` before the handler reads, so a call that was refused can be offered to another
+    /// agent. Throws the failure of whichever side failed, and has then cancelled this call.
+    package func relay(_ incoming: RPCIncoming, to sink: any RPCSink) async throws {
+        defer { cancel() }
+        try await withThrowingTaskGroup(of: Bool.self) { group in
+            group.addTask {
+                try await sendAll(incoming)
+                return false
+            }
+            group.addTask {
+                for try await reply in replies { try await sink.send(reply) }
+                return true
+            }
+            while let hasEnded = try await group.next(), !hasEnded {}
+            group.cancelAll()
+        }
+    }
+
+    private func sendAll(_ incoming: RPCIncoming) async throws {
+        var messages = incoming.makeAsyncIterator()
+        do {
+            while try await outbox.hasRoom() {
+                guard let message = try await messages.next() else { return finish() }
+                try await send(message)
+            }
+        } catch {
+            // The call's own failure is told by its replies, behind those that came before it.
+            if !outbox.hasEnded { throw error }
+        }
+    }
+}
+
+/// A call that streams both ways with typed messages; otherwise like `RPCByteExchange`.
+package struct RPCExchange<Further: Message, Reply: Message>: Sendable {
+    let bytes: RPCByteExchange
+
+    /// What the handler sends, and how the call ends.
+    package var replies: RPCStream<Reply> { RPCStream(bytes: bytes.replies) }
+
+    /// Sends a message as soon as the handler has room for it; false when it has ended well and takes no more.
+    @discardableResult
+    package func send(_ message: Further) async throws -> Bool { try await bytes.send(ByteBuffer(message: message)) }
+
+    /// Ends this side behind what was sent; replies go on.
+    package func finish() { bytes.finish() }
+
+    /// Ends both directions and cancels the handler, unless the call has ended.
+    package func cancel() { bytes.cancel() }
+}
