@@ -84,6 +84,15 @@ package final class ControlClient: Sendable {
         assert(method.facts.flow == .replies)
         return rpc.stream(method.facts.number, request)
     }
+
+    /// Calls a method that streams both ways, with its first request.
+    package func exchange<Request, Reply>(
+        _ method: Method<Request, Reply>,
+        _ request: Request
+    ) -> RPCExchange<Request, Reply> {
+        assert(method.facts.flow == .bothWays)
+        return rpc.exchange(method.facts.number, request)
+    }
 }
 
 extension Duration {

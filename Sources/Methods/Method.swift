@@ -47,6 +47,7 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
         isEndless: (@Sendable (Request) -> Bool)? = nil,
         timeout: @escaping @Sendable (Request) -> Duration = { _ in .seconds(30) }
     ) {
+        precondition(repeated == nil || flow == .once, "what was handed out of a stream cannot be taken back")
         (self.timeout, self.lineage) = (timeout, lineage)
         // A request that cannot be read names nothing; its route tells the caller what is wrong.
         facts = MethodFacts(

@@ -52,6 +52,8 @@ package enum MethodFlow: Sendable, Equatable {
     case once
     /// One request and any number of replies.
     case replies
+    /// Any number of requests and of replies; the first request decides the place. Takes protocol version 2 on every hop.
+    case bothWays
 }
 
 /// What a connection between two agents carries.

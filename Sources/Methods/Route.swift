@@ -37,6 +37,24 @@ extension Route {
         self.answer = { call, check in try await answer(method.read(call.request, check), Replies(call: call)) }
     }
 
+    /// Answers a first request and those that follow it; they end when the caller has finished, and throw when it broke off.
+    package init<Request, Reply>(
+        exchanging method: Method<Request, Reply>,
+        _ answer:
+            @escaping @Sendable (Request, AsyncThrowingMapSequence<RPCIncoming, Request>, Replies<Reply>) async throws
+            -> Void
+    ) {
+        precondition(method.facts.flow == .bothWays, "\(method.facts.number) is not declared to stream both ways")
+        self.method = method.facts
+        self.answer = { call, check in
+            try await answer(
+                method.read(call.request, check),
+                call.incoming.decoded(as: Request.self),
+                Replies(call: call)
+            )
+        }
+    }
+
     /// Answers on the event loop, in the order of arrival.
     ///
     /// `answer` must take microseconds. When it throws it must have changed nothing: it is called once more, from a task, to tell the caller.

@@ -24,6 +24,8 @@ struct ForwardedCall: Sendable {
     var target: Target
     /// When whoever asked stops waiting.
     var deadline: ContinuousClock.Instant?
+    /// The requests after the first, of a call that streams both ways.
+    var further = RPCIncoming()
 }
 
 extension ForwardedCall {
@@ -49,14 +51,23 @@ extension PeerLink {
     ///
     /// Cancelling the task cancels the call there.
     func forward(_ forwarded: ForwardedCall, to node: NodeID, answering sink: any RPCSink) async throws {
-        let (method, payload, deadline) = (
-            Method.forward.facts, ByteBuffer(message: forwarded.wire), forwarded.deadline
-        )
-        if forwarded.flow == .once {
-            return sink.reply(try await call(method, payload: payload, on: node, until: deadline))
-        }
-        try await stream(method, payload: payload, from: node, connectingWithin: nil, until: deadline) {
-            try await sink.send($0)
+        let (method, deadline) = (Method.forward.facts, forwarded.deadline)
+        let payload = ByteBuffer(message: forwarded.wire)
+        switch forwarded.flow {
+        case .once: sink.reply(try await call(method, payload: payload, on: node, until: deadline))
+        case .replies:
+            try await stream(method, payload: payload, from: node, connectingWithin: nil, until: deadline) {
+                try await sink.send($0)
+            }
+        case .bothWays:
+            try await exchange(
+                method,
+                payload: payload,
+                then: forwarded.further,
+                with: node,
+                until: deadline,
+                answering: sink
+            )
         }
     }
 }

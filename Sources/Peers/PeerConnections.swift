@@ -255,6 +255,21 @@ package final class PeerConnections: PeerLink {
         }
     }
 
+    package func exchange(
+        _ method: MethodFacts,
+        payload: ByteBuffer,
+        then further: RPCIncoming,
+        with node: NodeID,
+        until deadline: ContinuousClock.Instant?,
+        answering sink: any RPCSink
+    ) async throws {
+        let client = try await client(of: node, method.lane, within: deadline?.remaining)
+        try await client.exchange(method.number, payload: payload, timeout: deadline?.remaining).relay(
+            further,
+            to: sink
+        )
+    }
+
     // MARK: End
 
     /// Closes the connections to peers whose certificates fulfil the condition; whoever needs one connects anew, and the handshake judges.

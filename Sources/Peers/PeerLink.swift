@@ -4,7 +4,7 @@ package import Methods
 package import NIO
 package import Raft
 import SwiftProtobuf
-import Transport
+package import Transport
 
 /// How this agent talks to the others; it knows no method but by its declaration.
 ///
@@ -51,6 +51,16 @@ package protocol PeerLink: Sendable {
         connectingWithin patience: Duration?,
         until deadline: ContinuousClock.Instant?,
         receive: @escaping @Sendable (ByteBuffer) async throws -> Void
+    ) async throws
+
+    /// Sends a request and the `further` ones to a node while its replies go to `sink`; each direction waits for its reader.
+    func exchange(
+        _ method: MethodFacts,
+        payload: ByteBuffer,
+        then further: RPCIncoming,
+        with node: NodeID,
+        until deadline: ContinuousClock.Instant?,
+        answering sink: any RPCSink
     ) async throws
 
     /// Takes note that a node has called us, so that it is soon tried again if it could not be reached.

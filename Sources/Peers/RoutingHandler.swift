@@ -260,7 +260,10 @@ package struct RoutingHandler: RPCHandler {
         }
         let request = RPCRequest(method: number, payload: ByteBuffer(bytes: forward.payload), peer: identity)
         try await route(
-            DeclaredCall(rpc: RPCCall(request: request, deadline: call.deadline, sink: call.sink), method: method),
+            DeclaredCall(
+                rpc: RPCCall(request: request, deadline: call.deadline, sink: call.sink, incoming: call.incoming),
+                method: method
+            ),
             .passedOn(forward.target == .holder ? .holder : .leader)
         )
     }
@@ -283,6 +286,12 @@ private struct DeclaredCall {
 
     /// The call as it is passed on.
     func forwarded(to target: ForwardedCall.Target) -> ForwardedCall {
-        ForwardedCall(request: rpc.request, flow: method.flow, target: target, deadline: rpc.deadline)
+        ForwardedCall(
+            request: rpc.request,
+            flow: method.flow,
+            target: target,
+            deadline: rpc.deadline,
+            further: rpc.incoming
+        )
     }
 }

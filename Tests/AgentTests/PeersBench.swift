@@ -353,7 +353,7 @@ extension RouteTable {
     ) {
         let group = GroupRoutes(delegate: delegate, directory: directory, heard: heard).routes
         self.init(
-            local.routes + group + [delegate.renewal],
+            local.routes + group + [delegate.renewal, .doubling],
             directory: directory,
             metrics: AgentMetrics(registry: MetricsRegistry())
         )

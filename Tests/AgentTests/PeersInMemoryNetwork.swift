@@ -113,14 +113,15 @@ final class PeersInMemoryNetwork: Sendable {
             _ request: RPCRequest,
             _ node: NodeID,
             deadline: ContinuousClock.Instant?,
-            _ sink: any RPCSink
+            _ sink: any RPCSink,
+            _ further: RPCIncoming = RPCIncoming()
         ) async throws {
             guard let handler = network.handler(of: node, for: self.node) else {
                 throw RPCFailure(.unavailable, "node \(node) cannot be reached: the way is cut", wasNotBegun: true)
             }
             if let answer = handler.answerAtOnce(request) { return sink.reply(answer) }
             let reader = Reader(sink)
-            let call = RPCCall(request: request, deadline: deadline, sink: reader)
+            let call = RPCCall(request: request, deadline: deadline, sink: reader, incoming: further)
             let (ends, end) = AsyncStream<RPCFailure?>.makeStream(bufferingPolicy: .bufferingOldest(1))
             let handling = Task(name: "call.handle") {
                 do {
@@ -170,6 +171,17 @@ final class PeersInMemoryNetwork: Sendable {
             until deadline: ContinuousClock.Instant
         ) async throws -> ByteBuffer {
             try await call(method, payload: payload, on: NodeID(rawValue: address.host), until: deadline)
+        }
+
+        func exchange(
+            _ method: MethodFacts,
+            payload: ByteBuffer,
+            then further: RPCIncoming,
+            with node: NodeID,
+            until deadline: ContinuousClock.Instant?,
+            answering sink: any RPCSink
+        ) async throws {
+            try await perform(request(method.number, payload), node, deadline: deadline, sink, further)
         }
 
         func stream(
