@@ -986,13 +986,13 @@ _godwit_node() {
     unset 'unparsed_words[0]'
     unparsed_words=("${unparsed_words[@]}")
     case "${subcommand}" in
-    list|show|cordon|drain|undrain|leave|remove)
+    list|show|logs|cordon|drain|undrain|leave|remove)
         # Offer subcommand argument completions
         "_godwit_node_${subcommand}"
         ;;
     *)
         # Offer subcommand completions
-        COMPREPLY+=($(compgen -W 'list show cordon drain undrain leave remove' -- "${cur}"))
+        COMPREPLY+=($(compgen -W 'list show logs cordon drain undrain leave remove' -- "${cur}"))
         ;;
     esac
 }
@@ -1040,6 +1040,47 @@ _godwit_node_show() {
     # Offer option value completions
     case "${prev}" in
     '--interval')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+
+    # Offer positional completions
+    case "${positional_number}" in
+    1)
+        __godwit_add_completions -W "$(eval 'godwit completions nodes 2>/dev/null')"
+        return
+        ;;
+    esac
+}
+
+_godwit_node_logs() {
+    repeating_flags=()
+    non_repeating_flags=(-f --follow --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(-n --tail --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '-n'|'--tail')
         return
         ;;
     '--agent')

@@ -104,6 +104,15 @@ private struct Administration {
         try await cluster.stop()
     }
 
+    /// An agent's log is read through another one, by administrators only.
+    private func readLog(refusedTo viewer: String) async throws {
+        let log = try await cluster.done("node logs n4", asking: n(3))
+        try expect(log.contains("cluster=scenario node=n4 version="), "this is not the log of n4: \(log)")
+        let answer = try await cluster.godwit("node logs n4", asking: n(3), identity: viewer)
+        try expect(answer.status != 0, "a viewer has read an agent's log")
+        try expectInTime(answer.text.contains("it takes the right admin"), "a viewer is told: \(answer.text)")
+    }
+
     // MARK: Secrets
 
     /// A new key for gossip; meanwhile nobody is taken for dead because of it.
@@ -177,6 +186,7 @@ private struct Administration {
         _ = try await run.eventually("a list of jobs for the viewer") {
             try FileSystem.readText(output, limit: 1 << 20).contains("lasting-1") ? true : nil
         }
+        try await readLog(refusedTo: old)
         let start = ContinuousClock.now
         try await cluster.done("ca revoke user/viewer", asking: n(3))
         let status: Int32 = try await run.eventually("the end of what the viewer watched") {

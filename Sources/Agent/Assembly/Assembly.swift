@@ -49,6 +49,7 @@ struct Assembly: Sendable {
             .gossip(gossip),
             parts.upkeep(),
             trust.map(parts.certificates),
+            .nodeLogs(base.recentLines, of: base.node, replica: base.replica),
         ]
         let others = listed.compactMap(\.self)
         control = parts.control(controller, reign, gossip, departure, keeper, reportingOn: others)
