@@ -24,6 +24,7 @@ let package = Package(
         .executable(name: "godwit-shim", targets: ["godwit-shim"]),
         .executable(name: "godwit-init", targets: ["godwit-init"]),
         .executable(name: "godwit-sim", targets: ["godwit-sim"]),
+        .library(name: "ControlAPI", targets: ["ControlAPI"]),
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
@@ -165,7 +166,7 @@ let package = Package(
         ),
         .target(
             name: "ControlAPI",
-            dependencies: ["TLS", "ControlMessages", "Transport", "Methods", nio, protobuf]
+            dependencies: ["ClusterModel", "TLS", "ControlMessages", "Transport", "Methods", nio, protobuf]
         ),
 
         // MARK: Programs
@@ -213,7 +214,7 @@ let package = Package(
                 nio,
             ],
             path: "integration",
-            exclude: ["Benchmarks", "workloads", "ThreadSanitizer", "test", "README.md"]
+            exclude: ["Benchmarks", "workloads", "ThreadSanitizer", "library", "test", "README.md"]
         ),
         .testTarget(name: "ClusterModelTests", dependencies: ["ClusterModel"]),
         .testTarget(name: "WireFormatTests", dependencies: ["WireFormat", "ClusterModel"]),

@@ -1,0 +1,90 @@
+import ClusterModel
+import TLS
+import Transport
+
+/// Why a call to a cluster did not succeed.
+public struct GodwitError: Error, Sendable, Hashable, CustomStringConvertible {
+    /// What a program can tell apart.
+    public enum Code: Sendable {
+        /// An argument, the document or the identity file is wrong.
+        case invalid
+        /// There is no such job.
+        case notFound
+        /// Not possible as things are: a deadline that cannot be kept, a name that is taken.
+        case conflict
+        /// The certificate is not believed, or does not carry the right.
+        case forbidden
+        /// No agent answers, the connection was lost, or the cluster has no leader: connect anew and try again.
+        case unavailable
+        /// The agent did not answer in time; this says nothing about a job's deadline.
+        case timedOut
+        /// A bound of the agent was reached.
+        case exhausted
+        /// The versions of agent and library do not fit.
+        case unsupported
+        /// The agent failed; its log says more.
+        case `internal`
+    }
+
+    /// One mistake in a job's document.
+    public struct Problem: Sendable, Hashable, CustomStringConvertible {
+        /// Counted from 1.
+        public let line: Int
+        /// Counted from 1.
+        public let column: Int
+        /// The key that it is about, such as `resources.memory`; empty for the whole document.
+        public let path: String
+        /// What is wrong, for people.
+        public let message: String
+
+        /// Place, key and message in one line.
+        public var description: String { "\(line):\(column): \(path.isEmpty ? "" : path + ": ")\(message)" }
+    }
+
+    /// What kind of failure it is.
+    public let code: Code
+    /// One line for people: what failed, why, what to do next.
+    public let message: String
+    /// The mistakes of a document that was refused as `invalid`.
+    public private(set) var problems: [Problem] = []
+    /// True when the cluster is known to have done nothing; false says nothing.
+    public private(set) var wasNotBegun = true
+
+    /// The message, and each problem in a line of its own.
+    public var description: String { ([message] + problems.map(\.description)).joined(separator: "\n") }
+
+    /// Of a call that never left this process.
+    init(_ code: Code, _ message: String) { (self.code, self.message) = (code, message) }
+
+    init(_ failure: RPCFailure) {
+        code =
+            switch failure.code {
+            case .invalid: .invalid
+            case .notFound: .notFound
+            case .conflict: .conflict
+            case .forbidden: .forbidden
+            // What the caller did not cancel was cancelled by an agent that stops.
+            case .unavailable, .cancelled: .unavailable
+            case .deadlineExceeded: .timedOut
+            case .exhausted: .exhausted
+            case .unimplemented: .unsupported
+            case .internal: .internal
+            }
+        (message, wasNotBegun) = (failure.message, failure.wasNotBegun)
+        problems = failure.problems.map {
+            Problem(line: $0.place.line, column: $0.place.column, path: $0.path, message: $0.message)
+        }
+    }
+}
+
+/// Lets only errors out that another package can name.
+func withPublicErrors<Value>(_ body: () async throws -> Value) async throws -> Value {
+    try Task.checkCancellation()
+    do {
+        return try await body()
+    } catch {
+        try Task.checkCancellation()
+        if let error = error as? TLSError { throw GodwitError(.invalid, error.message) }
+        throw GodwitError(error as? RPCFailure ?? RPCFailure(.internal, "\(error)"))
+    }
+}

@@ -1,0 +1,44 @@
+import ControlMessages
+public import FoundationEssentials
+
+/// A job and what has led to its state.
+public struct JobDetails: Sendable, Hashable {
+    /// The job now.
+    public let status: JobStatus
+    /// The last few, newest last.
+    public let decisions: [JobDecision]
+    /// How its last container ended, in words; nil while none has.
+    public let exit: String?
+    /// The most memory that it was seen to use.
+    public let peakMemoryBytes: Int
+
+    init(_ wire: WireJobShowReply) {
+        (status, decisions) = (JobStatus(wire.job), wire.recentDecisions.map(JobDecision.init))
+        (exit, peakMemoryBytes) = (wire.exit.unlessEmpty, Int(clamping: wire.memoryPeakBytes))
+    }
+}
+
+/// One look at a job that is watched.
+public struct JobUpdate: Sendable, Hashable {
+    /// The job now.
+    public let status: JobStatus
+    /// Those since the update before, newest last; in the first update the last few.
+    public let decisions: [JobDecision]
+}
+
+/// Something that the cluster did with a job, and why.
+public struct JobDecision: Sendable, Hashable {
+    /// When it was decided.
+    public let time: Date
+    /// One word, such as `restored`.
+    public let kind: String
+    /// What and why, for people.
+    public let sentence: String
+    /// The numbers behind the sentence, by name.
+    public let numbers: [String: Double]
+
+    init(_ wire: WireDecision) {
+        time = Date(timeIntervalSince1970: wire.timeUnixSeconds)
+        (kind, sentence, numbers) = (wire.kind, wire.sentence, wire.numbers)
+    }
+}

@@ -1,0 +1,66 @@
+import ControlMessages
+public import FoundationEssentials
+
+/// What the cluster expects of a job before it runs.
+public struct JobForecast: Sendable, Hashable {
+    /// Whether the deadline can be kept.
+    public enum Verdict: Sendable {
+        /// It can.
+        case feasible
+        /// It can on a node that is still to be powered on.
+        case feasibleAfterScaling
+        /// It cannot, or the job cannot start.
+        case infeasible
+        /// The job asks for no deadline.
+        case bestEffort
+        /// A newer agent says something that this library does not know.
+        case unknown
+    }
+
+    /// Whether the deadline can be kept.
+    public let verdict: Verdict
+    /// Why, in one sentence with its numbers.
+    public let reason: String
+    /// Where the job begins; nil when it has to wait.
+    public let node: String?
+    /// Nil for a job without one.
+    public let deadline: Date?
+    /// Nil when it is not known.
+    public let predictedEnd: Date?
+    /// The vCPUs that its deadline takes.
+    public let requiredCPUs: Double
+    /// The vCPUs that there are for it.
+    public let availableCPUs: Double
+
+    init(_ wire: WireAdmission, node: String) {
+        verdict =
+            switch wire.verdict {
+            case .feasible: .feasible
+            case .feasibleAfterScaling: .feasibleAfterScaling
+            case .infeasible: .infeasible
+            case .bestEffort: .bestEffort
+            case .unspecified, .UNRECOGNIZED: .unknown
+            }
+        (reason, self.node) = (wire.reason, node.unlessEmpty)
+        deadline = Date(unlessZero: wire.deadlineUnixSeconds)
+        predictedEnd = Date(unlessZero: wire.predictedEndUnixSeconds)
+        (requiredCPUs, availableCPUs) = (wire.requiredVcpus, wire.availableVcpus)
+    }
+}
+
+/// A job that the cluster has taken.
+public struct SubmittedJob: Sendable, Hashable, Identifiable {
+    /// Names this job and no other; a name can be used again.
+    public let id: String
+    /// As in its document.
+    public let name: String
+    /// What the cluster expects of it.
+    public let forecast: JobForecast
+    /// Why no node begins it yet, in one sentence; nil when one does.
+    public let waitsFor: String?
+
+    init(_ wire: WireJobSubmitReply) {
+        (id, name, waitsFor) = (wire.id, wire.name, wire.waitsFor.unlessEmpty)
+        forecast = JobForecast(wire.admission, node: wire.node)
+    }
+}

@@ -1,0 +1,22 @@
+import ControlMessages
+public import FoundationEssentials
+
+/// A line that a job wrote.
+public struct JobOutputLine: Sendable, Hashable {
+    /// When it was written.
+    public let time: Date
+    /// Without the line's end.
+    public let bytes: [UInt8]
+    /// Whether it went to standard error and not to standard output.
+    public let isStandardError: Bool
+    /// Whether the next line of the same output continues this one, which was too long for one piece.
+    public let isPartial: Bool
+
+    /// The bytes as UTF-8, with U+FFFD for those that are not.
+    public var text: String { String(decoding: bytes, as: UTF8.self) }
+
+    init(_ wire: WireLogLine) {
+        time = Date(timeIntervalSince1970: wire.timeUnixSeconds)
+        (bytes, isStandardError, isPartial) = (Array(wire.text), wire.isStderr, wire.isPartial)
+    }
+}

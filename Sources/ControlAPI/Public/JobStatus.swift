@@ -1,0 +1,81 @@
+import ControlMessages
+public import FoundationEssentials
+
+/// A job at one moment.
+public struct JobStatus: Sendable, Hashable, Identifiable {
+    /// Where a job is in its life.
+    public enum State: String, Sendable {
+        case queued, starting, restoring, running, checkpointing, migrating, suspended, stopping
+        case completed, failed, cancelled
+        /// The agent is cut off from the others and cannot tell, or is newer than this library.
+        case unknown
+
+        /// Whether the job completed, failed or was cancelled.
+        public var hasEnded: Bool { self == .completed || self == .failed || self == .cancelled }
+    }
+
+    /// How a job stands to its deadline.
+    public enum Condition: String, Sendable {
+        case onTime = "ontime"
+        case ahead = "overprogress"
+        case behind = "underprogress"
+        /// It is predicted to end too late.
+        case atRisk = "atrisk"
+        case missed
+        case met
+    }
+
+    /// Names this job and no other; a name can be used again.
+    public let id: String
+    /// As in its document.
+    public let name: String
+    /// Who submitted it.
+    public let user: String
+    /// Where it is in its life.
+    public let state: State
+    /// Why it is in this state, in one sentence.
+    public let message: String
+    /// What holds up its start, or what was asked of it; nil when nothing does.
+    public let waitsFor: String?
+    /// Where it runs or ran; nil when it has no node.
+    public let node: String?
+    /// Nil without a deadline, and while nothing can be said.
+    public let condition: Condition?
+    /// When the cluster took it.
+    public let submitted: Date
+    /// Nil until it has started.
+    public let started: Date?
+    /// Nil until it has ended.
+    public let ended: Date?
+    /// Nil for a job without one.
+    public let deadline: Date?
+    /// Nil when it is not known.
+    public let predictedEnd: Date?
+    /// From 0 to 1; nil when it is not known.
+    public let progress: Double?
+    /// What it has used so far.
+    public let cpuTime: Duration
+    /// The vCPUs that it is given.
+    public let allocatedCPUs: Double
+    /// The vCPUs that it used over the last samples.
+    public let usedCPUs: Double
+    /// The memory that it uses.
+    public let memoryBytes: Int
+
+    init(_ wire: WireJobSummary) {
+        (id, name, user, message) = (wire.id, wire.name, wire.user, wire.message)
+        (waitsFor, node) = (wire.waitsFor.unlessEmpty, wire.node.unlessEmpty)
+        state = State(rawValue: wire.state) ?? .unknown
+        condition = Condition(rawValue: wire.condition)
+        submitted = Date(timeIntervalSince1970: wire.submittedUnixSeconds)
+        started = Date(unlessZero: wire.startedUnixSeconds)
+        ended = Date(unlessZero: wire.endedUnixSeconds)
+        deadline = Date(unlessZero: wire.deadlineUnixSeconds)
+        predictedEnd = Date(unlessZero: wire.predictedEndUnixSeconds)
+        progress = wire.progress >= 0 ? wire.progress : nil
+        // `Duration` traps on what is no number, or too large.
+        cpuTime = .seconds(wire.consumedCpuSeconds > 0 ? min(wire.consumedCpuSeconds, 1e15) : 0)
+        (allocatedCPUs, usedCPUs) = (wire.allocationVcpus, wire.usageVcpus)
+        memoryBytes = Int(clamping: wire.memoryBytes)
+    }
+}
