@@ -2,6 +2,7 @@ import AgentConfiguration
 import Capabilities
 import Cluster
 import ClusterModel
+import ClusterState
 import Containers
 import Control
 import GPU
@@ -10,6 +11,7 @@ import LinuxSystem
 import Logging
 import Metrics
 import NIO
+import Replication
 import ResourceSamples
 import Storage
 import TLS
@@ -66,7 +68,7 @@ extension AgentProgram {
         let monitor = await ResourceMonitor(inventory: inventory)
         let devices = await monitor.reading.devices.filter { $0.problem == nil }.map(\.index)
         let settings = try assemblySettings(configuration, facts, devices: devices, platform: probed.facts.platform)
-        let (store, _) = try await StateStore.open(folder: configuration.folders.state + "/state")
+        let store = try await openStore(configuration, logger: logger)
         let base = try await AgentBase(
             settings,
             store: store,
@@ -92,6 +94,15 @@ extension AgentProgram {
         }
         try await group.shutdownGracefully()
         logger.notice("agent.stopped")
+    }
+
+    /// An agent alone stores new forms at once, so its way back from an upgrade is a copy that is made here.
+    private static func openStore(_ configuration: AgentConfiguration, logger: Logger) async throws -> StateStore {
+        let (store, stored) = try await StateStore.open(folder: configuration.folders.state + "/state")
+        if let copy = try await store.upgrade(to: ClusterState.newestVersion, keepsCopy: stored.isOfAgentAlone()) {
+            logger.notice("state.copied", metadata: ["folder": "\(copy)"])
+        }
+        return store
     }
 
     /// Reads the configuration twice: its defaults depend on the role, and the certificate that it names says the role.

@@ -3,7 +3,7 @@ import GRDB
 import Glibc
 import Synchronization
 
-// What no running agent does: for `godwitd recover`.
+// What no running agent does: for `godwitd recover`, and before an upgrade.
 extension StateStore {
     /// Copies everything that is stored into a folder, which is made, as a store of its own; durable when it returns.
     ///
@@ -30,7 +30,7 @@ extension StateStore {
         }
     }
 
-    private static func flush(_ path: String) throws {
+    static func flush(_ path: String) throws {
         let opened = unsafe Glibc.open(path, O_RDONLY | O_CLOEXEC)
         defer { if opened >= 0 { Glibc.close(opened) } }
         guard opened >= 0, fsync(opened) == 0 else {

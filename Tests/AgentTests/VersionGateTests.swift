@@ -50,6 +50,16 @@ struct VersionGateTests {
         #expect(try await replica.propose(new).refusal == nil)
     }
 
+    @Test func `Only the log of an agent alone is worth a copy`() async throws {
+        #expect(try await !InMemoryStateStore().load().isOfAgentAlone())
+        for names in [["a"], ["a", "b"]] {
+            try await ClusterBench.with(names) { _, agents in
+                let isAlone = try await agents[0].store.load().isOfAgentAlone()
+                #expect(isAlone == (names.count == 1))
+            }
+        }
+    }
+
     @Test func `A method that is too new is refused before its route is asked`() async throws {
         try await ClusterBench.with(["a"]) { _, agents in
             for (version, code) in [(5, RPCFailure.Code.conflict), (6, .notFound)] {

@@ -1,0 +1,14 @@
+import Raft
+import Storage
+
+extension StoredState {
+    /// Whether this is the log of an agent that was the whole cluster; false for an empty store.
+    package func isOfAgentAlone() throws -> Bool {
+        // The first versions knew no other agents, and so no terms.
+        guard let member, hardState != nil else { return nextIndex > 1 }
+        let persisted = try ReplicaDisk.persisted(self)
+        var membership = persisted.snapshot.metadata.membership
+        for case .membership(let next, _) in persisted.entries.map(\.payload) { membership = next }
+        return membership.isOnly(RaftMemberID(rawValue: member))
+    }
+}

@@ -1,0 +1,38 @@
+import Foundation
+import GRDB
+
+extension StateStore {
+    /// Notes that values may be stored in this version from now on, which older programs cannot read.
+    ///
+    /// The first time, with `keepsCopy`, the store is copied before that, beside its folder; the copy is whole or
+    /// absent. Only an agent that is alone has a use for one: a member that went back to it would forget its votes.
+    ///
+    /// - Returns: the folder of the copy, when one was made now.
+    /// - Throws: `StorageError`; then nothing is noted, and the next call tries again.
+    @concurrent
+    package func upgrade(to version: Int, keepsCopy: Bool) async throws -> String? {
+        do {
+            // A number in the file's header, which older programs leave alone; a new table would lock them out.
+            let noted = try await pool.read { try Int.fetchOne($0, sql: "PRAGMA user_version") } ?? 0
+            guard noted < version else { return nil }
+            let kept = keepsCopy ? try await keepCopy(suffix: ".before-version-\(version)") : nil
+            try await pool.write { try $0.execute(sql: "PRAGMA user_version = \(version)") }
+            return kept
+        } catch {
+            throw StorageError.from(error, doing: "upgrade", file: file)
+        }
+    }
+
+    private func keepCopy(suffix: String) async throws -> String {
+        let folder = URL(filePath: file).deletingLastPathComponent()
+        let (kept, partial) = (folder.path + suffix, folder.path + suffix + ".partial")
+        try? FileManager.default.removeItem(atPath: partial)
+        defer { try? FileManager.default.removeItem(atPath: partial) }
+        try await copy(to: partial)
+        // Of an upgrade that was taken back: the older program has worked on since.
+        try? FileManager.default.removeItem(atPath: kept)
+        try FileManager.default.moveItem(atPath: partial, toPath: kept)
+        try Self.flush(folder.deletingLastPathComponent().path)
+        return kept
+    }
+}
