@@ -33,8 +33,8 @@ let usage = """
                          in half as many more, and during how many moves
                          MigrationUnderFaults kills agents (default 4)
       --storm SECONDS    how long EverythingAtOnce goes on (default 45)
-      --before FOLDER    programs of another build, from which RollingUpgrade upgrades
-                         (default: those of --programs)
+      --before FOLDER    programs of an earlier release, from which RollingUpgrade upgrades
+                         (without them it only restarts those of --programs)
       --keep             keeps the folders of scenarios that passed, too
       --programs FOLDER  where godwitd, godwit, godwit-shim and godwit-init are
                          (default: beside this program)

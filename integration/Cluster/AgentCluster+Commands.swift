@@ -11,9 +11,12 @@ struct ProgramAnswer: Sendable {
 
 extension ScenarioRun {
     /// Runs `godwit` as a user would; the line's words stand between single spaces.
-    func godwit(_ line: String, _ more: [String] = []) async throws -> ProgramAnswer {
+    ///
+    /// `build` is the folder of other programs than those under test.
+    func godwit(_ line: String, _ more: [String] = [], of build: String? = nil) async throws -> ProgramAnswer {
         let words = line.split(separator: " ").map(String.init) + more
-        let result = try await ProcessRunner.run(ProgramCommand(programs + "/godwit", words), timeout: .seconds(40))
+        let program = (build ?? programs) + "/godwit"
+        let result = try await ProcessRunner.run(ProgramCommand(program, words), timeout: .seconds(40))
         let said = (result.outputText + " " + result.errorText).split(whereSeparator: \.isWhitespace)
         let text = said.joined(separator: " ")
         if result.hasTimedOut { throw OutOfTime("`godwit \(line)` did not end within 40 s: \(text)") }
@@ -41,8 +44,9 @@ extension AgentCluster {
     }
 
     /// Asks an agent that is there: one that does not answer, or not soon enough, had no time for it.
-    private func godwitInTime(_ line: String, asking agent: AgentProcess) async throws -> ProgramAnswer {
-        let answer = try await godwit(line, asking: agent)
+    func godwitInTime(_ line: String, of build: String? = nil, asking agent: AgentProcess) async throws -> ProgramAnswer
+    {
+        let answer = try await run.godwit(line, words(asking: agent), of: build)
         // `godwit` ends so for what is unreachable and what timed out.
         try expectInTime(![5, 7].contains(answer.status), "`godwit \(line)`, asked of \(agent.name): \(answer.text)")
         return answer
@@ -50,8 +54,8 @@ extension AgentCluster {
 
     /// Asks an agent with `godwit` for something that has to be done; returns what was said.
     @discardableResult
-    func done(_ line: String, asking agent: AgentProcess) async throws -> String {
-        let answer = try await godwitInTime(line, asking: agent)
+    func done(_ line: String, of build: String? = nil, asking agent: AgentProcess) async throws -> String {
+        let answer = try await godwitInTime(line, of: build, asking: agent)
         try expect(
             answer.status == 0,
             "`godwit \(line)`, asked of \(agent.name), ended with status \(answer.status): \(answer.text)"

@@ -46,6 +46,7 @@ actor AgentProcess {
     private let namespace: String?
     /// Where its program and that of its containers are; another folder is another build.
     private var programs: String
+    private var buildSettings: [String] = []
     private var pid: Int32?
 
     /// Makes certificates and configuration; starts nothing.
@@ -98,8 +99,8 @@ actor AgentProcess {
             + (membership?.settings ?? []).flatMap { ["--set", $0] }
     }
 
-    /// Uses the programs of another build from its next start on.
-    func use(programs: String) { self.programs = programs }
+    /// Uses the programs of another build from its next start on, with settings that not every build knows.
+    func use(programs: String, settings: [String] = []) { (self.programs, buildSettings) = (programs, settings) }
 
     /// Starts the agent and returns when it answers.
     func start(within limit: Duration = .seconds(20)) async throws {
@@ -118,7 +119,7 @@ actor AgentProcess {
         let log = try OwnedDescriptor(opening: folder + "/agent.log", O_WRONLY | O_CREAT | O_APPEND)
         // nsenter(1) becomes the agent; ip-netns(8) would also make a mount namespace, which CRIU refuses.
         let enter = namespace.map { ["nsenter", "--net=/run/netns/\($0)"] } ?? []
-        let words = enter + [programs + "/godwitd"] + arguments
+        let words = enter + [programs + "/godwitd"] + arguments + buildSettings.flatMap { ["--set", $0] }
         pid = try ProcessRunner.spawn(
             ProgramCommand(words[0], Array(words.dropFirst()), startsSession: true),
             standardOutput: log.rawValue,

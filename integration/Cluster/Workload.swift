@@ -27,6 +27,8 @@ actor Workload {
     nonisolated let run: ScenarioRun
     nonisolated let cluster: AgentCluster
     private nonisolated let root: String
+    /// Whether each job is bound to a node, one after the other, so that a drain leaves it where it is.
+    private let pinsJobs: Bool
     private var generator: SeededGenerator
     private var number = 0
     private var lastingCount = 0
@@ -37,7 +39,8 @@ actor Workload {
     private var isOver = false
     private var pause: Duration = .milliseconds(400)
 
-    init(_ run: ScenarioRun, _ cluster: AgentCluster) async throws {
+    init(_ run: ScenarioRun, _ cluster: AgentCluster, pinsJobs: Bool = false) async throws {
+        self.pinsJobs = pinsJobs
         (self.run, self.cluster, generator) = (run, cluster, run.generator())
         root = try await run.makeRoot()
     }
@@ -98,7 +101,9 @@ actor Workload {
         within limit: Duration = .seconds(90)
     ) async throws -> Acknowledged {
         let agents = (agents ?? cluster.agents).shuffled(using: &generator)
-        let document = try document(name, seconds: seconds, continues: continues)
+        let node = cluster.agents[(number + lastingCount) % cluster.agents.count].name
+        let pin = pinsJobs ? "\nconstraints: {node: [\(node)]}" : ""
+        let document = try document(name, seconds: seconds, continues: continues) + pin
         let began = ContinuousClock.now
         var attempts = 0
         let (id, agent) = try await run.eventually("an acknowledgement of \(name)", within: limit) {

@@ -3,114 +3,222 @@ import ControlAPI
 import ControlMessages
 import Glibc
 import LinuxSystem
+import Methods
 
-/// A new build comes to one node after the other, while everybody works.
+/// A new release comes to one node after the other, is taken back, and comes again, while everybody works.
 struct RollingUpgrade: Scenario {
     static let name = "RollingUpgrade"
     static let promise =
-        "five agents of one build are replaced by another, one by one: containers run on, agents of both builds answer, no job is lost or begins anew"
+        "three agents of a release are upgraded one by one: jobs run on, the old and the new command line work at "
+        + "each step, and the way back is open until the last one is new; an agent alone keeps a copy for it"
 
     func run(_ run: ScenarioRun) async throws {
-        let network = try await ScenarioNetwork.make(count: 5)
-        // An older release may not know the setting; then it takes a minute longer.
-        let before = (run.options.programsBefore ?? run.programs) + "/godwitd"
-        let known = try await ProcessRunner.run(
-            ProgramCommand(before, ["config", "default", "--role", "worker"]),
-            timeout: .seconds(10)
-        )
+        let old = run.options.programsBefore ?? run.programs
+        if old == run.programs {
+            say("not tried: an upgrade from an earlier release (--before); RollingUpgrade only restarts this build\n")
+        }
         let cluster = try AgentCluster(
             run,
-            count: 5,
-            partitionTimeout: .seconds(15),
-            network: network,
-            settings: known.outputText.contains("voterAfter:") ? [AgentCluster.votesSoon] : []
+            count: 3,
+            // Longer than any restart may take: no node is to be lost here.
+            partitionTimeout: .seconds(120),
+            network: try await ScenarioNetwork.make(count: 3)
+        )
+        let help = try await run.godwit("help job restore", of: old).text
+        let work = try await Workload(run, cluster, pinsJobs: true)
+        let story = UpgradeStory(
+            run: run,
+            cluster: cluster,
+            work: work,
+            old: old,
+            changesForm: !help.contains(UpgradeStory.newOption)
         )
         do {
-            try await upgrade(run, cluster, try await Workload(run, cluster))
+            try await story.tell()
         } catch {
             cluster.showLogs()
             throw error
         }
     }
+}
 
-    private func upgrade(_ run: ScenarioRun, _ cluster: AgentCluster, _ work: Workload) async throws {
-        let began = ContinuousClock.now
-        func chapter(_ text: String) { run.note("[\(began.duration(to: .now).text)] \(text)") }
-        let before = run.options.programsBefore ?? run.programs
-        run.note("from \(before) to \(run.programs)\(before == run.programs ? ", the same build (see --before)" : "")")
-        for agent in cluster.agents { await agent.use(programs: before) }
+/// The chapters of ``RollingUpgrade``, in order.
+private struct UpgradeStory {
+    /// What only the newest version of the state knows of `godwit job restore`.
+    static let newOption = "--from-beginning"
+
+    let run: ScenarioRun
+    let cluster: AgentCluster
+    let work: Workload
+    /// The folder of the programs to begin with.
+    let old: String
+    /// Whether they know only an older version of the state.
+    let changesForm: Bool
+    let began = ContinuousClock.now
+
+    private var new: String { run.programs }
+
+    private func chapter(_ text: String) { run.note("[\(began.duration(to: .now).text)] \(text)") }
+
+    func tell() async throws {
+        let (n1, n2, n3) = (cluster.agents[0], cluster.agents[1], cluster.agents[2])
+        for agent in cluster.agents { await agent.use(programs: old) }
         try await cluster.start()
-        try await work.submitLasting(10)
-        try await cluster.expectVoters(5, within: .seconds(120))
-        chapter("five agents of the first build vote; ten lasting jobs run")
+        try await expectAllPresent()
+        try await work.submitLasting(3) { $0.count == 3 }
+        let count = try await leaveVeteran()
+        try await tryCommands("old", n2, n3)
+        chapter("three old agents have jobs, copies of a checkpoint and moves behind them")
+        if changesForm { try await upgradeAlone() }
+        await work.begin(jobsPerSecond: 0.5)
 
-        await work.begin(jobsPerSecond: 2)
-        let first = try await lives(cluster)
-        let (leader, _) = try await cluster.agreedLeader(of: cluster.agents)
-        // The leader comes last, as an administrator would do it.
-        for agent in cluster.others(than: leader).reversed() + [leader] {
-            let own = first.filter { $0.value.node == agent.name }
-            let processes = try own.keys.sorted().map { try agent.processes(of: own[$0]?.id ?? "").sorted() }
-            let stopped = ContinuousClock.now
-            try await agent.end(SIGTERM)
-            let ended = stopped.duration(to: .now)
-            await agent.use(programs: run.programs)
-            try await agent.start(within: .seconds(40))
-            let answered = stopped.duration(to: .now)
-            for (name, processes) in zip(own.keys.sorted(), processes) {
-                let now = try agent.processes(of: own[name]?.id ?? "").sorted()
-                try expect(now == processes, "\(agent.name): the processes of \(name) were \(processes) and are \(now)")
-            }
-            // Agents of both builds answer, and about the same jobs.
-            let known = Set(first.values.map(\.id))
-            for other in cluster.agents {
-                let seen = try await run.eventually("an answer of \(other.name) about all jobs") {
-                    try await other.ask { Set(try await $0.allJobs().map(\.id)) }
-                }
-                try expect(known.isSubset(of: seen), "\(other.name) does not know \(known.subtracting(seen).sorted())")
-            }
-            let next = try await cluster.agreedLeader(of: cluster.agents)
-            chapter(
-                "\(agent.name) ended within \(ended.text) and answers as the other build after \(answered.text), with \(own.count) lasting "
-                    + "jobs; \(next.agent.name) leads in term \(next.term)"
-            )
-        }
+        // The founder first: an old leader would give the others their votes only after a minute.
+        try await replace(n1, by: new)
+        try await cluster.expectVoters(3, within: .seconds(120))
+        try await replace(n2, by: new)
+        try await replaceLeader(n3)
+        try await expectNewRefused(naming: n3, asking: n2)
+        try await tryCommands("two", n3, n2)
+        chapter("two of three voters are new, and one of them has led")
+
+        try await replace(n2, by: old)
+        try await replace(n1, by: old)
+        try await tryCommands("back", n1, n2)
+        chapter("both are old again, with all that they stored meanwhile")
+
+        try await replace(n3, by: new)
+        try await tryCommands("one", n1, n3)
+        try await replace(n2, by: new)
+        // The last one has been new before: the cluster must know that it is not any more.
+        try await replaceLeader(n1)
+        try await expectNewRefused(naming: n1, asking: n3)
+        try await replace(n1, by: new)
+        try await tryCommands("new", n3, n1)
+        try await resumeVeteran(after: count)
         try await work.finish()
-        try await cluster.expectEqualViews(within: .seconds(30))
-        let last = try await lives(cluster)
-        let moved = first.filter { last[$0.key] != $0.value }.keys.sorted()
-        try expect(moved.isEmpty, "lasting jobs began anew or moved: \(moved)")
-        for (name, job) in first {
-            guard let agent = cluster[job.node] else { continue }
-            let decisions = try await agent.ask { try await $0.decisions(job.id) }
-            try expect(
-                decisions.contains { $0.kind == "adopted" },
-                "nothing tells that \(agent.name) adopted the container of \(name)"
-            )
-        }
-        chapter("all agents are of the second build; \(await work.summary(since: began))")
+        chapter("all agents are new; \(await work.summary(since: began))")
+
         try await work.settle()
+        try await cluster.expectEqualViews(within: .seconds(60))
         let again = try await work.expectNoneRanTwiceAtOnce()
         try expect(again == 0, "\(again) jobs began anew, though no node was away")
         try await cluster.stop()
     }
 
-    private struct Life: Equatable {
-        var id: String
-        var node: String
-        var incarnation: UInt32
+    /// Each command line asks another agent, and a job goes from either node to the other.
+    private func tryCommands(_ step: String, _ one: AgentProcess, _ other: AgentProcess) async throws {
+        try await CommandTour(work, programs: old, asking: other).make("\(step)-a", from: one, to: other)
+        try await CommandTour(work, programs: new, asking: one).make("\(step)-b", from: other, to: one)
     }
 
-    /// Where the lasting jobs run, by their names.
-    private func lives(_ cluster: AgentCluster) async throws -> [String: Life] {
-        try await cluster.run.eventually("ten running lasting jobs", within: .seconds(60)) {
-            let jobs = try await cluster.running(asking: cluster.agents[0]).filter { $0.name.hasPrefix("lasting-") }
-            guard jobs.count == 10 else { return nil }
-            return Dictionary(
-                uniqueKeysWithValues: jobs.map {
-                    ($0.name, Life(id: $0.id, node: $0.node, incarnation: $0.incarnation))
-                }
-            )
+    // MARK: Agents
+
+    /// Restarts an agent as other programs; the processes of its lasting jobs must stay.
+    private func replace(_ agent: AgentProcess, by programs: String) async throws {
+        let lasting = await work.acknowledged.filter { !$0.ends }
+        func processes() throws -> Set<Int32> { Set(try lasting.flatMap { try agent.processes(of: $0.id) }) }
+        let before = try processes()
+        try await agent.end(SIGTERM)
+        await agent.use(programs: programs, settings: programs == new ? [AgentCluster.votesSoon] : [])
+        try await agent.start(within: .seconds(60))
+        try await expectAllPresent()
+        // Who does not wait for this after a step back may close the way for the node that took it.
+        let version = try await run.godwit("--version", of: programs).text
+        _ = try await run.eventually("word of version \(version) on \(agent.name)", within: .seconds(60)) {
+            let members = try await agent.ask { try await $0.call(.clusterMembers).members }
+            return members.first { $0.node == agent.name && $0.version == version }
         }
+        let after = try processes()
+        try expect(!after.isEmpty && after == before, "\(agent.name) had the processes \(before) and has \(after)")
+        chapter("\(agent.name) runs \(version)")
+    }
+
+    /// Restarts the only old agent until another one leads.
+    private func replaceLeader(_ agent: AgentProcess) async throws {
+        for _ in 0..<5 {
+            guard try await cluster.agreedLeader(of: cluster.agents).agent === agent else { return }
+            try await replace(agent, by: old)
+        }
+        throw OutOfTime("nobody else was elected while \(agent.name) was restarted")
+    }
+
+    private func expectAllPresent() async throws {
+        _ = try await run.eventually("three active nodes", within: .seconds(60), every: .milliseconds(200)) {
+            for (agent, view) in try await cluster.views(of: cluster.agents)
+            where view.members.count(where: { $0.suffix(2) == ["active", "alive"] }) != 3 {
+                throw NotYet("\(agent.name) sees \(view)")
+            }
+            return true
+        }
+        _ = try await cluster.agreedLeader(of: cluster.agents, within: .seconds(60))
+    }
+
+    // MARK: What the old programs left, and what they do not know
+
+    /// Leaves a job that has moved and stands still with a checkpoint on all nodes; returns how far it has counted.
+    private func leaveVeteran() async throws -> Int {
+        let tour = CommandTour(work, programs: old, asking: cluster.agents[0])
+        try await tour.start("veteran", on: cluster.agents[0])
+        try await tour.move("veteran", to: cluster.agents[1])
+        let count = try await tour.counted(by: "veteran", beyond: 10).last ?? 0
+        try await tour.checkpoint("veteran", "--stop")
+        return count
+    }
+
+    private func expectNewRefused(naming older: AgentProcess, asking agent: AgentProcess) async throws {
+        guard changesForm else { return }
+        let line = "job restore veteran \(Self.newOption)"
+        let before = try await cluster.agreedLeader(of: cluster.agents)
+        let answer = try await cluster.godwitInTime(line, asking: agent)
+        try expect(answer.status != 0, "`godwit \(line)` was done while \(older.name) is old")
+        run.note("  `godwit \(line)`: \(answer.text)")
+        // An old leader refuses in words of its own.
+        guard before.agent !== older, try await cluster.agreedLeader(of: cluster.agents).term == before.term else {
+            return
+        }
+        try expect(answer.text.contains("upgrade node \(older.name)"), "\(older.name) is not named: \(answer.text)")
+    }
+
+    private func resumeVeteran(after count: Int) async throws {
+        let tour = CommandTour(work, programs: new, asking: cluster.agents[2])
+        try await tour.done("checkpoint verify veteran")
+        try await tour.done("job restore veteran")
+        let counted = try await tour.counted(by: "veteran", beyond: count + 10)
+        try expect(!counted.dropFirst().contains(0), "the veteran began anew: \(counted)")
+        let kinds = try await tour.agent.ask { try await $0.decisions("veteran") }.map(\.kind)
+        try expect(kinds.contains("migrated") && !kinds.contains("restarted"), "the veteran's story is \(kinds)")
+        try await tour.done("job restore veteran \(Self.newOption)")
+        try await tour.done("job cancel veteran --grace 100ms")
+    }
+
+    /// An agent alone has nobody to wait for: it stores the new form at once, and goes back by its copy.
+    private func upgradeAlone() async throws {
+        let agent = try AgentProcess(run, name: "alone")
+        let image = "image: {rootfs: \(try await run.makeRoot())}"
+        /// One life of the agent, in which it runs a job; returns the names of all that it knows.
+        func live(as programs: String, _ name: String, _ command: String) async throws -> [String] {
+            await agent.use(programs: programs)
+            try await agent.start(within: .seconds(60))
+            _ = try await agent.ask { try await $0.submit("{name: \(name), \(image), \(command)}", folder: "/") }
+            let jobs = try await run.eventually("the end of \(name)", within: .seconds(60)) {
+                let jobs = try await agent.ask { try await $0.allJobs() }
+                return jobs.allSatisfy { $0.state == "completed" } ? jobs : nil
+            }
+            try await agent.end(SIGTERM)
+            return jobs.map(\.name).sorted()
+        }
+        let plain = #"command: [/counter, "0"]"#
+        _ = try await live(as: old, "a", plain)
+        let upgraded = try await live(as: new, "b", #"command: [/counter], arguments: ["0"]"#)
+        try expect(upgraded == ["a", "b"], "the upgraded agent knows \(upgraded)")
+        let names = try FileSystem.list(agent.stateFolder)
+        guard let copy = names.first(where: { $0.hasPrefix("state.before-version-") }) else {
+            throw Broken("the agent alone kept no copy of its state among \(names)")
+        }
+        try FileSystem.removeAll(agent.stateFolder + "/state")
+        try FileSystem.move("\(agent.stateFolder)/\(copy)", to: agent.stateFolder + "/state")
+        let returned = try await live(as: old, "c", plain)
+        try expect(returned == ["a", "c"], "the old agent knows \(returned) from the copy")
+        chapter("an agent alone was upgraded, and went back by \(copy)")
     }
 }
