@@ -52,6 +52,7 @@ extension ClusterNode: PeerDelegate {
                         takesJobs: role == .worker,
                         labels: request.labels.map { JobSpecification.Label(key: $0.key, value: $0.value) },
                         version: request.version,
+                        speaks: request.speaks,
                         isReady: false,
                         time: now()
                     )

@@ -134,6 +134,9 @@ package nonisolated struct WireJoinRequest: Sendable {
   /// at most 64
   package var labels: Dictionary<String,String> = [:]
 
+  /// the newest version of the state that it knows; absent: 6
+  package var speaks: UInt32 = 0
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -899,7 +902,7 @@ nonisolated extension WireProposeReply: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension WireJoinRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JoinRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}address\0\u{1}member\0\u{3}capacity_vcpus\0\u{3}memory_bytes\0\u{3}device_count\0\u{1}version\0\u{1}labels\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}address\0\u{1}member\0\u{3}capacity_vcpus\0\u{3}memory_bytes\0\u{3}device_count\0\u{1}version\0\u{1}labels\0\u{1}speaks\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -914,6 +917,7 @@ nonisolated extension WireJoinRequest: SwiftProtobuf.Message, SwiftProtobuf._Mes
       case 5: try { try decoder.decodeSingularUInt32Field(value: &self.deviceCount) }()
       case 6: try { try decoder.decodeSingularStringField(value: &self.version) }()
       case 7: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: &self.labels) }()
+      case 8: try { try decoder.decodeSingularUInt32Field(value: &self.speaks) }()
       default: break
       }
     }
@@ -941,6 +945,9 @@ nonisolated extension WireJoinRequest: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if !self.labels.isEmpty {
       try visitor.visitMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: self.labels, fieldNumber: 7)
     }
+    if self.speaks != 0 {
+      try visitor.visitSingularUInt32Field(value: self.speaks, fieldNumber: 8)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -952,6 +959,7 @@ nonisolated extension WireJoinRequest: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if lhs.deviceCount != rhs.deviceCount {return false}
     if lhs.version != rhs.version {return false}
     if lhs.labels != rhs.labels {return false}
+    if lhs.speaks != rhs.speaks {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -1,5 +1,6 @@
 package import AgentConfiguration
 package import ClusterModel
+import ClusterState
 import ControlMessages
 import FoundationEssentials
 package import Raft
@@ -33,6 +34,8 @@ package struct JoinRequest: Sendable, Equatable {
     package var deviceCount: Int
     /// Of the agent.
     package var version: String
+    /// The newest version of the state that it knows.
+    package var speaks = ClusterState.newestVersion
     /// Within `labelLimits`.
     package var labels: [String: String] = [:]
 
@@ -189,6 +192,7 @@ extension JoinRequest {
             request.memoryBytes = UInt64(max(0, memory.rawValue))
             request.deviceCount = UInt32(clamping: deviceCount)
             request.version = version
+            request.speaks = UInt32(speaks)
             request.labels = labels
         }
     }
@@ -218,6 +222,7 @@ extension JoinRequest {
             version: String(wire.version.prefix(64)),
             labels: wire.labels
         )
+        speaks = wire.speaks == 0 ? 6 : Int(wire.speaks)
     }
 }
 

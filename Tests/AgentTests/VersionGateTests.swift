@@ -5,9 +5,11 @@ import Methods
 import Raft
 import Storage
 import SwiftProtobuf
+import TLS
 import Testing
 import Transport
 
+@testable import Peers
 @testable import Replication
 @testable import Telemetry
 
@@ -57,6 +59,24 @@ struct VersionGateTests {
                 let isAlone = try await agents[0].store.load().isOfAgentAlone()
                 #expect(isAlone == (names.count == 1))
             }
+        }
+    }
+
+    @Test func `An agent that could not read the log is not let in`() async throws {
+        try await ClusterBench.with(["a"]) { _, agents in
+            let old = PeerIdentity.node(
+                cluster: ClusterID(rawValue: "flock"),
+                site: SiteID(rawValue: "coast"),
+                node: NodeID(rawValue: "b"),
+                role: .worker
+            )
+            let request = WireJoinRequest.with { request in
+                (request.address, request.member, request.version) = ("b:7420", 5, "0.1.0")
+                (request.capacityVcpus, request.memoryBytes) = (2, 1 << 30)
+            }
+            let refusal = await failure { _ = try await agents[0].ask(.join, request, as: old) }
+            #expect(refusal?.message.hasPrefix("Node b runs godwitd 0.1.0, which knows version 6") == true)
+            #expect(await agents[0].replica.isAlone)
         }
     }
 
