@@ -13,8 +13,8 @@ import Transport
 extension AgentProgram {
     /// Makes this node's log a new cluster of one.
     ///
-    /// Nothing is changed unless everything can be read, no agent runs on the state, none of the old cluster answers, and the
-    /// administrator has confirmed it: by typing the node's name, or beforehand (`isConfirmed`).
+    /// Nothing is changed unless everything can be read, no agent runs on the state, none of the old cluster answers,
+    /// and the administrator has confirmed it: by typing the node's name, or beforehand (`isConfirmed`).
     package static func recover(configurationPath: String, isConfirmed: Bool) async throws {
         let configuration = try readConfiguration(path: configurationPath, role: .worker)
         let folder = configuration.folders.state

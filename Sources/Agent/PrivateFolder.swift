@@ -5,7 +5,8 @@ import LinuxSystem
 enum PrivateFolder {
     /// Refuses a folder that someone else has made, or can enter, or that is a link to elsewhere.
     ///
-    /// Above it may be a folder in which everyone can make names, as /dev/shm is: whoever comes first chooses what is under the name.
+    /// Above it may be a folder in which everyone can make names, as /dev/shm is: whoever comes first chooses what is
+    /// under the name.
     static func require(_ path: String, setting: String, because reason: String) throws(AgentProgram.Failure) {
         // With a slash at its end, a link would be followed.
         var path = path[...]

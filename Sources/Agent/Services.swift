@@ -12,7 +12,8 @@ import Transport
 
 /// Hands the cluster over to another agent before this one stops, so that nobody has to wait for an election.
 ///
-/// It stops before all others that need the network: who is to lead next answers through the server that is about to close.
+/// It stops before all others that need the network: who is to lead next answers through the server that is about to
+/// close.
 struct LeadershipService: Service {
     let replica: Replica
 
@@ -63,8 +64,8 @@ struct MaintenanceService: Service {
         do {
             let outcome = try await replica.propose(.job(.prune(time: now())))
             for job in outcome.acceptance?.pruned ?? [] { await forget(job) }
-            // Left by an agent that ended between the two steps, or by a deletion that failed. Listed before the state is read: a
-            // job that comes meanwhile is known by then.
+            // Left by an agent that ended between the two steps, or by a deletion that failed. Listed before the state
+            // is read: a job that comes meanwhile is known by then.
             let archived = try await host.archivedJobs()
             let state = await replica.state
             for job in archived where state.job(job) == nil { await forget(job) }
@@ -121,8 +122,9 @@ struct NotifierService: Service {
 
     /// While the agent looks for its cluster, until it is cancelled.
     ///
-    /// It is ready after one `period` at the latest: other machines may take for ever, and whoever starts the service, as the package does, must
-    /// not wait for them. One `period`, so that nodes that are restarted one after the other are back before the next one goes.
+    /// It is ready after one `period` at the latest: other machines may take for ever, and whoever starts the service,
+    /// as the package does, must not wait for them. One `period`, so that nodes that are restarted one after the other
+    /// are back before the next one goes.
     func tellWaiting() async {
         send?(.status(await status()))
         try? await Task.sleep(for: period)

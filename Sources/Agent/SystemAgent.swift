@@ -115,7 +115,8 @@ struct SystemAgent: Sendable {
         return assembly.departure.reason
     }
 
-    /// Finds the other agents, takes over the node's containers and lets users in; false when the node was removed meanwhile.
+    /// Finds the other agents, takes over the node's containers and lets users in; false when the node was removed
+    /// meanwhile.
     private func enter(telling notifier: NotifierService) async throws -> Bool {
         if base.isAlone { return true }
         let waiting = Task(name: "service.notify") { await notifier.tellWaiting() }

@@ -21,8 +21,8 @@ extension AgentConfiguration {
 
     /// Reads the file, then the environment, then flags; each overrides the one before.
     ///
-    /// A nil document means the defaults of the role. Variables that do not begin with `GODWIT_` are left alone; flags are
-    /// `section.key=value`, as given to `--set`. Throws all problems at once.
+    /// A nil document means the defaults of the role. Variables that do not begin with `GODWIT_` are left alone; flags
+    /// are `section.key=value`, as given to `--set`. Throws all problems at once.
     package static func read(
         _ document: DocumentNode?,
         role: NodeRole,
@@ -90,7 +90,8 @@ extension AgentConfiguration {
                 overrides.append(Override(path: field.path, value: value, origin: name))
                 continue
             }
-            // Other programs of ours have variables too; only one that names a section, or nearly a key, is meant for us.
+            // Other programs of ours have variables too; only one that names a section, or nearly a key, is meant for
+            // us.
             let isOurs = ConfigurationSection.allCases.contains { name.hasPrefix($0.variablePrefix) }
             let bare = closestText(
                 to: String(name.dropFirst(prefix.count)),

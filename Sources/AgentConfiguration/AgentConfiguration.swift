@@ -2,8 +2,9 @@ package import ClusterModel
 
 /// How one agent is set up: a struct for each concern.
 ///
-/// Values come from the file, then the environment (`GODWIT_<SECTION>_<KEY>`), then flags (`--set section.key=value`). What a key
-/// means, its unit, default and range stand once, in `ConfigurationField.all`, from which the shipped files are made.
+/// Values come from the file, then the environment (`GODWIT_<SECTION>_<KEY>`), then flags (`--set section.key=value`).
+/// What a key means, its unit, default and range stand once, in `ConfigurationField.all`, from which the shipped files
+/// are made.
 package struct AgentConfiguration: Sendable, Equatable {
     package var identity = IdentityConfiguration()
     package var listen = ListenConfiguration()
@@ -60,8 +61,8 @@ package struct ClusterConfiguration: Sendable, Equatable {
     package var join: [PeerAddress] = []
     /// Where others reach this agent; nil leaves it to the agent.
     ///
-    /// It takes `listen.address`, or when that means every address the first one of the machine that is not loopback. Without
-    /// a port it is that of `listen.port`.
+    /// It takes `listen.address`, or when that means every address the first one of the machine that is not loopback.
+    /// Without a port it is that of `listen.port`.
     package var advertise: PeerAddress?
     /// How long containers may run without a leader, and how much longer than that a silent node is waited for.
     package var partitionTimeout: Duration = .seconds(30)
@@ -161,7 +162,8 @@ package struct CheckpointConfiguration: Sendable, Equatable {
     package var concurrency = 2
     /// Bytes a second that are sent to other nodes that keep copies; 0 means no bound.
     package var copyRate: ByteCount = .mebibytes(128)
-    /// What jobs that move to other nodes may take of the network, in bytes a second and all together; 0 means no bound.
+    /// What jobs that move to other nodes may take of the network, in bytes a second and all together; 0 means no
+    /// bound.
     package var migrationRate: ByteCount = .zero
     /// In which every checkpoint is read once, to find what a disk has lost; zero means never.
     package var scrubPeriod: Duration = .seconds(7 * 86400)

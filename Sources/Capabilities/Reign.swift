@@ -50,22 +50,23 @@ package actor Reign {
 
     /// Renews a node's right to run containers; nil when this member does not lead, or the node is being declared lost.
     ///
-    /// The answer is the last entry of the log: the node counts it only when it has applied that, so it has seen whatever was decided about
-    /// it before.
+    /// The answer is the last entry of the log: the node counts it only when it has applied that, so it has seen
+    /// whatever was decided about it before.
     package func renew(_ node: NodeID) async -> LogIndex? {
         let heard = steady()
         guard await replica.isUpToDate(), let term = await replica.leadingTerm, await !replica.state.isSettling else {
             return nil
         }
         beginReign(term)
-        // Nothing is awaited between these two: who is not being declared lost now will not be before its time is over again, and what was
-        // decided about it before is in the log by now.
+        // Nothing is awaited between these two: who is not being declared lost now will not be before its time is over
+        // again, and what was decided about it before is in the log by now.
         guard liveness?.term == term, !condemned.contains(node) else { return nil }
         liveness?.heard(from: node, at: heard)
         return await replica.lastIndex
     }
 
-    /// Nodes that gossip doubts, and those that have not asked for their right to run for a while: nothing new goes there.
+    /// Nodes that gossip doubts, and those that have not asked for their right to run for a while: nothing new goes
+    /// there.
     package func doubted(_ state: ClusterState) async -> Set<NodeID> { await suspects().union(silent(in: state)) }
 
     private func silent(in state: ClusterState) -> [NodeID] {
@@ -159,7 +160,8 @@ package actor Reign {
             guard steady() < end, !Task.isCancelled, await replica.leadingTerm != nil else { return false }
             try? await Task.sleep(for: .milliseconds(20))
         }
-        // Longer than the revocation needs to be in force everywhere: the member is silent then, and the state says why.
+        // Longer than the revocation needs to be in force everywhere: the member is silent then, and the state says
+        // why.
         shutOut[member] = end + .seconds(10)
         while await replica.status.membership.isVoter(member) {
             guard steady() < end, !Task.isCancelled, await replica.leadingTerm != nil else {

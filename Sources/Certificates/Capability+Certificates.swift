@@ -8,7 +8,8 @@ import SwiftProtobuf
 import Transport
 
 extension Capability {
-    /// Puts authorities and revocations in force, and renews certificates: this node's, and with an issuer those of others.
+    /// Puts authorities and revocations in force, and renews certificates: this node's, and with an issuer those of
+    /// others.
     package static func certificates(
         of node: NodeID,
         trust: TrustService,

@@ -7,8 +7,9 @@ import Transport
 
 /// Renews the certificates of nodes, on an agent that an administrator gave an issuer.
 ///
-/// It signs for whom the connection has shown and for nobody else: the same node, site, role and lifetime, a new key. The files are read for each
-/// request, so that an issuer can be exchanged under a running agent, and their modes are checked each time.
+/// It signs for whom the connection has shown and for nobody else: the same node, site, role and lifetime, a new key.
+/// The files are read for each request, so that an issuer can be exchanged under a running agent, and their modes are
+/// checked each time.
 package struct CertificateIssuer: Sendable {
     /// Of the agent that signs.
     package let node: NodeID

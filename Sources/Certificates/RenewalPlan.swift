@@ -3,8 +3,9 @@ import TLS
 
 /// When a node asks for its next certificate, and whom: values in, decisions out, no clock and no chance of its own.
 ///
-/// It is time half-way through the certificate's life, for each node a little later than for another, so that nodes whose certificates were
-/// made together do not ask together. What fails is tried again with growing pauses, each time at the next issuer.
+/// It is time half-way through the certificate's life, for each node a little later than for another, so that nodes
+/// whose certificates were made together do not ask together. What fails is tried again with growing pauses, each time
+/// at the next issuer.
 struct RenewalPlan: Sendable, Equatable {
     /// What to do now.
     enum Step: Sendable, Equatable {
@@ -45,7 +46,8 @@ struct RenewalPlan: Sendable, Equatable {
 
     /// Takes note that an attempt failed; `chance` is in 0..<1.
     ///
-    /// The pause doubles from a minute to an hour, half of it drawn, but is never more than an eighth of the time that is left.
+    /// The pause doubles from a minute to an hour, half of it drawn, but is never more than an eighth of the time that
+    /// is left.
     mutating func failed(_ certificate: CertificateSummary, now: Timestamp, chance: Double) {
         let left = max(.seconds(8), certificate.notAfter - now)
         let pause = min(Self.pauses.first * (1 << min(failureCount, 10)), Self.pauses.longest, left / 8)
@@ -58,8 +60,9 @@ struct RenewalPlan: Sendable, Equatable {
 
     /// What an administrator should know, with the remedy; nil while all is well.
     ///
-    /// Without an issuer that is half-way through the certificate's life; with one only when less than a quarter is left, because until then
-    /// the agents try by themselves. `failure` is why the last attempt did not succeed, `file` where the agent reads its identity.
+    /// Without an issuer that is half-way through the certificate's life; with one only when less than a quarter is
+    /// left, because until then the agents try by themselves. `failure` is why the last attempt did not succeed, `file`
+    /// where the agent reads its identity.
     static func problem(
         _ certificate: CertificateSummary,
         hasIssuer: Bool,

@@ -8,7 +8,8 @@ import Synchronization
 package import TLS
 package import Transport
 
-/// Brings what the cluster decided about certificates to where they are checked, and takes over a renewed identity file.
+/// Brings what the cluster decided about certificates to where they are checked, and takes over a renewed identity
+/// file.
 package struct TrustService: Service {
     package let replica: Replica
     package let tls: ReloadableTLSContext
@@ -164,7 +165,8 @@ package struct TrustView: Sendable {
 
     /// Why the trust in an authority must stay; nil when it may go.
     ///
-    /// `own` is the fingerprint of the authority that this agent lives on, `nodes` are those that live on the one in question.
+    /// `own` is the fingerprint of the authority that this agent lives on, `nodes` are those that live on the one in
+    /// question.
     package static func objection(
         toRemoving fingerprint: String,
         own: String?,

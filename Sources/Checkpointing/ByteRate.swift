@@ -9,7 +9,8 @@ package struct ByteRate: Sendable, Equatable {
     /// Below 0 is taken as 0.
     package init(bytesPerSecond: Int64) { self.bytesPerSecond = max(0, bytesPerSecond) }
 
-    /// Takes note of bytes and gives the time to wait before the next ones, so that over any time the mean stays below the rate.
+    /// Takes note of bytes and gives the time to wait before the next ones, so that over any time the mean stays below
+    /// the rate.
     package mutating func pause(after byteCount: Int, now: ContinuousClock.Instant) -> Duration {
         guard bytesPerSecond > 0 else { return .zero }
         let from = max(paidUntil ?? now - burst, now - burst)
@@ -18,7 +19,8 @@ package struct ByteRate: Sendable, Equatable {
         return max(.zero, now.duration(to: until))
     }
 
-    /// The time until nobody has used the rate for `rest`, as far as is known now; zero when that is so, and without a bound.
+    /// The time until nobody has used the rate for `rest`, as far as is known now; zero when that is so, and without a
+    /// bound.
     package func untilUnused(for rest: Duration, now: ContinuousClock.Instant) -> Duration {
         guard bytesPerSecond > 0, let paidUntil else { return .zero }
         return max(.zero, now.duration(to: paidUntil + rest))

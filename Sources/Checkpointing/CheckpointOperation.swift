@@ -152,9 +152,10 @@ package enum CheckpointEvent: Sendable, Equatable {
 
 /// One checkpoint of one container, from the request to the record.
 ///
-/// Decides only; the shell carries the effects out in order, answers with events and calls `tick` at `deadline`. Whatever fails, and in whatever
-/// order answers come, an operation finishes only when the container runs with its quota again, has been stopped as asked, or is known to be gone.
-/// An answer that its phase does not wait for changes nothing: it was overtaken by a limit.
+/// Decides only; the shell carries the effects out in order, answers with events and calls `tick` at `deadline`.
+/// Whatever fails, and in whatever order answers come, an operation finishes only when the container runs with its
+/// quota again, has been stopped as asked, or is known to be gone. An answer that its phase does not wait for changes
+/// nothing: it was overtaken by a limit.
 package struct CheckpointOperation: Sendable {
     private enum State: Sendable {
         case requested
@@ -219,7 +220,8 @@ package struct CheckpointOperation: Sendable {
 
     /// What an agent must do for a container that it finds in the middle of a checkpoint it does not remember.
     ///
-    /// Idempotent, so it may also be done when nothing was begun. The store forgets half-written generations when it opens.
+    /// Idempotent, so it may also be done when nothing was begun. The store forgets half-written generations when it
+    /// opens.
     package static let effectsAfterCrash: [CheckpointEffect] = [.cancelDump, .restoreQuota, .thaw, .removeWorkFiles]
 
     /// Takes an answer of the shell.

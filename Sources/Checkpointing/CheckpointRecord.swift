@@ -26,7 +26,8 @@ package struct CheckpointRecord: Sendable, Codable, Equatable {
     package var storedBytes: ByteCount
     /// Data of earlier generations that it shares and that stays as long as it does.
     package var sharedBytes: ByteCount = .zero
-    /// CPU time that the job had consumed at that moment, over all its incarnations; a restore rolls the ledger back to it.
+    /// CPU time that the job had consumed at that moment, over all its incarnations; a restore rolls the ledger back to
+    /// it.
     package var ledger: Duration
     /// What was found wrong, one sentence; nil while nothing was.
     package var damage: String?

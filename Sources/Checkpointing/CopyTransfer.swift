@@ -15,7 +15,8 @@ package struct CopyTransferLimits: Sendable, Equatable {
 
 /// What a transfer asks its shell to do, in the order in which it must be done.
 package enum CopyTransferEffect: Sendable, Equatable {
-    /// Ask this node for the index and the data from this byte on. Answers: `begun`, `received`, `ended` or `failed`, all with the same number.
+    /// Ask this node for the index and the data from this byte on. Answers: `begun`, `received`, `ended` or `failed`,
+    /// all with the same number.
     case ask(NodeID, offset: UInt64, number: Int)
     /// Stop listening to the answers to the last question.
     case hangUp
@@ -82,11 +83,12 @@ package enum CopyTransferEvent: Sendable, Equatable {
     case cancelled
 }
 
-/// One copy of one checkpoint on its way here: from whichever holder has it, going on at another one where the last one stopped.
+/// One copy of one checkpoint on its way here: from whichever holder has it, going on at another one where the last one
+/// stopped.
 ///
-/// Some of it may have come while its checkpoint was still being written. Copies are the same byte for byte, so what came from one source is continued
-/// from the next. When all is there, every region is opened; where one
-/// does not, and several sources had a part in it, each is asked alone for all of it, so that the bad one is found.
+/// Some of it may have come while its checkpoint was still being written. Copies are the same byte for byte, so what
+/// came from one source is continued from the next. When all is there, every region is opened; where one does not, and
+/// several sources had a part in it, each is asked alone for all of it, so that the bad one is found.
 package struct CopyTransfer: Sendable {
     private enum State: Sendable, Equatable {
         case asking(source: Int)
@@ -118,7 +120,8 @@ package struct CopyTransfer: Sendable {
 
     /// Begins with the first source; each may be there once.
     ///
-    /// `early` says how many bytes of the data came before, and from which node; they count when that is one of the sources.
+    /// `early` says how many bytes of the data came before, and from which node; they count when that is one of the
+    /// sources.
     package init(
         sources: [NodeID],
         early: (source: NodeID, byteCount: UInt64)? = nil,

@@ -1,6 +1,7 @@
 package import ClusterModel
 
-/// The interval between automatic checkpoints of a job that gives none: what loses least, by what a checkpoint costs and how often containers are lost.
+/// The interval between automatic checkpoints of a job that gives none: what loses least, by what a checkpoint costs
+/// and how often containers are lost.
 ///
 /// The interval is Daly's. What it rests on is measured as far as there is something to measure: the cost at the newest
 /// checkpoint, the losses over the life of the job. Both are blended with what is true of most, so that the first hours
@@ -28,8 +29,9 @@ package struct CostInterval: Sendable, Equatable {
 
     /// Chooses an interval.
     ///
-    /// `frozen` and `total` are those of the newest checkpoint, `memory` what the container has in use now; with neither there is no interval yet.
-    /// `running` is how long the job's containers have run, `losses` how often one was lost in that time.
+    /// `frozen` and `total` are those of the newest checkpoint, `memory` what the container has in use now; with
+    /// neither there is no interval yet. `running` is how long the job's containers have run, `losses` how often one
+    /// was lost in that time.
     package init?(
         frozen: Duration?,
         total: Duration?,

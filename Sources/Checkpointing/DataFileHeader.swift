@@ -2,8 +2,8 @@ package import ClusterModel
 
 /// The first bytes of a data file: whose it is, so that a file that was swapped with another is refused by name.
 ///
-/// 128 bytes, little-endian: magic (8), version (2), length of the job's identity (2), incarnation (4), generation (4), zero (4), taken (8), job's
-/// identity padded with zeros (88), XXH64 of the 120 bytes before (8).
+/// 128 bytes, little-endian: magic (8), version (2), length of the job's identity (2), incarnation (4), generation (4),
+/// zero (4), taken (8), job's identity padded with zeros (88), XXH64 of the 120 bytes before (8).
 package struct DataFileHeader: Sendable, Equatable {
     /// Bytes of an encoded header.
     package static let length = 128

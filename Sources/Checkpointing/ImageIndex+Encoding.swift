@@ -29,15 +29,16 @@ package enum ImageIndexError: Error, Sendable, Equatable, CustomStringConvertibl
 /// The layout, all integers little-endian:
 ///
 /// ```
-/// magic "GODWITIX" 8 | version u16 | flags u16 (bit 0: content hashes, bit 1: sealed regions, bit 2: sources) | region bytes u32 | page bytes u32
-/// incarnation u32 | generation u32 | taken i64 ns | ledger i64 ns | frozen i64 ns | total i64 ns | data length u64
-/// job: length u16, UTF-8 | if flagged, from version 2 on: source count u16, each source as below | file count u32
-/// each source: generation u32 | incarnation u32 | taken i64 ns | data length u64 | key u64 | salt 32
-/// each file: kind u8 | mode u16 | size u64 | name: length u16, UTF-8 | region count u32
+/// magic "GODWITIX" 8 | version u16 | flags u16 (bit 0: content hashes, bit 1: sealed regions, bit 2: sources) | region
+/// bytes u32 | page bytes u32 incarnation u32 | generation u32 | taken i64 ns | ledger i64 ns | frozen i64 ns | total
+/// i64 ns | data length u64 job: length u16, UTF-8 | if flagged, from version 2 on: source count u16, each source as
+/// below | file count u32 each source: generation u32 | incarnation u32 | taken i64 ns | data length u64 | key u64 |
+/// salt 32 each file: kind u8 | mode u16 | size u64 | name: length u16, UTF-8 | region count u32
 ///   each region: encoding u8 | raw offset u64 | raw length u64 | stored offset u64 | stored length u32 | pages u64
 ///                checksum u64 | content hash 32, if flagged | source u16, if sources are flagged
 ///                if it is composed, from version 3 on: part count u8, each part as below
-///     each part: encoding u8 | source u16 | stored offset u64 | stored length u32 | page count u8 | checksum u64 | taken u64 | pages u64
+///     each part: encoding u8 | source u16 | stored offset u64 | stored length u32 | page count u8 | checksum u64 |
+///     taken u64 | pages u64
 /// XXH64 of everything before u64
 /// ```
 ///
@@ -52,7 +53,8 @@ extension ImageIndex {
     private static let contentHashBytes = 32
     private static let partBytesEncoded = 40
 
-    /// More bytes than an index of files of this size together has, sealed or not: what whoever receives one must be ready to keep.
+    /// More bytes than an index of files of this size together has, sealed or not: what whoever receives one must be
+    /// ready to keep.
     ///
     /// Each region may be followed by a run of zeros, and there is room for tens of thousands of files, however small.
     package static func encodedByteLimit(raw: ByteCount) -> UInt64 {
@@ -187,7 +189,8 @@ extension ImageIndex {
             isSealed: flags & sealedFlag != 0
         )
         index.sources = sources
-        // A count is believed only as far as the bytes that are left can hold it, so that no count makes us reserve memory.
+        // A count is believed only as far as the bytes that are left can hold it, so that no count makes us reserve
+        // memory.
         guard Int(fileCount) <= reader.remaining / fileBytesAtLeast + 1 else { throw .truncated(what: "index") }
         index.files.reserveCapacity(Int(fileCount))
         for _ in 0..<fileCount {
@@ -321,7 +324,8 @@ extension ImageIndex {
         return sourceProblem() ?? extentProblem()
     }
 
-    /// Each source must be an earlier generation, sealed as the image is, and regions must lie inside of what they refer to.
+    /// Each source must be an earlier generation, sealed as the image is, and regions must lie inside of what they
+    /// refer to.
     private func sourceProblem() -> ImageIndexError? {
         func invalid(_ problem: String) -> ImageIndexError { .invalid(place: "index", problem: problem) }
         guard sources.count <= Self.sourceLimit else { return invalid("\(sources.count) earlier generations") }
@@ -349,7 +353,8 @@ extension ImageIndex {
         return nil
     }
 
-    /// Stored extents must cover the image's own data file behind its header exactly: then every byte of it is under some checksum.
+    /// Stored extents must cover the image's own data file behind its header exactly: then every byte of it is under
+    /// some checksum.
     ///
     /// The same extent may be there several times, but whole and alike.
     private func extentProblem() -> ImageIndexError? {

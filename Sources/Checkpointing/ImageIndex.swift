@@ -2,13 +2,13 @@ package import ClusterModel
 
 /// What one checkpoint holds and where each byte of it lies in the data file.
 ///
-/// An index that `decode` returned is consistent: names stay inside the folder, regions cover each file without gap or overlap, and stored extents
-/// cover the data file likewise. Whoever extracts can rely on that.
+/// An index that `decode` returned is consistent: names stay inside the folder, regions cover each file without gap or
+/// overlap, and stored extents cover the data file likewise. Whoever extracts can rely on that.
 package struct ImageIndex: Sendable, Equatable {
     /// The newest layout that this program reads.
     ///
-    /// It writes the oldest one that can say what an index has to say: 3 when regions are composed or stored bytes belong to several of them, 2 when it
-    /// shares data with earlier generations, else 1.
+    /// It writes the oldest one that can say what an index has to say: 3 when regions are composed or stored bytes
+    /// belong to several of them, 2 when it shares data with earlier generations, else 1.
     package static let formatVersion: UInt16 = 3
     /// Earlier generations whose data one index may refer to.
     package static let sourceLimit = 16
@@ -18,7 +18,8 @@ package struct ImageIndex: Sendable, Equatable {
     ///
     /// A page here is a unit of the format, whatever the kernel's is.
     package static let pageBytes = 4096
-    /// More bytes in one data file, or in all files of an image, are not believed: so nothing that is reckoned with them overflows.
+    /// More bytes in one data file, or in all files of an image, are not believed: so nothing that is reckoned with
+    /// them overflows.
     package static let byteLimit: UInt64 = 1 << 56
     /// Nor is a duration of more than 73 years, or a moment more than 146 years from the epoch.
     static let durationLimit = Duration.nanoseconds(1 << 61)
@@ -141,7 +142,8 @@ package struct ImageFile: Sendable, Equatable {
         self.regions = regions
     }
 
-    /// Whether a name stays inside its folder: 1 to 1024 bytes of parts of 1 to 255 bytes, none of them `.` or `..`, no NUL.
+    /// Whether a name stays inside its folder: 1 to 1024 bytes of parts of 1 to 255 bytes, none of them `.` or `..`, no
+    /// NUL.
     package static func isValidName(_ name: String) -> Bool {
         let bytes = Array(name.utf8)
         guard (1...1024).contains(bytes.count), !bytes.contains(0) else { return false }
@@ -180,7 +182,8 @@ package struct ImageRegion: Sendable, Equatable {
     package var pages: UInt64
     /// XXH64 of the stored bytes.
     package var checksum: UInt64
-    /// SHA-256 over `pages`, `rawLength` and the present pages, for finding equal regions; nil where it was not computed.
+    /// SHA-256 over `pages`, `rawLength` and the present pages, for finding equal regions; nil where it was not
+    /// computed.
     package var contentHash: ContentHash?
     /// Where the present pages of a composed region lie; empty for all others, at most `RegionPart.limit`.
     package var parts: [RegionPart] = []
@@ -252,7 +255,8 @@ package struct StoredExtent: Sendable, Hashable {
 
 /// Pages of a composed region that lie in one extent.
 ///
-/// The first page that is taken out of the extent is the first in `pages`, and so on, so that two words say which goes where.
+/// The first page that is taken out of the extent is the first in `pages`, and so on, so that two words say which goes
+/// where.
 package struct RegionPart: Sendable, Equatable {
     /// Parts of one region: what a reader of a single page has to read at most.
     package static let limit = 8

@@ -49,12 +49,14 @@ package enum MigrationDestinationEffect: Sendable, Equatable {
     case fetch
     /// Stop asking, and wait until that is over. No answer.
     case hangUp
-    /// Run CRIU with no quota in its way, holding what arrives for the container's address; lazily, memory comes when it is touched. Answer: `restored`.
+    /// Run CRIU with no quota in its way, holding what arrives for the container's address; lazily, memory comes when
+    /// it is touched. Answer: `restored`.
     case restore
-    /// Fetch what the source holds for the container's address and give it to the container, with which the source has no part in it any more. Answer:
-    /// `framesTaken`.
+    /// Fetch what the source holds for the container's address and give it to the container, with which the source has
+    /// no part in it any more. Answer: `framesTaken`.
     case takeFrames
-    /// Say that the container's address is here, give it what was held here, and let what comes reach it. Answer: `connected`.
+    /// Say that the container's address is here, give it what was held here, and let what comes reach it. Answer:
+    /// `connected`.
     case connect
     /// Put the CPU limit of the job on the new container. No answer.
     case restoreQuota
@@ -62,9 +64,11 @@ package enum MigrationDestinationEffect: Sendable, Equatable {
     case announce
     /// Tell the state that the source is not needed any more, until it has answered. Answer: `accepted`.
     case conclude
-    /// Cut its address off, end runtime, CRIU and every process of the attempt, delete its container and files. Answer: `cleanedUp`.
+    /// Cut its address off, end runtime, CRIU and every process of the attempt, delete its container and files. Answer:
+    /// `cleanedUp`.
     case cleanUp
-    /// Tell the state that the job is not here: before the hand-over as a refusal, after it as a failure. Answer: `accepted`.
+    /// Tell the state that the job is not here: before the hand-over as a refusal, after it as a failure. Answer:
+    /// `accepted`.
     case tell(reason: String)
     /// Cut its address off and end the container. Answer: `stopped`.
     case stop
@@ -78,7 +82,8 @@ package enum MigrationDestinationEffect: Sendable, Equatable {
 
 /// How a move ended for its destination.
 package enum MigrationDestinationOutcome: Sendable, Equatable {
-    /// The container runs here; lazily, memory is still to come, and who follows that tells the state when all is there.
+    /// The container runs here; lazily, memory is still to come, and who follows that tells the state when all is
+    /// there.
     case running
     /// Nothing of the job is here.
     case failed(reason: String)
@@ -113,8 +118,9 @@ package enum MigrationDestinationEvent: Sendable, Equatable {
 
 /// The destination's side of one move, from the first file to a container that lacks nothing.
 ///
-/// Decides only, as `MigrationSourceOperation`. Two rules keep the job from running twice: nothing is restored before the replicated state has said that
-/// the job is this node's, and the state hears of a failure only when nothing of the attempt is left.
+/// Decides only, as `MigrationSourceOperation`. Two rules keep the job from running twice: nothing is restored before
+/// the replicated state has said that the job is this node's, and the state hears of a failure only when nothing of the
+/// attempt is left.
 package struct MigrationDestinationOperation: Sendable {
     package private(set) var phase: MigrationDestinationPhase
     /// When `tick` must be called next; nil when only an answer leads on.

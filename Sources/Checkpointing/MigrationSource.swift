@@ -50,7 +50,8 @@ package enum MigrationSourceEffect: Sendable, Equatable {
     case freeze
     /// Let CRIU's code inside the container run unthrottled. No answer.
     case liftQuota
-    /// Run CRIU, leaving the container frozen and its address cut off; lazily, it leaves the memory where it is. Answer: `dumped`.
+    /// Run CRIU, leaving the container frozen and its address cut off; lazily, it leaves the memory where it is.
+    /// Answer: `dumped`.
     case dump(isLazy: Bool)
     /// Archive the writable layer. Answer: `layerCaptured`.
     case captureLayer
@@ -58,16 +59,18 @@ package enum MigrationSourceEffect: Sendable, Equatable {
     case mark
     /// Give the destination what it asks for: files, and pages when dumped lazily. No answer.
     case serve
-    /// Give the destination, and nobody else, what is held for the container's address as soon as it asks, which ends this node's part in the address. No
-    /// answer.
+    /// Give the destination, and nobody else, what is held for the container's address as soon as it asks, which ends
+    /// this node's part in the address. No answer.
     case offerNetwork
-    /// End this node's part in the container's address, asked or not: whoever reaches the node's bridge finds the destination. No answer.
+    /// End this node's part in the container's address, asked or not: whoever reaches the node's bridge finds the
+    /// destination. No answer.
     case leaveNetwork
     /// Give nothing any more. No answer.
     case stopServing
     /// Propose the hand-over until it is known whether it was accepted. Answer: `handedOver`, `isOurs`.
     case handOver(stoodStill: Duration)
-    /// Find out, through the replicated log and not from memory, whose the container is. Answer: `handedOver`, `isOurs`.
+    /// Find out, through the replicated log and not from memory, whose the container is. Answer: `handedOver`,
+    /// `isOurs`.
     case settle
     /// Tell the state that the move is given up. Answer: `isOurs`.
     case giveUp(reason: String)
@@ -126,9 +129,10 @@ package enum MigrationSourceEvent: Sendable, Equatable {
 
 /// The source's side of one move, from the freeze until the job is elsewhere or runs on here.
 ///
-/// Decides only; the shell carries the effects out in order, answers with events and calls `tick` at `deadline`. Two rules keep the job from running
-/// twice: the container is thawed without asking only while no hand-over was proposed, and after that only when the replicated state has said that the
-/// job is here (`isOurs`). An answer that its phase does not wait for changes nothing.
+/// Decides only; the shell carries the effects out in order, answers with events and calls `tick` at `deadline`. Two
+/// rules keep the job from running twice: the container is thawed without asking only while no hand-over was proposed,
+/// and after that only when the replicated state has said that the job is here (`isOurs`). An answer that its phase
+/// does not wait for changes nothing.
 package struct MigrationSourceOperation: Sendable {
     package let request: MigrationSourceRequest
     package private(set) var phase: MigrationSourcePhase

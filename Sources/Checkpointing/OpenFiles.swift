@@ -1,4 +1,5 @@
-/// CRIU's list of a container's open files (`files.img`), as far as it must be looked into, or set right before a restore.
+/// CRIU's list of a container's open files (`files.img`), as far as it must be looked into, or set right before a
+/// restore.
 ///
 /// Changes keep every byte in its place: a value is replaced by one of the same length.
 package struct OpenFiles: Sendable {
@@ -111,7 +112,8 @@ package struct OpenFiles: Sendable {
 
     // MARK: After a dump
 
-    /// Names that CRIU gave for the time of the dump to files that have lost the one they were opened by, but not all of them.
+    /// Names that CRIU gave for the time of the dump to files that have lost the one they were opened by, but not all
+    /// of them.
     ///
     /// A restore needs the file under that name.
     package var temporaryNames: [String] {
@@ -124,9 +126,10 @@ package struct OpenFiles: Sendable {
 
     /// Sets right what would keep the program from going on as it was; returns whether there was anything.
     ///
-    /// - A periodic timer that had expired and was not read yet has no time left, which would switch it off for ever: it expires at once.
-    /// - A file that the program only writes may have grown since: it writes the same again from where it was. CRIU would refuse it
-    ///   for its size.
+    /// - A periodic timer that had expired and was not read yet has no time left, which would switch it off for ever:
+    ///   it expires at once.
+    /// - A file that the program only writes may have grown since: it writes the same again from where it was. CRIU
+    ///   would refuse it for its size.
     ///
     /// `sizeNow` says how large a file is, by its path in the container; nil when that is not known.
     package mutating func prepareForRestore(sizeNow: (String) -> UInt64?) -> Bool {

@@ -2,8 +2,8 @@ internal import ClusterModel
 
 /// Where the pages of a dump lie in the files of an earlier dump of the same processes, as their addresses say.
 ///
-/// CRIU writes the pages of a process one after the other, so one page more at the beginning of a heap moves all that follow. By their addresses they are found
-/// again.
+/// CRIU writes the pages of a process one after the other, so one page more at the beginning of a heap moves all that
+/// follow. By their addresses they are found again.
 package struct PageAlignment: Sendable, Equatable {
     /// Pages that lie side by side in both files.
     package struct Run: Sendable, Equatable {

@@ -2,7 +2,8 @@ internal import ClusterModel
 
 /// Which pages of one process, or of one piece of shared memory, a dump holds, and where in its file of pages.
 ///
-/// A page map that was decoded is consistent: runs are in the order of their addresses and do not overlap, and no sum overflows.
+/// A page map that was decoded is consistent: runs are in the order of their addresses and do not overlap, and no sum
+/// overflows.
 package struct PageMap: Sendable, Equatable {
     /// Pages that lie side by side, in memory and in the file.
     package struct Run: Sendable, Equatable {
@@ -41,8 +42,8 @@ package struct PageMap: Sendable, Equatable {
     /// Bytes that may arrive after the restore.
     package var deferrableBytes: UInt64 { runs.reduce(0) { $0 + ($1.isDeferrable ? $1.byteCount : 0) } }
 
-    /// Where in the file the pages from an address on are, and how many of those asked for lie side by side; nil when the page there is not
-    /// in the file.
+    /// Where in the file the pages from an address on are, and how many of those asked for lie side by side; nil when
+    /// the page there is not in the file.
     package func place(of address: UInt64, pageCount: UInt64) -> (offset: UInt64, pageCount: UInt64)? {
         let after = runs.firstSortedIndex { $0.address > address }
         guard after > 0 else { return nil }
@@ -122,9 +123,10 @@ package struct DumpedMemory: Sendable, Equatable {
 
     /// Reads inventory and page maps of a dump.
     ///
-    /// `files` are those whose names ``isWanted(_:)``; `sizes` those of all files; `pageBytes` is the length of a page under the kernel that was
-    /// dumped on, which is that of every node that can restore it.
-    /// - Throws: ``CRIUImageError`` naming the file when something is missing, is not what it should be, or does not fit the rest.
+    /// `files` are those whose names ``isWanted(_:)``; `sizes` those of all files; `pageBytes` is the length of a page
+    /// under the kernel that was dumped on, which is that of every node that can restore it.
+    /// - Throws: ``CRIUImageError`` naming the file when something is missing, is not what it should be, or does not
+    ///   fit the rest.
     package init(files: [String: [UInt8]], sizes: [String: UInt64], pageBytes: Int) throws(CRIUImageError) {
         processes = [:]
         guard let inventory = files["inventory.img"] else {

@@ -1,7 +1,8 @@
 /// One message of CRIU's page-server protocol: 32 bytes, after which pages may follow as they are.
 ///
-/// As CRIU 4.2 lays out `struct page_server_iov` (criu/page-xfer.c): command and flags in 32 bits, 4 bytes of padding that mean nothing, then
-/// three words of 64 bits, all in the order of the machine, which is little-endian wherever Godwit runs.
+/// As CRIU 4.2 lays out `struct page_server_iov` (criu/page-xfer.c): command and flags in 32 bits, 4 bytes of padding
+/// that mean nothing, then three words of 64 bits, all in the order of the machine, which is little-endian wherever
+/// Godwit runs.
 package struct PageServerMessage: Sendable, Equatable {
     /// What it says; the low 16 bits of the first word.
     package enum Command: UInt16, Sendable, CaseIterable {
@@ -36,7 +37,8 @@ package struct PageServerMessage: Sendable, Equatable {
     package var pageCount: UInt64
     /// Where the pages lay in the process that was dumped; a multiple of the page size.
     package var address: UInt64
-    /// Whose pages: for `get` the process's number in its own PID namespace, else the number shifted by 8 bits over a type.
+    /// Whose pages: for `get` the process's number in its own PID namespace, else the number shifted by 8 bits over a
+    /// type.
     package var owner: UInt64
 
     package init(
@@ -73,8 +75,8 @@ package struct PageServerMessage: Sendable, Equatable {
     }
 
     /// Reads the 32 bytes of a message.
-    /// - Throws: ``CRIUImageError`` when they are not one that a program may act on: another length, an unknown command, pages that no address
-    ///   space has.
+    /// - Throws: ``CRIUImageError`` when they are not one that a program may act on: another length, an unknown
+    ///   command, pages that no address space has.
     package static func decode(_ bytes: Span<UInt8>) throws(CRIUImageError) -> PageServerMessage {
         let place = "message of the page server"
         func refuse(_ problem: String) -> CRIUImageError { CRIUImageError(place: place, problem: problem) }

@@ -1,6 +1,7 @@
 package import ClusterModel
 
-/// Pages of processes as they were at a checkpoint, wherever they are: in the image store, or with a container that stands still on another node.
+/// Pages of processes as they were at a checkpoint, wherever they are: in the image store, or with a container that
+/// stands still on another node.
 ///
 /// Called by one thread, which may be held up.
 package protocol PageSource: Sendable {

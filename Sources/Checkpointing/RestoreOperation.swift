@@ -60,7 +60,8 @@ package enum RestoreProblem: Sendable, Codable, Equatable {
     case damaged(reason: String)
     /// CRIU or the runtime could not make a container of them: try again, then take the generation before.
     case refused(reason: String)
-    /// Nothing is known against the images, there is no room or no right: stop, so that no work is thrown away for a passing lack.
+    /// Nothing is known against the images, there is no room or no right: stop, so that no work is thrown away for a
+    /// passing lack.
     case unavailable(reason: String)
 
     /// The sentence of whichever problem it is, for people.
@@ -83,7 +84,8 @@ package enum RestoreEffect: Sendable, Equatable {
     case restoreQuota
     /// Write into store and catalog that this generation is damaged.
     case markDamaged(CheckpointGeneration, reason: String)
-    /// End runtime, CRIU, extraction and every process of the attempt, delete its container and images. Answer: `cleanedUp`.
+    /// End runtime, CRIU, extraction and every process of the attempt, delete its container and images. Answer:
+    /// `cleanedUp`.
     case cleanUp
     /// Delete the extracted images from memory.
     case removeWorkFiles
@@ -126,7 +128,8 @@ package enum RestoreEvent: Sendable, Equatable {
     case cancelled(reason: String)
 }
 
-/// One restore of one job: from the newest generation that can be restored, else from the one before, else from the beginning.
+/// One restore of one job: from the newest generation that can be restored, else from the one before, else from the
+/// beginning.
 ///
 /// No generation is tried before the container of the attempt before it is known to be gone.
 package struct RestoreOperation: Sendable {

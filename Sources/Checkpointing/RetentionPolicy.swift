@@ -2,8 +2,8 @@ package import ClusterModel
 
 /// Which generations of a job's checkpoints stay.
 ///
-/// One rule is above the others: the newest good generation of a job is never retired, whatever the bounds say. A bound that
-/// cannot be kept without that is exceeded, and the store's own space check speaks before the disk is full.
+/// One rule is above the others: the newest good generation of a job is never retired, whatever the bounds say. A bound
+/// that cannot be kept without that is exceeded, and the store's own space check speaks before the disk is full.
 package struct RetentionPolicy: Sendable, Equatable {
     /// Complete generations kept of each job; at least 1.
     package var generations: Int
@@ -18,8 +18,8 @@ package struct RetentionPolicy: Sendable, Equatable {
 
     /// What to remove of one job's checkpoints, oldest first.
     ///
-    /// Complete generations beyond `generations` go. A damaged one goes once a newer good one exists; until then it stays listed, so that
-    /// its owner sees that the latest checkpoint was lost, and why.
+    /// Complete generations beyond `generations` go. A damaged one goes once a newer good one exists; until then it
+    /// stays listed, so that its owner sees that the latest checkpoint was lost, and why.
     package func retired(among records: [CheckpointRecord]) -> [CheckpointGeneration] {
         let good = records.filter { $0.state == .complete }.map(\.generation).sorted()
         let kept = good.suffix(generations)
@@ -31,7 +31,8 @@ package struct RetentionPolicy: Sendable, Equatable {
         }.map(\.generation).sorted()
     }
 
-    /// What to remove so that all checkpoints together keep `totalLimit` when `arriving` more bytes come, in the order of removal.
+    /// What to remove so that all checkpoints together keep `totalLimit` when `arriving` more bytes come, in the order
+    /// of removal.
     ///
     /// First what each job's own rule retires, then the oldest checkpoints of any job, never a job's newest good one.
     package func retired(

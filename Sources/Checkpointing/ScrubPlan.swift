@@ -7,7 +7,8 @@ package struct ScrubPlan: Sendable, Equatable {
     /// Knows of no checkpoint yet.
     package init(period: Duration?) { self.period = period }
 
-    /// Takes note of what there is now, by names; a new one is due at some moment of the next period that its name decides.
+    /// Takes note of what there is now, by names; a new one is due at some moment of the next period that its name
+    /// decides.
     package mutating func follow(_ names: [String], now: ContinuousClock.Instant) {
         guard let period else { return }
         let known = Set(names)

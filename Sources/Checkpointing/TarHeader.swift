@@ -109,7 +109,8 @@ package enum ArchiveEntry: String, Sendable, CaseIterable {
     case data
     /// What lies where in `data`.
     case index
-    /// SHA-256 of each of the files before, as `sha256sum --check` reads it; last, so that a tar that was cut off has none.
+    /// SHA-256 of each of the files before, as `sha256sum --check` reads it; last, so that a tar that was cut off has
+    /// none.
     case sums = "SHA256SUMS"
 
     /// The most bytes that are taken of one; nil: as much as there is room.

@@ -1,7 +1,7 @@
 /// The 64-bit xxHash: a checksum that finds accidents, not forgeries.
 ///
-/// Written from its specification (Y. Collet, "xxHash fast digest algorithm", section XXH64). It runs at several times the speed of LZ4,
-/// so that a checksum over every stored byte costs little beside compression.
+/// Written from its specification (Y. Collet, "xxHash fast digest algorithm", section XXH64). It runs at several times
+/// the speed of LZ4, so that a checksum over every stored byte costs little beside compression.
 package enum XXHash64 {
     private static let prime1: UInt64 = 0x9E37_79B1_85EB_CA87
     private static let prime2: UInt64 = 0xC2B2_AE3D_27D4_EB4F

@@ -12,8 +12,8 @@ import ServiceLifecycle
 import Synchronization
 import Transport
 
-/// What makes this agent one of many: it answers the other agents, lets new ones in while it leads, keeps its own right to run
-/// containers alive, and knows who leads and where everybody is.
+/// What makes this agent one of many: it answers the other agents, lets new ones in while it leads, keeps its own right
+/// to run containers alive, and knows who leads and where everybody is.
 package final class ClusterNode: CallRouting, Service {
     let facts: OwnNode
     private let seeds: [PeerAddress]
@@ -35,7 +35,8 @@ package final class ClusterNode: CallRouting, Service {
     struct View {
         var standing: PeerStanding?
         var isAlone = true
-        /// Whether the first other member is being taken in: from before that on, this one's right to run must end some day.
+        /// Whether the first other member is being taken in: from before that on, this one's right to run must end some
+        /// day.
         var isTakingIn = false
         /// Members that are to become learners.
         var entering: Set<RaftMemberID> = []
@@ -87,8 +88,8 @@ package final class ClusterNode: CallRouting, Service {
 
     private var address: String { view.withLock { $0.address?.text() } ?? "" }
 
-    /// Becomes a member, or finds the cluster again, and catches up; gives up waiting after a while, since what runs here has to be
-    /// looked after in any case.
+    /// Becomes a member, or finds the cluster again, and catches up; gives up waiting after a while, since what runs
+    /// here has to be looked after in any case.
     package func enter(within limit: Duration) async throws {
         try await join()
         let deadline = replica.clock() + limit
@@ -107,7 +108,8 @@ package final class ClusterNode: CallRouting, Service {
         )
     }
 
-    /// Becomes a member of the cluster whose agents are at the seeds, unless it is one already; tries until it is cancelled.
+    /// Becomes a member of the cluster whose agents are at the seeds, unless it is one already; tries until it is
+    /// cancelled.
     func join() async throws {
         guard await replica.status.membership.isEmpty else { return }
         guard let address = view.withLock(\.address) else { preconditionFailure("an agent joins after it listens") }
@@ -158,7 +160,8 @@ package final class ClusterNode: CallRouting, Service {
         await learn()
         await tell(status)
         guard await !replica.state.isSettling else {
-            // A node of before a recovery may still run what the log says is ours: nobody has a right until that is over.
+            // A node of before a recovery may still run what the log says is ours: nobody has a right until that is
+            // over.
             fence.note(isAlone: false, applied: status.applied)
             return
         }
@@ -222,7 +225,8 @@ package final class ClusterNode: CallRouting, Service {
         }
     }
 
-    /// Says what this node has, when the cluster does not know it so: after a join, a move, or having been taken for lost.
+    /// Says what this node has, when the cluster does not know it so: after a join, a move, or having been taken for
+    /// lost.
     private func register() async {
         guard fence.mayRun else { return }
         let state = await replica.state

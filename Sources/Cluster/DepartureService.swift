@@ -10,10 +10,11 @@ import ServiceLifecycle
 import Synchronization
 import Transport
 
-/// How a node goes for good: by itself when an administrator tells its agent to, or because it was removed while it was away.
+/// How a node goes for good: by itself when an administrator tells its agent to, or because it was removed while it was
+/// away.
 ///
-/// Either way the agent ends, and its next start is refused until somebody says that the machine is to be used again: a node that left and
-/// came back with its old log would be a stranger with a member's name.
+/// Either way the agent ends, and its next start is refused until somebody says that the machine is to be used again: a
+/// node that left and came back with its old log would be a stranger with a member's name.
 package final class DepartureService: Service {
     private let node: NodeID
     private let replica: Replica
@@ -26,7 +27,8 @@ package final class DepartureService: Service {
     private let period: Duration = .seconds(1)
     /// Without a leader for so long, the agent asks others whether it was removed.
     private let silenceLimit: Duration = .seconds(10)
-    /// Looks until a node that left is forgotten: answers that are on their way from it, of its own leaving, must come through.
+    /// Looks until a node that left is forgotten: answers that are on their way from it, of its own leaving, must come
+    /// through.
     private let looksUntilForgotten = 30
     /// How long an agent that leaves waits until the others go on without it.
     private let patience: Duration
@@ -68,7 +70,8 @@ package final class DepartureService: Service {
 
     // MARK: Leaving
 
-    /// Takes this node out of the cluster: it hands over the lead, its record says that it left, and the others go on without its vote.
+    /// Takes this node out of the cluster: it hands over the lead, its record says that it left, and the others go on
+    /// without its vote.
     ///
     /// The agent itself ends with `end`, when whoever asked has the answer.
     ///
@@ -168,7 +171,8 @@ package final class DepartureService: Service {
 
     // MARK: Being removed, and others that leave
 
-    /// Begins what an agent does among others, unless its node was removed: what waits for a leader then would wait for ever.
+    /// Begins what an agent does among others, unless its node was removed: what waits for a leader then would wait for
+    /// ever.
     ///
     /// - Returns: whether it was done; else ``reason`` says why not, and the replica is closed.
     package func begin(_ body: @escaping @Sendable () async throws -> Void) async throws -> Bool {

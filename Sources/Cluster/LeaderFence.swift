@@ -5,7 +5,8 @@ package import Logging
 import Raft
 import Synchronization
 
-/// Keeps this node's right to run containers alive by asking the leader for it, and writes its end where the shims see it.
+/// Keeps this node's right to run containers alive by asking the leader for it, and writes its end where the shims see
+/// it.
 ///
 /// A cluster of one has nobody who could run a job a second time, so its right does not end.
 package final class LeaderFence: Fence {
@@ -13,7 +14,8 @@ package final class LeaderFence: Fence {
         var authority: NodeAuthority
         /// Whether this member is the whole group, as of the last look.
         var isAlone: Bool
-        /// Until when the shims let containers run, as far as this agent knows: its own word, or that of the agent before it.
+        /// Until when the shims let containers run, as far as this agent knows: its own word, or that of the agent
+        /// before it.
         var promised: ContinuousClock.Instant
         var problem: String?
     }

@@ -7,8 +7,9 @@ import Synchronization
 
 /// How long this node may run containers, where the shims read it: the fence that holds when the agent does not.
 ///
-/// A shim kills its container when the lease has ended, whether the agent is stopped, hangs or is gone. So whoever extends it promises
-/// that nobody else starts the node's jobs before that end. The end is counted by the clock that goes on while the machine is suspended.
+/// A shim kills its container when the lease has ended, whether the agent is stopped, hangs or is gone. So whoever
+/// extends it promises that nobody else starts the node's jobs before that end. The end is counted by the clock that
+/// goes on while the machine is suspended.
 package final class LeaseFile: Sendable {
     /// What the file says.
     enum Lease: Sendable, Equatable {
@@ -33,8 +34,8 @@ package final class LeaseFile: Sendable {
 
     /// Lets containers run until this moment; one that is no later than what has been promised changes nothing.
     ///
-    /// Two system calls' worth of work on a file in memory, so once a second is no burden, and a full file system does not keep it from
-    /// being extended once it has been twice.
+    /// Two system calls' worth of work on a file in memory, so once a second is no burden, and a full file system does
+    /// not keep it from being extended once it has been twice.
     func extend(
         until moment: ContinuousClock.Instant,
         by clock: () -> ContinuousClock.Instant = { .now }

@@ -1,7 +1,8 @@
 /// The candidate that a mistyped text most likely meant, or nil when none is near.
 ///
-/// Near is an edit distance (insertions, deletions, substitutions, swaps of neighbours) of at most a third of the longer text,
-/// ignoring case, `-` and `_`; or the text is the beginning of the candidate, or the other way round. Ties go to the first candidate.
+/// Near is an edit distance (insertions, deletions, substitutions, swaps of neighbours) of at most a third of the
+/// longer text, ignoring case, `-` and `_`; or the text is the beginning of the candidate, or the other way round. Ties
+/// go to the first candidate.
 ///
 /// Without `takesBeginnings` only the distance counts.
 package func closestText(
@@ -32,7 +33,8 @@ private func folded(_ text: String) -> [Character] {
     Array(text.lowercased().filter { $0 != "-" && $0 != "_" }.prefix(64))
 }
 
-/// Optimal string alignment distance (Boytsov, "Indexing methods for approximate dictionary searching", 2011, section 2.1).
+/// Optimal string alignment distance (Boytsov, "Indexing methods for approximate dictionary searching", 2011, section
+/// 2.1).
 private func editDistance(_ left: [Character], _ right: [Character]) -> Int {
     var before: [Int] = []
     var last = Array(0...right.count)

@@ -1,6 +1,7 @@
 /// A configuration or job document as a tree that remembers where each part stands.
 ///
-/// YAML and JSON are read into this by a shell (JSON is read as YAML, which contains it); the schemas that check it are pure.
+/// YAML and JSON are read into this by a shell (JSON is read as YAML, which contains it); the schemas that check it are
+/// pure.
 package struct DocumentNode: Sendable, Equatable {
     /// What the node holds.
     ///

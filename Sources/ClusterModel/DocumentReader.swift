@@ -1,6 +1,7 @@
 /// Reads values out of a document and gathers every problem on the way, so that a user sees all of them at once.
 ///
-/// It knows all keys of the schema: one that stands elsewhere than it belongs is told its place, any other the closest known one.
+/// It knows all keys of the schema: one that stands elsewhere than it belongs is told its place, any other the closest
+/// known one.
 package struct DocumentReader {
     /// What was found wrong so far, in the order of the document's schema.
     package private(set) var problems: [DocumentProblem] = []
@@ -10,8 +11,9 @@ package struct DocumentReader {
 
     /// Has found nothing yet.
     ///
-    /// `keys` are the dotted paths of all keys that the document may have, in the order in which people are told of them; `[]` stands for
-    /// any entry of a list: `mounts[].source`. `otherWords` are what other systems call them: `["volumes": "mounts"]`.
+    /// `keys` are the dotted paths of all keys that the document may have, in the order in which people are told of
+    /// them; `[]` stands for any entry of a list: `mounts[].source`. `otherWords` are what other systems call them:
+    /// `["volumes": "mounts"]`.
     ///
     /// `companion` says what a key needs beside it, as an example that fits its value.
     package init(
@@ -27,7 +29,8 @@ package struct DocumentReader {
         problems.append(DocumentProblem(place: place, path: path, message: message))
     }
 
-    /// Opens a mapping that may have the keys which the schema has below `path`; any other is a problem, as is a key that occurs twice.
+    /// Opens a mapping that may have the keys which the schema has below `path`; any other is a problem, as is a key
+    /// that occurs twice.
     ///
     /// Returns nil, with a problem, when the node is no mapping.
     package mutating func mapping(_ node: DocumentNode, path: String) -> DocumentMapping? {

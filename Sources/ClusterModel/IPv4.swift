@@ -6,7 +6,8 @@ package struct IPv4Address: Sendable, Hashable, Comparable, CustomStringConverti
     /// Takes the number as it is.
     package init(rawValue: UInt32) { self.rawValue = rawValue }
 
-    /// Reads four decimal numbers with dots between them, without leading zeros, which some programs take as octal; nil for all else.
+    /// Reads four decimal numbers with dots between them, without leading zeros, which some programs take as octal; nil
+    /// for all else.
     package init?(_ text: some StringProtocol) {
         let parts = text.split(separator: ".", omittingEmptySubsequences: false)
         guard parts.count == 4 else { return nil }
@@ -152,7 +153,8 @@ package struct ContainerNetwork: Sendable, Codable, Hashable {
     /// Takes the values as they are.
     package init(address: IPv4Prefix, gateway: IPv4Address? = nil) { (self.address, self.gateway) = (address, gateway) }
 
-    /// The hardware address, which follows from the address: peers on the same bridges need not learn another one after a move.
+    /// The hardware address, which follows from the address: peers on the same bridges need not learn another one after
+    /// a move.
     ///
     /// Locally administered, for one interface (IEEE 802): `02:67:` and the four bytes.
     package var hardwareAddress: [UInt8] { [0x02, 0x67] + address.address.bytes }

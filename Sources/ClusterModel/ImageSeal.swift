@@ -4,7 +4,8 @@ package struct ImageSeal: Sendable, Codable, Hashable {
     package var key: UInt64
     /// SHA-256 of the index as it lies on the disk, in lower-case hexadecimal digits: 64 characters.
     ///
-    /// The index is sealed as one message and says where each sealed region lies, so that copies with the same digest are the same.
+    /// The index is sealed as one message and says where each sealed region lies, so that copies with the same digest
+    /// are the same.
     package var digest: String
 
     /// Takes the values as they are.

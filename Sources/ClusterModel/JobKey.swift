@@ -1,7 +1,7 @@
 /// One key of a job document: where it stands, what it takes, and what it changes.
 ///
-/// This is the only list of them. The parser refuses what is not here, and `godwit help job-file`, the manual page and the article
-/// <doc:JobDocuments> are made from it.
+/// This is the only list of them. The parser refuses what is not here, and `godwit help job-file`, the manual page and
+/// the article <doc:JobDocuments> are made from it.
 package struct JobKey: Sendable {
     /// What a key is about, in the order in which people are told.
     package enum Topic: String, Sendable, CaseIterable {

@@ -6,8 +6,8 @@ extension JobSpecification {
         case stop
         /// It runs on.
         ///
-        /// The leader starts the job elsewhere all the same, so that for a while two of its containers may run; the cut-off one is ended
-        /// when its node comes back.
+        /// The leader starts the job elsewhere all the same, so that for a while two of its containers may run; the
+        /// cut-off one is ended when its node comes back.
         case `continue`
     }
 

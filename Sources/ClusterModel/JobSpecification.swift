@@ -1,7 +1,7 @@
 /// What a user asks for: one container with an image, resources, and possibly a deadline.
 ///
-/// Values of this type are valid: `JobSpecificationParser` is the only way in from a document, and refuses what is impossible
-/// with the place and the remedy.
+/// Values of this type are valid: `JobSpecificationParser` is the only way in from a document, and refuses what is
+/// impossible with the place and the remedy.
 package struct JobSpecification: Sendable, Codable, Equatable {
     /// How a job ends.
     package enum Kind: String, Sendable, Codable, CaseIterable {
@@ -30,7 +30,8 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     package var policy: Policy
     /// Fraction of its plan that a job may be ahead before it counts as overprogress; 0.2 is 20 %.
     package var maxOverprogress: Double
-    /// Decides which deadlines are missed first when not all can be met, and how spare CPU is divided; 0.01...100, default 1.
+    /// Decides which deadlines are missed first when not all can be met, and how spare CPU is divided; 0.01...100,
+    /// default 1.
     package var weight: Double
     package var retries: Retries
     package var checkpoint: CheckpointRules
@@ -144,8 +145,8 @@ extension JobSpecification {
     package enum Objective: Sendable, Codable, Equatable {
         /// Grant `amount` of CPU time (user + system) within `frame` of the submission.
         case cpuTime(amount: Duration, frame: Duration)
-        /// Complete `count` iterations within `deadline` of the submission. `expected` is the user's guess for one iteration on
-        /// one vCPU, `startOverhead` an upper bound of what each start costs on top.
+        /// Complete `count` iterations within `deadline` of the submission. `expected` is the user's guess for one
+        /// iteration on one vCPU, `startOverhead` an upper bound of what each start costs on top.
         case iterations(count: Int, expected: Duration, startOverhead: Duration, deadline: Duration)
     }
 
@@ -169,7 +170,8 @@ extension JobSpecification {
 
     /// When checkpoints are taken and what they are for.
     package struct CheckpointRules: Sendable, Codable, Equatable {
-        /// What a job does when its container is gone without having ended: the agent or machine crashed, or it was killed.
+        /// What a job does when its container is gone without having ended: the agent or machine crashed, or it was
+        /// killed.
         package enum Recovery: String, Sendable, Codable, CaseIterable {
             /// From the newest good checkpoint; from the beginning if there is none.
             case restore
@@ -189,7 +191,8 @@ extension JobSpecification {
         // Nil stands for the default in these, so that rules of older versions are read, and written as they were.
         var givenReplicas: Int?
         var givenOtherSite: Bool?
-        /// Bytes that the job's checkpoints may take on each node that keeps them, at least 1 MiB; nil: as much as there is room.
+        /// Bytes that the job's checkpoints may take on each node that keeps them, at least 1 MiB; nil: as much as
+        /// there is room.
         package var spaceLimit: ByteCount?
         package init() {}
 

@@ -28,8 +28,8 @@ package struct JobSpecificationParser {
 
     /// Reads a document.
     ///
-    /// Relative image and mount paths start at `folder`, which is absolute; a deadline that is a moment counts from `now`, the time of the
-    /// submission. Throws all problems at once.
+    /// Relative image and mount paths start at `folder`, which is absolute; a deadline that is a moment counts from
+    /// `now`, the time of the submission. Throws all problems at once.
     package static func parse(
         _ document: DocumentNode,
         folder: String,
@@ -250,7 +250,8 @@ extension JobSpecificationParser {
         for (index, element) in elements.enumerated() {
             let path = "\(path)[\(index)]"
             if let word = reader.text(element, path: path), isPlain(word, at: element.place, path) {
-                // A shell takes the first half of a Windows line end for a part of the command. Programs that write JSON keep it.
+                // A shell takes the first half of a Windows line end for a part of the command. Programs that write
+                // JSON keep it.
                 let isScript = (words.last ?? before).map(Self.isScriptOption) ?? false
                 words.append(isScript ? word.replacing("\r\n", with: "\n") : word)
             }
@@ -258,7 +259,8 @@ extension JobSpecificationParser {
         return words
     }
 
-    /// Whether a shell takes the next word for a script: `-c`, alone or among other options of one letter, as in `-exc`.
+    /// Whether a shell takes the next word for a script: `-c`, alone or among other options of one letter, as in
+    /// `-exc`.
     private static func isScriptOption(_ word: String) -> Bool {
         word.hasPrefix("-") && word.contains("c") && word.dropFirst().allSatisfy { "abcefhilmnuvx".contains($0) }
     }

@@ -1,6 +1,7 @@
 /// What of a machine a process may have made itself dependent on, so that its memory is of no use on one that lacks it.
 ///
-/// A program looks once what the processor can do and keeps code and buffers for that; CRIU writes what its own version knows.
+/// A program looks once what the processor can do and keeps code and buffers for that; CRIU writes what its own version
+/// knows.
 package struct NodePlatform: Sendable, Codable, Equatable {
     /// The first two numbers of a kernel's or a program's version.
     package struct Version: Sendable, Codable, Comparable, CustomStringConvertible {
@@ -54,9 +55,11 @@ package struct NodePlatform: Sendable, Codable, Equatable {
     package var pageBytes: Int { largePageBytes ?? 4096 }
 }
 
-/// Instruction set extensions that programs use where they find them, by number: the place of the name in a list that only grows.
+/// Instruction set extensions that programs use where they find them, by number: the place of the name in a list that
+/// only grows.
 ///
-/// What only the kernel uses, and what is a mere hint on processors that do not know it, is left out: it never keeps a process from going on.
+/// What only the kernel uses, and what is a mere hint on processors that do not know it, is left out: it never keeps a
+/// process from going on.
 package struct ProcessorFeatures: Sendable, Equatable {
     /// 64 features each, the first in the lowest bit; the last is not 0.
     private(set) var words: [UInt64]

@@ -89,7 +89,8 @@ package struct Timestamp: RawRepresentable, Hashable, Comparable, Sendable, Coda
     }
 }
 
-/// A day of the proleptic Gregorian calendar (Hinnant, "chrono-compatible low-level date algorithms", `civil_from_days`).
+/// A day of the proleptic Gregorian calendar (Hinnant, "chrono-compatible low-level date algorithms",
+/// `civil_from_days`).
 private struct CivilDate {
     let year: Int64
     let month: Int64
@@ -156,7 +157,8 @@ extension Duration {
 extension Double {
     /// The number with a fixed count of decimals and a point, whatever the locale; `nan` and `inf` are spelled so.
     ///
-    /// The pure targets have no Foundation, so they cannot use its formatters. Magnitudes beyond 10^15 are printed as they are.
+    /// The pure targets have no Foundation, so they cannot use its formatters. Magnitudes beyond 10^15 are printed as
+    /// they are.
     package func text(decimals: Int) -> String {
         guard isFinite else { return isNaN ? "nan" : (self < 0 ? "-inf" : "inf") }
         var factor = 1.0

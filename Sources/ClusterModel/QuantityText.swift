@@ -16,8 +16,8 @@ package struct QuantityTextError: Error, Sendable, Equatable, CustomStringConver
 // MARK: Durations
 
 extension Duration {
-    /// Reads a length of time: `90s`, `1h30m`, `1.5h`, `500ms`, `48:00:00` and `2-00:00:00` (hours, minutes, seconds, and days before
-    /// them), ISO 8601 `PT2M` (days, hours, minutes, seconds), or a plain number of seconds.
+    /// Reads a length of time: `90s`, `1h30m`, `1.5h`, `500ms`, `48:00:00` and `2-00:00:00` (hours, minutes, seconds,
+    /// and days before them), ISO 8601 `PT2M` (days, hours, minutes, seconds), or a plain number of seconds.
     ///
     /// Lengths are at least 0 and at most 100 years of 365 days; a fraction is exact to the nanosecond.
     package init(text: String) throws(QuantityTextError) {
@@ -189,8 +189,8 @@ extension Duration {
 // MARK: Bytes
 
 extension ByteCount {
-    /// Reads an amount of memory or storage: `512MiB`, `2Gi`, `1.5GiB` (powers of 1024), `512M`, `2GB` (powers of 1000), `64B`, or a
-    /// plain number of bytes.
+    /// Reads an amount of memory or storage: `512MiB`, `2Gi`, `1.5GiB` (powers of 1024), `512M`, `2GB` (powers of
+    /// 1000), `64B`, or a plain number of bytes.
     ///
     /// Amounts are at least 0 and below 2^63 bytes.
     package init(text: String) throws(QuantityTextError) {
@@ -251,7 +251,8 @@ extension VCPUCount {
 
 // MARK: Numbers
 
-/// Reads a decimal number, without the spellings that `Double` knows beside it (`inf`, `nan`, `0x1p3`); `_` separates digits.
+/// Reads a decimal number, without the spellings that `Double` knows beside it (`inf`, `nan`, `0x1p3`); `_` separates
+/// digits.
 package func decimalNumber(_ text: String) -> Double? {
     let allowed = text.allSatisfy { $0.isDecimalDigit || "+-._eE".contains($0) }
     guard allowed, text.contains(where: \.isDecimalDigit), text.last?.isDecimalDigit == true else { return nil }

@@ -1,7 +1,8 @@
 /// What names an image that is not a file: a name as Docker reads it, or a reference with a transport of skopeo.
 ///
-/// The grammar of names is that of the distribution project (`reference/regexp.go`): `[HOST[:PORT]/]PATH[:TAG][@DIGEST]`. A name without a
-/// host means Docker Hub, and one without a folder there its official images: `python:3.12-slim` is `docker.io/library/python:3.12-slim`.
+/// The grammar of names is that of the distribution project (`reference/regexp.go`):
+/// `[HOST[:PORT]/]PATH[:TAG][@DIGEST]`. A name without a host means Docker Hub, and one without a folder there its
+/// official images: `python:3.12-slim` is `docker.io/library/python:3.12-slim`.
 enum RegistryReference {
     /// Transports that lead to a file of the node; the others are followed by `://` or by a name.
     private static let fileTransports = ["dir", "docker-archive", "oci", "oci-archive"]

@@ -1,13 +1,14 @@
 /// The text of a document as people, editors and Windows save it.
 ///
-/// Everything that reads a document reads it through this, so that a file means the same however it was saved: in UTF-8 or UTF-16, with
-/// a byte-order mark or without, with the line ends of any system, and with the no-break spaces that come along from web pages.
+/// Everything that reads a document reads it through this, so that a file means the same however it was saved: in UTF-8
+/// or UTF-16, with a byte-order mark or without, with the line ends of any system, and with the no-break spaces that
+/// come along from web pages.
 package enum SavedText {
     /// The text in plain form: lines end with a line feed, and a no-break space is a space.
     ///
-    /// A document that needs a real no-break space writes `"\_"` in double quotes. Other wide spaces are read as spaces where a line
-    /// begins and after a colon; marks without a width (a byte-order mark in the middle, U+200B) are left out. JSON is written by programs,
-    /// which mean every character: its texts stay as they are.
+    /// A document that needs a real no-break space writes `"\_"` in double quotes. Other wide spaces are read as spaces
+    /// where a line begins and after a colon; marks without a width (a byte-order mark in the middle, U+200B) are left
+    /// out. JSON is written by programs, which mean every character: its texts stay as they are.
     ///
     /// - Throws: the place of what is no text, with the remedy.
     package static func read(_ bytes: [UInt8]) throws(DocumentProblem) -> String {
@@ -67,7 +68,8 @@ package enum SavedText {
 
     private static func plain(_ text: String) -> String {
         var result = String.UnicodeScalarView()
-        // Whether the line's begin or a colon stands before, and but spaces since: there a space is part of the document's structure.
+        // Whether the line's begin or a colon stands before, and but spaces since: there a space is part of the
+        // document's structure.
         var isStructure = true
         var before: Unicode.Scalar = "\n"
         let isJSON = text.unicodeScalars.first { $0 != "\u{FEFF}" && !$0.properties.isWhitespace } == "{"

@@ -1,7 +1,7 @@
 /// A random generator whose whole sequence follows from its seed.
 ///
-/// xoshiro256** seeded through SplitMix64, as its authors advise (Blackman and Vigna, "Scrambled linear pseudorandom number
-/// generators", 2021, section 3.5). Not for keys: those come from libcrypto.
+/// xoshiro256** seeded through SplitMix64, as its authors advise (Blackman and Vigna, "Scrambled linear pseudorandom
+/// number generators", 2021, section 3.5). Not for keys: those come from libcrypto.
 package struct SeededGenerator: RandomNumberGenerator, Sendable, Equatable {
     private var words: (UInt64, UInt64, UInt64, UInt64)
 

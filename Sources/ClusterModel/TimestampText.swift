@@ -1,6 +1,7 @@
 /// A moment as people write it: `2027-12-19 18:00`, `2026-01-31T12:00:00.5Z`, `2026-01-31 13:00 +01:00`.
 ///
-/// RFC 3339, without the seconds and the time zone if need be; a space may stand for the `T` and before the zone. The date must exist.
+/// RFC 3339, without the seconds and the time zone if need be; a space may stand for the `T` and before the zone. The
+/// date must exist.
 package struct WrittenMoment: Sendable, Equatable {
     /// What a clock in Greenwich would mean by the same digits.
     package let clock: Timestamp

@@ -41,9 +41,11 @@ package struct IterativeTrace: Sendable, Equatable {
         "app", "iterations", "iteration_s_at_1_vcpu", "iteration_s_at_2_vcpus", "declared_iteration_s", "deadline_s",
     ]
 
-    /// Reads a comma-separated trace: a header with the columns of `godwit-sim trace --help`, then one application a line.
+    /// Reads a comma-separated trace: a header with the columns of `godwit-sim trace --help`, then one application a
+    /// line.
     ///
-    /// Columns may stand in any order and others are ignored, except `paper_end_minus_deadline_s`, which is kept for comparison.
+    /// Columns may stand in any order and others are ignored, except `paper_end_minus_deadline_s`, which is kept for
+    /// comparison.
     package init(text: String) throws(Problem) {
         let lines = text.split(omittingEmptySubsequences: false) { $0.isNewline }.map { line in
             line.split(separator: ",", omittingEmptySubsequences: false).map(Self.trimmed)
@@ -111,7 +113,8 @@ package struct IterativeTrace: Sendable, Equatable {
 
     /// The six published LINPACK applications: five nodes of two vCPUs, 45 s of overhead for each start.
     ///
-    /// From López-Huguet et al., J. Parallel Distrib. Comput. 133 (2019). The papers do not print the deadlines; these are `iterations * (declared + 45 s)`, between the ends predicted for one and for two vCPUs.
+    /// From López-Huguet et al., J. Parallel Distrib. Comput. 133 (2019). The papers do not print the deadlines; these
+    /// are `iterations * (declared + 45 s)`, between the ends predicted for one and for two vCPUs.
     package static let linpack = IterativeTrace(applications: [
         .init(
             name: "app1",

@@ -33,8 +33,8 @@ package struct IterativeTraceRun: Sendable {
     package var startOverhead = 45.0
     /// Whether an allocation is also a ceiling, as a container quota is; otherwise idle cycles stay usable.
     package var isCapped = false
-    /// Whether each iteration starts on the node that has promised the least then, as Chronos and Mesos do it; otherwise an application
-    /// stays where it was placed first.
+    /// Whether each iteration starts on the node that has promised the least then, as Chronos and Mesos do it;
+    /// otherwise an application stays where it was placed first.
     package var placesEachIteration = true
     /// Fraction of its plan that an application may be ahead before that counts as overprogress.
     package var maxOverprogress = 0.2
@@ -133,7 +133,8 @@ package struct IterativeTraceRun: Sendable {
         } ?? 0
     }
 
-    /// The longest a replay may take, in seconds of virtual time: enough for every iteration at a tenth of one vCPU, one after the other.
+    /// The longest a replay may take, in seconds of virtual time: enough for every iteration at a tenth of one vCPU,
+    /// one after the other.
     private var limit: Double {
         trace.applications.reduce(0) { $0 + Double($1.iterations) * (10 * $1.secondsAtOne + startOverhead) } + 1
     }

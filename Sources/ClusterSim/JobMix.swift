@@ -38,8 +38,9 @@ package struct JobMix: Sendable {
 
     /// Draws the mix of a seed; equal seeds and shapes give equal mixes.
     ///
-    /// First the jobs are drawn as they really are. Then a witness, strict random priorities, runs them on the node, and each deadline is set a random
-    /// time after the witness ended the job. So the mix is feasible, however tight, and whatever the jobs do between computing.
+    /// First the jobs are drawn as they really are. Then a witness, strict random priorities, runs them on the node,
+    /// and each deadline is set a random time after the witness ended the job. So the mix is feasible, however tight,
+    /// and whatever the jobs do between computing.
     package init(seed: UInt64, shape: Shape = Shape()) {
         self.seed = seed
         capacity = shape.capacity

@@ -1,10 +1,11 @@
 import ClusterModel
 package import QoS
 
-/// One node: jobs share its vCPUs in proportion to their cgroup weights, none beyond what it can use, and nothing is left idle.
+/// One node: jobs share its vCPUs in proportion to their cgroup weights, none beyond what it can use, and nothing is
+/// left idle.
 ///
-/// Fluid: no quanta, no caches, no migration between CPUs. Weights are the whole numbers that the kernel would be given. Time advances from event
-/// to event, so results do not depend on the length of the steps that the caller takes.
+/// Fluid: no quanta, no caches, no migration between CPUs. Weights are the whole numbers that the kernel would be
+/// given. Time advances from event to event, so results do not depend on the length of the steps that the caller takes.
 package struct NodeSimulator: Sendable {
     /// One job's life on the node.
     package struct Resident: Sendable {

@@ -183,7 +183,8 @@ struct BundleBuilder {
                 source: "devpts",
                 options: ["nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620", "gid=5"]
             ),
-            // As large as the memory limit, which it counts against: frameworks that share memory between processes need it.
+            // As large as the memory limit, which it counts against: frameworks that share memory between processes
+            // need it.
             .init(
                 destination: "/dev/shm",
                 type: "tmpfs",
@@ -249,7 +250,8 @@ struct BundleBuilder {
         )
     }
 
-    /// What other engines grant by default, without raw sockets: on the node's network those could listen to everything.
+    /// What other engines grant by default, without raw sockets: on the node's network those could listen to
+    /// everything.
     private static let capabilities = [
         "CAP_AUDIT_WRITE", "CAP_CHOWN", "CAP_DAC_OVERRIDE", "CAP_FOWNER", "CAP_FSETID", "CAP_KILL", "CAP_MKNOD",
         "CAP_NET_BIND_SERVICE", "CAP_SETFCAP", "CAP_SETGID", "CAP_SETPCAP", "CAP_SETUID", "CAP_SYS_CHROOT",

@@ -2,9 +2,10 @@ internal import LinuxSystem
 
 /// What CRIU finds out about the kernel, kept for its later runs.
 ///
-/// CRIU asks the kernel for all that it can at the start of each run and keeps the answers in `/run/criu.kdat`, but only where that is in memory and so
-/// gone after a reboot (`criu/kerndat.c`). Elsewhere each dump and each restore asks anew, while the job stands still: a tenth of a second each time.
-/// There the agent keeps the answers: it forgets those of an earlier boot and has CRIU give them once, before anything stands still.
+/// CRIU asks the kernel for all that it can at the start of each run and keeps the answers in `/run/criu.kdat`, but
+/// only where that is in memory and so gone after a reboot (`criu/kerndat.c`). Elsewhere each dump and each restore
+/// asks anew, while the job stands still: a tenth of a second each time. There the agent keeps the answers: it forgets
+/// those of an earlier boot and has CRIU give them once, before anything stands still.
 package enum CRIUKernelCache {
     private static let folder = "/run"
     /// Where CRIU looks for its answers; it refuses those of another build of itself.
@@ -15,7 +16,8 @@ package enum CRIUKernelCache {
     /// Whether CRIU keeps its answers itself.
     private static var isKeptByCRIU: Bool { (try? FileSystem.space(at: folder).isMemory) ?? true }
 
-    /// Has CRIU find out what it wants to know about this kernel, in a mount namespace in which its folder is in memory, and keeps that.
+    /// Has CRIU find out what it wants to know about this kernel, in a mount namespace in which its folder is in
+    /// memory, and keeps that.
     ///
     /// Nothing is to be done where CRIU does it itself. What an earlier boot left there is replaced, or removed.
     ///

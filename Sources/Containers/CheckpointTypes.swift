@@ -6,18 +6,21 @@ package struct CheckpointOptions: Sendable {
     package enum Afterwards: Sendable {
         /// It runs on at once.
         case thaw
-        /// It stays frozen, without quota, until `thaw(_:)` or `kill(_:)`: for a caller that must store the images first.
+        /// It stays frozen, without quota, until `thaw(_:)` or `kill(_:)`: for a caller that must store the images
+        /// first.
         case stayFrozen
         /// It is killed; its exit is recorded as signal 9.
         case kill
     }
 
-    /// An empty or missing folder, best in memory (tmpfs); it receives `images/`, `work/`, `container.json` and perhaps `layer.tar`.
+    /// An empty or missing folder, best in memory (tmpfs); it receives `images/`, `work/`, `container.json` and perhaps
+    /// `layer.tar`.
     package var folder: String
     package var afterwards: Afterwards
     /// Whether established TCP connections are kept.
     ///
-    /// They can go on after a restore only if `afterwards` is `kill`; otherwise their peers have seen them go on, or end, meanwhile.
+    /// They can go on after a restore only if `afterwards` is `kill`; otherwise their peers have seen them go on, or
+    /// end, meanwhile.
     package var tcpEstablished: Bool
 
     /// Where the memory is put that a lazy dump leaves in the container; nil when the dump is not lazy.
@@ -27,7 +30,8 @@ package struct CheckpointOptions: Sendable {
         (self.folder, self.afterwards, self.tcpEstablished) = (folder, afterwards, tcpEstablished)
     }
 
-    /// Whether CRIU itself ends the container: on the node's network the only way in which its connections can go on after a restore.
+    /// Whether CRIU itself ends the container: on the node's network the only way in which its connections can go on
+    /// after a restore.
     var endsInCRIU: Bool { tcpEstablished && afterwards == .kill }
 }
 
@@ -39,7 +43,8 @@ package struct CheckpointDump: Sendable, Equatable {
     package var imagesBytes: ByteCount
     /// The captured writable layer; zero when nothing had been written.
     package var layerBytes: ByteCount
-    /// From the request to freeze until the container ran again; until the last capture when it stayed frozen or was killed.
+    /// From the request to freeze until the container ran again; until the last capture when it stayed frozen or was
+    /// killed.
     package var frozen: Duration
     /// How long freezing took; part of `frozen`.
     package var freezing: Duration

@@ -105,7 +105,8 @@ struct ContainerLink: Sendable {
 
     // MARK: Making and removing
 
-    /// Makes namespace and interfaces, which are not connected to the bridge yet; what of it was there before is removed first.
+    /// Makes namespace and interfaces, which are not connected to the bridge yet; what of it was there before is
+    /// removed first.
     func make(_ network: ContainerNetwork) async throws {
         try await remove()
         let own = Self.text(network.hardwareAddress)
@@ -128,12 +129,14 @@ struct ContainerLink: Sendable {
 
     /// Higher than that of any other port: a bridge that was given no address takes the lowest of its ports'.
     ///
-    /// And not the same at two nodes: a bridge keeps what is sent to the address of one of its ports, wherever that was meant to go.
+    /// And not the same at two nodes: a bridge keeps what is sent to the address of one of its ports, wherever that was
+    /// meant to go.
     private static func portAddress() -> String {
         text([0xFE, 0xFF, 0xFF] + (0..<3).map { _ in UInt8.random(in: .min ... .max) })
     }
 
-    /// A bridge without ports would take the address of the first that comes, and who knows it by the one before would not reach it any more.
+    /// A bridge without ports would take the address of the first that comes, and who knows it by the one before would
+    /// not reach it any more.
     ///
     /// Given the address that it has, it keeps it.
     private func keepAddressOfBridge() async throws {
@@ -163,8 +166,8 @@ struct ContainerLink: Sendable {
 
     /// Has the bridge use a port.
     ///
-    /// The kernel takes up to a second to believe that an interface works (link watch), in which the bridge refuses that and all frames are lost; newer ones
-    /// look at once when they are asked for the interface.
+    /// The kernel takes up to a second to believe that an interface works (link watch), in which the bridge refuses
+    /// that and all frames are lost; newer ones look at once when they are asked for the interface.
     private func forward(_ port: String) async throws {
         let deadline = ContinuousClock.now + .seconds(3)
         while true {

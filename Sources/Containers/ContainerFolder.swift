@@ -22,7 +22,8 @@ struct ContainerFolder: Sendable, Equatable {
     var shimSpecification: String { "\(path)/shim.spec" }
     var criuOptions: String { "\(path)/criu.conf" }
     var criuWork: String { "\(path)/criu" }
-    /// Exists while a checkpoint has the container frozen: the quota that it gets back, and the folder that it is dumped into.
+    /// Exists while a checkpoint has the container frozen: the quota that it gets back, and the folder that it is
+    /// dumped into.
     var freezeMark: String { "\(path)/frozen" }
     /// Exists while memory of a restored container is still to come.
     var pagesMark: String { "\(path)/pages" }
@@ -80,7 +81,8 @@ struct ContainerFolder: Sendable, Equatable {
     /// `volatile`: the layer lives no longer than the container, so its writes need not be forced to disk.
     func mountRoot(image: PreparedImage) throws {
         try explaining("mounting the container's root file system") { () throws(SystemError) in
-            // A layer that was copied must not refer to inodes of another file system, and a rename must not leave a redirection.
+            // A layer that was copied must not refer to inodes of another file system, and a rename must not leave a
+            // redirection.
             try Mounts.overlay(
                 on: rootMount,
                 lower: [image.rootFolder, skeleton],
@@ -102,7 +104,8 @@ struct ContainerFolder: Sendable, Equatable {
         }
     }
 
-    /// Takes everything away; what is in use elsewhere (a mount that a process still holds) disappears with its last user.
+    /// Takes everything away; what is in use elsewhere (a mount that a process still holds) disappears with its last
+    /// user.
     func remove() throws(SystemError) {
         guard FileSystem.exists(path) else { return }
         // The container's root, and what a CRIU that was killed had mounted.
@@ -194,7 +197,8 @@ extension FileSystem {
         try OwnedDescriptor(opening: path, O_WRONLY | O_CREAT | O_TRUNC, mode: 0o644).write(bytes, path: path)
     }
 
-    /// As ``writePlain(_:to:)``, for what every user of a container may read, whatever umask the agent was started with.
+    /// As ``writePlain(_:to:)``, for what every user of a container may read, whatever umask the agent was started
+    /// with.
     static func writeReadable(_ bytes: [UInt8], to path: String) throws(SystemError) {
         try writePlain(bytes, to: path)
         try setMode(path, 0o644)

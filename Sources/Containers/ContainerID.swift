@@ -18,7 +18,8 @@ package struct ContainerID: Identifier {
         return (JobID(rawValue: String(rawValue[..<dash])), Incarnation(rawValue: number))
     }
 
-    /// Whether the name can stand for a folder, a cgroup and a runc container: 1 to 128 characters of `[A-Za-z0-9_.-]`, not hidden.
+    /// Whether the name can stand for a folder, a cgroup and a runc container: 1 to 128 characters of `[A-Za-z0-9_.-]`,
+    /// not hidden.
     var isSafe: Bool {
         guard (1...128).contains(rawValue.utf8.count), rawValue.first != ".", rawValue.first != "-" else {
             return false

@@ -23,8 +23,8 @@ extension ContainerRuntime {
         return search.run()
     }
 
-    /// Throws what is known in advance to make a checkpoint fail: a node without CRIU, what a process has open, too little room in
-    /// the folder, which is made.
+    /// Throws what is known in advance to make a checkpoint fail: a node without CRIU, what a process has open, too
+    /// little room in the folder, which is made.
     ///
     /// It changes nothing about the container, so it is asked before one is frozen.
     package func requireCheckpointable(
@@ -47,9 +47,9 @@ extension ContainerRuntime {
 
     /// Takes a checkpoint into a folder.
     ///
-    /// The container stands still while CRIU dumps it and its writable layer is copied, which go side by side. If anything fails, it
-    /// runs on as before and the folder holds nothing of use. So it is when the task is cancelled, as soon as CRIU has left the container's
-    /// processes: nothing stops it half-way.
+    /// The container stands still while CRIU dumps it and its writable layer is copied, which go side by side. If
+    /// anything fails, it runs on as before and the folder holds nothing of use. So it is when the task is cancelled,
+    /// as soon as CRIU has left the container's processes: nothing stops it half-way.
     package func checkpoint(_ id: ContainerID, _ options: CheckpointOptions) async throws -> CheckpointDump {
         let folder = try existingFolder(of: id)
         guard folder.readExit() == nil, let process = folder.readProcess(), process.identity.isAlive else {
@@ -77,7 +77,8 @@ extension ContainerRuntime {
         }
     }
 
-    /// Lets a container that a checkpoint left frozen run on, with the quota it had; one that is not frozen is left as it is.
+    /// Lets a container that a checkpoint left frozen run on, with the quota it had; one that is not frozen is left as
+    /// it is.
     package func thaw(_ id: ContainerID) async throws {
         let folder = try existingFolder(of: id)
         guard let mark = try? FileSystem.readLine(folder.freezeMark) else { return }
@@ -186,8 +187,8 @@ extension ContainerRuntime {
 
     /// runc leaves the container running: whether it ends is decided when everything has been captured.
     ///
-    /// With connections to keep, it is CRIU that must end it, after the layer has been captured: only CRIU's own way closes a socket
-    /// without telling its peer, and keeps packets out until the restore.
+    /// With connections to keep, it is CRIU that must end it, after the layer has been captured: only CRIU's own way
+    /// closes a socket without telling its peer, and keeps packets out until the restore.
     private func dumpProcesses(
         _ id: ContainerID,
         _ folder: ContainerFolder,
@@ -250,7 +251,8 @@ extension ContainerRuntime {
     /// Packs a writable layer; an empty one makes no file.
     private func capture(_ upper: String, to archive: String) async throws -> ByteCount {
         guard try !FileSystem.list(upper).isEmpty else { return .zero }
-        // Whiteouts are devices 0:0 and opaque folders an attribute of overlayfs; `origin` refers to inodes of this node's image.
+        // Whiteouts are devices 0:0 and opaque folders an attribute of overlayfs; `origin` refers to inodes of this
+        // node's image.
         let result = try await Tool("tar").run(
             [
                 "--create", "--file", archive, "--directory", upper, "--numeric-owner", "--sparse", "--xattrs",
@@ -355,7 +357,8 @@ extension ContainerRuntime {
             }
             do {
                 try cgroup.setCPUWeight(request.cpuAllocation)
-                // A limit that is refused does not keep the job from going on: its agent writes it once more, and tells of it.
+                // A limit that is refused does not keep the job from going on: its agent writes it once more, and tells
+                // of it.
                 if let limit = request.cpuLimit {
                     do { try cgroup.setCPUQuota(limit) } catch let error as SystemError where error.code == EINVAL {}
                 }

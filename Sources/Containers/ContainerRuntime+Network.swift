@@ -4,13 +4,14 @@ internal import Synchronization
 
 // Networks of containers' own: made with the container, held while it stands still, gone with it.
 //
-// Every call may be repeated, and is safe after a crash of the agent: what is held is gone with the agent, and what the bridge was told is
-// put right when the container is adopted.
+// Every call may be repeated, and is safe after a crash of the agent: what is held is gone with the agent, and what the
+// bridge was told is put right when the container is adopted.
 extension ContainerRuntime {
-    /// Holds what arrives for a container from now on, instead of giving it to the container; nothing for one without a network of its own,
-    /// nor when it is held already.
+    /// Holds what arrives for a container from now on, instead of giving it to the container; nothing for one without a
+    /// network of its own, nor when it is held already.
     ///
-    /// What the container sends goes out, until ``cutNetwork(of:)``. At most ``ContainerBridge/holdLimit`` is held, the newest.
+    /// What the container sends goes out, until ``cutNetwork(of:)``. At most ``ContainerBridge/holdLimit`` is held, the
+    /// newest.
     package func lockNetwork(of id: ContainerID) async throws {
         guard let (link, network) = try link(of: id), hold(of: id) == nil else { return }
         try await divert(id, link, network)
@@ -32,11 +33,11 @@ extension ContainerRuntime {
     /// Whether what arrives for the container is held at the moment.
     package func isNetworkLocked(of id: ContainerID) -> Bool { hold(of: id) != nil }
 
-    /// Ends the part of a container that goes on elsewhere: from now on nothing of it goes out here, and what arrives goes on to where the
-    /// bridges know it, or to all of them.
+    /// Ends the part of a container that goes on elsewhere: from now on nothing of it goes out here, and what arrives
+    /// goes on to where the bridges know it, or to all of them.
     ///
-    /// Returns the frames that were held, to be handed to the node on which the container goes on. Each frame came into what this returns, or went
-    /// on; none did both.
+    /// Returns the frames that were held, to be handed to the node on which the container goes on. Each frame came into
+    /// what this returns, or went on; none did both.
     package func handOverNetwork(of id: ContainerID) async throws -> HeldFrames {
         guard let (link, network) = try link(of: id) else { return HeldFrames() }
         guard let hold = hold(of: id) else {
@@ -79,8 +80,8 @@ extension ContainerRuntime {
         return frame + [UInt8](repeating: 0, count: 60 - frame.count)
     }
 
-    /// Gives the container what was held, once and in order, and lets what comes reach it as before; nothing for one without a network of
-    /// its own.
+    /// Gives the container what was held, once and in order, and lets what comes reach it as before; nothing for one
+    /// without a network of its own.
     @discardableResult
     package func unlockNetwork(of id: ContainerID) async throws -> HeldCount {
         guard let (link, network) = try link(of: id) else { return HeldCount() }
@@ -107,9 +108,9 @@ extension ContainerRuntime {
 
     /// Lets nothing more of the container out, as a checkpoint does while the container stands still.
     ///
-    /// What the kernel repeats for it would carry later timestamps than what a restored one sends, which its peers then take for old
-    /// (RFC 7323, PAWS); and the end of its processes would end their connections.
-    /// ``unlockNetwork(of:)`` undoes it.
+    /// What the kernel repeats for it would carry later timestamps than what a restored one sends, which its peers then
+    /// take for old (RFC 7323, PAWS); and the end of its processes would end their connections. ``unlockNetwork(of:)``
+    /// undoes it.
     package func cutNetwork(of id: ContainerID) async throws {
         if let (link, _) = try link(of: id) { try await link.cut() }
     }
@@ -121,7 +122,8 @@ extension ContainerRuntime {
 
     private func hold(of id: ContainerID) -> NetworkHold? { holds.withLock { $0[id] } }
 
-    /// The interfaces of a container that has a network of its own; nil when it has none, or there is no such container.
+    /// The interfaces of a container that has a network of its own; nil when it has none, or there is no such
+    /// container.
     private func link(of id: ContainerID) throws -> (ContainerLink, ContainerNetwork)? {
         guard let network = try folder(of: id).readRecord()?.network else { return nil }
         return (try newLink(id), network)
@@ -155,7 +157,8 @@ extension ContainerRuntime {
         try await announce(link, network)
     }
 
-    /// Waits a little while for the kernel to deliver what a program sent last, before its end, and to close its connections.
+    /// Waits a little while for the kernel to deliver what a program sent last, before its end, and to close its
+    /// connections.
     ///
     /// Not for one that was killed: it may go on elsewhere.
     func lingerNetwork(of id: ContainerID) async {
@@ -168,8 +171,8 @@ extension ContainerRuntime {
         }
     }
 
-    /// Whether a connection in the network namespace of this thread waits for its peer to answer the last bytes: FIN_WAIT1, LAST_ACK or CLOSING
-    /// (proc_net_tcp.txt).
+    /// Whether a connection in the network namespace of this thread waits for its peer to answer the last bytes:
+    /// FIN_WAIT1, LAST_ACK or CLOSING (proc_net_tcp.txt).
     private static var hasClosingConnections: Bool {
         for file in ["tcp", "tcp6"] {
             let text = (try? FileSystem.readText("/proc/thread-self/net/\(file)", limit: 16 << 20)) ?? ""

@@ -15,7 +15,8 @@ struct PageFetch: Sendable {
 
 // Containers that run before their memory has arrived.
 extension ContainerRuntime {
-    /// The memory that a container still waits for, or waited for; nil when it never did, or an earlier agent restored it.
+    /// The memory that a container still waits for, or waited for; nil when it never did, or an earlier agent restored
+    /// it.
     package func arrival(of id: ContainerID) -> PageArrival? { arrivals.withLock { $0[id] } }
 
     /// Whether a container whose restore failed may have run for a moment; known until the container is removed.

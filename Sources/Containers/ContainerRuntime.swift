@@ -5,7 +5,8 @@ internal import Synchronization
 
 /// Starts, ends, checkpoints and restores this node's containers, and finds them again after the agent was away.
 ///
-/// Each container has a folder, a cgroup and a shim; nothing that matters lives in this object, so it can vanish at any moment.
+/// Each container has a folder, a cgroup and a shim; nothing that matters lives in this object, so it can vanish at any
+/// moment.
 package final class ContainerRuntime: Sendable {
     package let configuration: ContainersConfiguration
     /// The parent of all containers' cgroups.
@@ -15,7 +16,8 @@ package final class ContainerRuntime: Sendable {
     let watcher: ProcessWatcher
     let runc: Tool
     private let shim: String
-    /// nil when it is not beside the shim: programs are then the first processes of their containers, and have to expect that.
+    /// nil when it is not beside the shim: programs are then the first processes of their containers, and have to
+    /// expect that.
     private let initProgram: String?
     let arrivals = Mutex<[ContainerID: PageArrival]>([:])
     /// Containers whose restore failed after they may have run.
@@ -308,8 +310,8 @@ package final class ContainerRuntime: Sendable {
 
     /// Finds out what has become of every container while no agent looked, and watches those that run.
     ///
-    /// One that was left frozen by an interrupted checkpoint runs again with its quota, as soon as what is left of that checkpoint has
-    /// ended. Nothing is removed but leftovers of removals.
+    /// One that was left frozen by an interrupted checkpoint runs again with its quota, as soon as what is left of that
+    /// checkpoint has ended. Nothing is removed but leftovers of removals.
     ///
     /// Those in `held` are left as they are: whoever froze them may not be the one who may thaw them.
     package func adopt(holding held: Set<ContainerID> = []) async throws -> [AdoptedContainer] {
@@ -367,7 +369,8 @@ package final class ContainerRuntime: Sendable {
                 if !held.contains(id) {
                     found.wasThawed = FileSystem.exists(folder.freezeMark)
                     try await thaw(id)
-                    // A bridge that is not what it was leaves the container cut off, and that is no reason to give it up.
+                    // A bridge that is not what it was leaves the container cut off, and that is no reason to give it
+                    // up.
                     try? await adoptNetwork(of: id)
                 }
                 watch(id, folder)
@@ -395,7 +398,8 @@ package final class ContainerRuntime: Sendable {
         return found
     }
 
-    /// Whether one may have run of which no process is on record: its shim is still at it, or it was started, or CRIU had come far enough.
+    /// Whether one may have run of which no process is on record: its shim is still at it, or it was started, or CRIU
+    /// had come far enough.
     private func mayHaveRun(_ folder: ContainerFolder) -> Bool {
         if folder.readShim()?.isAlive == true { return true }
         guard FileSystem.exists(folder.shimSpecification) else { return false }
@@ -490,7 +494,8 @@ package final class ContainerRuntime: Sendable {
         )
     }
 
-    /// Takes from a container's processes what protection from the kernel's memory killer they have over this order; leaves the others alone.
+    /// Takes from a container's processes what protection from the kernel's memory killer they have over this order;
+    /// leaves the others alone.
     func setKillOrder(_ order: MemoryKillOrder, of id: ContainerID) {
         let score = order.score
         for process in (try? cgroup(of: id).processes()) ?? [] {

@@ -30,7 +30,8 @@ package struct ContainersConfiguration: Sendable, Equatable {
     package var imageTimeout: Duration
     /// Deleted files that a container still holds open are kept in a checkpoint up to this size each.
     package var deletedFileLimit: ByteCount
-    /// How long a restored container may wait for the next piece of memory that is still to come, before it is given up.
+    /// How long a restored container may wait for the next piece of memory that is still to come, before it is given
+    /// up.
     package var pageTimeout: Duration
 
     package init(stateFolder: String, runtimeFolder: String) {
@@ -49,8 +50,8 @@ package struct ContainersConfiguration: Sendable, Equatable {
 
     /// How long the containers of this node that are fenced may run; the agent writes it, each shim reads it.
     ///
-    /// One line: `none`, or `boot BOOT-ID until NANOSECONDS` of CLOCK_BOOTTIME. A shim looks every five seconds, and when what it knows has
-    /// ended; it keeps what it knows while there is no such file.
+    /// One line: `none`, or `boot BOOT-ID until NANOSECONDS` of CLOCK_BOOTTIME. A shim looks every five seconds, and
+    /// when what it knows has ended; it keeps what it knows while there is no such file.
     package var leaseFile: String { "\(runtimeFolder)/lease" }
 
     var containersFolder: String { "\(stateFolder)/containers" }

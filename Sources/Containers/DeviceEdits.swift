@@ -32,7 +32,8 @@ struct DeviceEdits {
         var tool: String { self == .amd ? "rocminfo" : "nvidia-smi" }
     }
 
-    /// The parts of a CDI specification (tags.cncf.io/container-device-interface, version 0.5 and later) that are used here.
+    /// The parts of a CDI specification (tags.cncf.io/container-device-interface, version 0.5 and later) that are used
+    /// here.
     private struct CDI: Decodable {
         struct Node: Decodable {
             var path: String
@@ -150,7 +151,8 @@ struct DeviceEdits {
         }
     }
 
-    /// Without a CDI specification: the device files, and those libraries of NVIDIA's driver that every CUDA program loads.
+    /// Without a CDI specification: the device files, and those libraries of NVIDIA's driver that every CUDA program
+    /// loads.
     private mutating func applyDriverFiles(_ devices: [ContainerDevice], of maker: Maker) throws {
         for device in devices {
             guard !device.files.isEmpty else {

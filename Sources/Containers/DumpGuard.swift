@@ -5,8 +5,9 @@ internal import Synchronization
 
 /// Lets go of a lazily dumped container when the agent that holds it is gone.
 ///
-/// CRIU takes the end of its stream for the word that all pages are elsewhere, and kills what it has dumped. So a process that outlives the agent holds the
-/// agent's end, too; when the agent ends, it says there what makes CRIU give the dump up, and the container stands still as it was.
+/// CRIU takes the end of its stream for the word that all pages are elsewhere, and kills what it has dumped. So a
+/// process that outlives the agent holds the agent's end, too; when the agent ends, it says there what makes CRIU give
+/// the dump up, and the container stands still as it was.
 final class DumpGuard: Sendable {
     /// What CRIU does not understand, as long as one of its messages.
     static let nonsense = [UInt8](repeating: 0xFF, count: PageServerMessage.byteCount)

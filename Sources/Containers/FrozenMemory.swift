@@ -28,12 +28,12 @@ extension CheckpointOptions {
 
 /// The memory of a container that stands still, handed out page by page by the CRIU that has dumped all else of it.
 ///
-/// The container is CRIU's until ``complete()`` or ``abort()``. When the agent ends before, its ``DumpGuard`` lets go of it as ``abort()`` does: it
-/// stands still, as it was, and what becomes of it is for the next agent to find out. What runs elsewhere by then cannot get its pages any more, and
-/// is ended there.
+/// The container is CRIU's until ``complete()`` or ``abort()``. When the agent ends before, its ``DumpGuard`` lets go
+/// of it as ``abort()`` does: it stands still, as it was, and what becomes of it is for the next agent to find out.
+/// What runs elsewhere by then cannot get its pages any more, and is ended there.
 ///
-/// The container is stopped twice: each thread by CRIU's ptrace, which ends with CRIU, and all by its cgroup's freezer, which does not. So it does
-/// not run on beside its copy when somebody, or the kernel for want of memory, kills CRIU.
+/// The container is stopped twice: each thread by CRIU's ptrace, which ends with CRIU, and all by its cgroup's freezer,
+/// which does not. So it does not run on beside its copy when somebody, or the kernel for want of memory, kills CRIU.
 package final class FrozenMemory: PageSource {
     /// The number of the stream in CRIU.
     static let descriptor = 5
@@ -102,9 +102,11 @@ package final class FrozenMemory: PageSource {
     /// Nothing: what becomes of the container is for ``complete()`` or ``abort()`` to say.
     package func close() {}
 
-    /// Every page is where the job goes on: tells CRIU to end the container that stood still, kills it, and waits until CRIU has gone.
+    /// Every page is where the job goes on: tells CRIU to end the container that stood still, kills it, and waits until
+    /// CRIU has gone.
     ///
-    /// The caller removes it then: runc complains when the container's end takes a moment, and is not asked whether it was content.
+    /// The caller removes it then: runc complains when the container's end takes a moment, and is not asked whether it
+    /// was content.
     package func complete() async throws {
         guard let socket = takeSocket() else { return }
         // First: what it says would be taken for more of what is said here.
@@ -155,10 +157,11 @@ package final class FrozenMemory: PageSource {
 }
 
 extension ContainerRuntime {
-    /// Dumps all of a container but most of its memory, which stays where it is until it is asked for; the container stands still.
+    /// Dumps all of a container but most of its memory, which stays where it is until it is asked for; the container
+    /// stands still.
     ///
-    /// What the folder gets is what ``checkpoint(_:_:)`` puts there, small whatever the container's size, and fit for a restore that has the memory as its
-    /// ``RestoreRequest/pages``. On failure the container runs on as before.
+    /// What the folder gets is what ``checkpoint(_:_:)`` puts there, small whatever the container's size, and fit for a
+    /// restore that has the memory as its ``RestoreRequest/pages``. On failure the container runs on as before.
     package func dumpLazily(
         _ id: ContainerID,
         folder: String,

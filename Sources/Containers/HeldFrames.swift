@@ -29,7 +29,8 @@ package struct FrameRing: Sendable {
     /// Holds nothing yet.
     package init(limit: Int) { self.limit = limit }
 
-    /// Puts a frame behind the others, and drops as many of the oldest as it takes; one that is larger than everything is dropped itself.
+    /// Puts a frame behind the others, and drops as many of the oldest as it takes; one that is larger than everything
+    /// is dropped itself.
     package mutating func append(_ frame: [UInt8]) {
         guard frame.count <= limit else {
             droppedCount += 1

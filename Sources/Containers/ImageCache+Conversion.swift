@@ -5,15 +5,15 @@ internal import LinuxSystem
 
 /// Turns images into what every umoci unpacks.
 ///
-/// umoci finds images by tag only, and up to 0.4 it refuses Docker's documents, layers that zstd compressed, and layers that are not
-/// compressed as their media type says. skopeo reads all of these.
+/// umoci finds images by tag only, and up to 0.4 it refuses Docker's documents, layers that zstd compressed, and layers
+/// that are not compressed as their media type says. skopeo reads all of these.
 extension ImageCache {
     private static let layer = "application/vnd.oci.image.layer.v1.tar"
 
     /// Makes `folder`, which is there and empty, a layout with the one image `image`.
     ///
-    /// An image of OCI documents with gzip layers is linked as it is. Any other gets OCI documents and uncompressed layers there, and takes its
-    /// uncompressed size on disk until the folder is removed.
+    /// An image of OCI documents with gzip layers is linked as it is. Any other gets OCI documents and uncompressed
+    /// layers there, and takes its uncompressed size on disk until the folder is removed.
     func offer(_ image: OCILayout.Image, of layout: OCILayout, in folder: String) async throws {
         if try image.manifest.layers.allSatisfy({ try isPlain($0, layout) })
             && image.manifest.config.mediaType == "application/vnd.oci.image.config.v1+json"
@@ -46,8 +46,8 @@ extension ImageCache {
         }
     }
 
-    /// Has skopeo copy the image between two folders as its transport `dir:` keeps them (`manifest.json` beside blobs that are named by their
-    /// digests): with `oci:` it would take every manifest for an OCI one.
+    /// Has skopeo copy the image between two folders as its transport `dir:` keeps them (`manifest.json` beside blobs
+    /// that are named by their digests): with `oci:` it would take every manifest for an OCI one.
     private func convert(_ image: OCILayout.Image, of layout: OCILayout, in folder: String) async throws {
         let (given, converted) = ("\(folder)/given", "\(folder)/converted")
         let manifest = try layout.blob(image.digest)
@@ -95,15 +95,16 @@ extension ImageCache {
 
     /// Makes a layout of one image out of a tar as `docker save` and `podman save` write it.
     ///
-    /// `reference` is `NAME:TAG` or `TAG` of the image that is meant; nil takes the only one, or the one tagged `latest`. `folder` holds the files of the
-    /// tar, and the layout afterwards. Its layers are not compressed, and stay so: what a compressor makes of them may differ between nodes, and with
-    /// it the image's key.
+    /// `reference` is `NAME:TAG` or `TAG` of the image that is meant; nil takes the only one, or the one tagged
+    /// `latest`. `folder` holds the files of the tar, and the layout afterwards. Its layers are not compressed, and
+    /// stay so: what a compressor makes of them may differ between nodes, and with it the image's key.
     func layoutOfDockerArchive(_ path: String, reference: String?, in folder: String) async throws -> OCILayout {
         let index = try OCILayout.indexInDockerArchive(folder, reference: reference, name: path)
         // skopeo ends the path at the first colon.
         let (archive, layout) = ("\(folder)/archive.tar", "\(folder)/layout")
         try explaining("linking \(path)") { () throws(SystemError) in
-            // skopeo reads the tar itself. Its files take room, and a link among them could lead what is written here out of the folder.
+            // skopeo reads the tar itself. Its files take room, and a link among them could lead what is written here
+            // out of the folder.
             try FileSystem.removeAll(folder)
             try FileSystem.createFolder(folder, mode: 0o700)
             try FileSystem.link(archive, to: path)

@@ -4,8 +4,8 @@ internal import LinuxSystem
 
 /// The images of this node: each unpacked once, shared read-only by all containers that use it.
 ///
-/// A folder per image under its key, made complete under another name and then renamed, so that a crash leaves nothing half done.
-/// Two jobs that need the same image at once wait for the same unpacking.
+/// A folder per image under its key, made complete under another name and then renamed, so that a crash leaves nothing
+/// half done. Two jobs that need the same image at once wait for the same unpacking.
 package actor ImageCache {
     let folder: String
     let timeout: Duration
@@ -31,11 +31,11 @@ package actor ImageCache {
     ///
     /// - Parameters:
     ///   - source: where the image comes from.
-    ///   - pinned: the only image that will do; nil takes what the source holds now. For restores: a tag that has moved meanwhile must
-    ///     not give a checkpoint other files than those that it was dumped on.
+    ///   - pinned: the only image that will do; nil takes what the source holds now. For restores: a tag that has moved
+    ///     meanwhile must not give a checkpoint other files than those that it was dumped on.
     /// - Returns: the image, unpacked.
-    /// - Throws: ``ContainerError`` with what is wrong with the image and what to do; `imageMissing` too when neither the node nor the
-    ///   source has the pinned image any more.
+    /// - Throws: ``ContainerError`` with what is wrong with the image and what to do; `imageMissing` too when neither
+    ///   the node nor the source has the pinned image any more.
     package func prepare(
         _ source: JobSpecification.ImageSource,
         pinned: PinnedImage? = nil
@@ -78,7 +78,8 @@ package actor ImageCache {
     /// - Parameters:
     ///   - limit: what may remain.
     ///   - keeping: images of containers and checkpoints that exist.
-    ///   - sparing: those that were prepared less than this ago are kept, since who asked for them may not have noted it yet.
+    ///   - sparing: those that were prepared less than this ago are kept, since who asked for them may not have noted
+    ///     it yet.
     /// - Returns: what was removed.
     /// - Throws: ``ContainerError`` when a folder cannot be removed.
     @discardableResult
@@ -144,7 +145,8 @@ package actor ImageCache {
             let root = "\(temporary)/rootfs"
             image.size = await onThread { FileSystem.allocatedBytes(of: root) }
             let document = try JSONEncoder().encode(image)
-            // All of the image must be on disk before its name is: a power failure must not leave an image with empty files.
+            // All of the image must be on disk before its name is: a power failure must not leave an image with empty
+            // files.
             _ = try await Tool("sync", package: "coreutils").run(["--file-system", temporary], timeout: timeout)
             try explaining("keeping the image") { () throws(SystemError) in
                 try FileSystem.removeAll("\(temporary)/scratch")
@@ -238,7 +240,8 @@ package actor ImageCache {
         return String(reference[reference.index(after: at)...])
     }
 
-    /// What the registry calls the image that the reference means now; nil when that cannot be found out, or the source is no registry.
+    /// What the registry calls the image that the reference means now; nil when that cannot be found out, or the source
+    /// is no registry.
     private func registryDigest(of reference: String) async -> String? {
         guard reference.hasPrefix("docker://") else { return nil }
         let result = try? await Tool(skopeo, package: "skopeo").run(
@@ -373,7 +376,8 @@ package actor ImageCache {
         )
     }
 
-    /// Tells of an Apptainer or Singularity image, whatever it is called: `SIF_MAGIC` follows its 32 bytes of launch script.
+    /// Tells of an Apptainer or Singularity image, whatever it is called: `SIF_MAGIC` follows its 32 bytes of launch
+    /// script.
     private func refuseSIF(_ path: String) throws {
         let head = (try? FileSystem.readHead(path, count: 41)) ?? []
         guard head.dropFirst(32).elementsEqual("SIF_MAGIC".utf8) else { return }

@@ -50,7 +50,8 @@ struct ImageUsers {
         entries("passwd").first { $0.count > 5 && $0[2] == String(uid) }?[5]
     }
 
-    /// The lines of a file of /etc, cut at colons; none when it is missing, or a link, which could lead out of the image.
+    /// The lines of a file of /etc, cut at colons; none when it is missing, or a link, which could lead out of the
+    /// image.
     private func entries(_ file: String) -> [[String]] {
         guard FileSystem.status("\(rootFolder)/etc")?.kind == .folder,
             FileSystem.status("\(rootFolder)/etc/\(file)")?.kind == .file,

@@ -1,8 +1,10 @@
 internal import LinuxSystem
 
-/// Has a container's program run below `godwit-init`, which hands it signals as any process gets them, and reaps orphans.
+/// Has a container's program run below `godwit-init`, which hands it signals as any process gets them, and reaps
+/// orphans.
 ///
-/// The init lies in the writable layer, so a checkpoint takes it along, and every agent that can restore the one has the other.
+/// The init lies in the writable layer, so a checkpoint takes it along, and every agent that can restore the one has
+/// the other.
 enum InitProcess {
     /// Where a container has it.
     static let path = "/.godwit-init"
@@ -12,9 +14,11 @@ enum InitProcess {
         "s6-svscan", "systemd", "tini", "tini-static",
     ]
 
-    /// The arguments of the first process; those of the program itself when it is an init, or when it is not certain that it can be run.
+    /// The arguments of the first process; those of the program itself when it is an init, or when it is not certain
+    /// that it can be run.
     ///
-    /// What is wrong with a program is said best by runc, which knows before the container runs. It does not look at what a script needs.
+    /// What is wrong with a program is said best by runc, which knows before the container runs. It does not look at
+    /// what a script needs.
     static func arguments(
         for arguments: [String],
         searchPath: String,
@@ -72,7 +76,8 @@ struct ContainerFiles {
         others = mounts.filter { $0.type != "bind" }.map { $0.destination.split(separator: "/") }
     }
 
-    /// Where a path of the container is on the node, all links followed as the container follows them; nil when they lead round in circles.
+    /// Where a path of the container is on the node, all links followed as the container follows them; nil when they
+    /// lead round in circles.
     func place(of path: String) -> String? {
         var left = Array(path.split(separator: "/").reversed())
         var place: [Substring] = []

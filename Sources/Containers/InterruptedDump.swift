@@ -4,8 +4,9 @@ internal import LinuxSystem
 
 /// A dump that an agent began and did not live to see the end of: runc, CRIU and tar live on without it.
 ///
-/// CRIU finds the cgroup frozen, lets it run for its own code, and freezes it again when it is done. So whoever thaws the container
-/// must come after that; and since a CRIU that is killed half-way may leave its code in the container, its end is awaited first.
+/// CRIU finds the cgroup frozen, lets it run for its own code, and freezes it again when it is done. So whoever thaws
+/// the container must come after that; and since a CRIU that is killed half-way may leave its code in the container,
+/// its end is awaited first.
 struct InterruptedDump: Sendable {
     /// Where it writes; its processes name this folder in their arguments, or have files of it open.
     private let folders: [String]

@@ -103,7 +103,8 @@ package struct LogReader: Sendable {
 
     /// The lines of one chunk at a position that is moved behind them.
     ///
-    /// Empty when there is nothing new. A reader that fell behind the oldest file goes on there, with a line that says so.
+    /// Empty when there is nothing new. A reader that fell behind the oldest file goes on there, with a line that says
+    /// so.
     package func next(_ position: inout LogPosition) -> [LogLine] {
         while true {
             if let chunk = read(at: position) {

@@ -3,7 +3,8 @@ internal import LinuxSystem
 
 /// The files by which a container finds names: they speak of the node, so they are made anew wherever it runs.
 enum NameFiles {
-    /// What resolvers of the node ask themselves: systemd-resolved (resolved.conf(5)), and those that NetworkManager starts.
+    /// What resolvers of the node ask themselves: systemd-resolved (resolved.conf(5)), and those that NetworkManager
+    /// starts.
     private static let upstreamResolvers = [
         "/run/systemd/resolve/resolv.conf", "/run/NetworkManager/no-stub-resolv.conf",
     ]
@@ -23,9 +24,11 @@ enum NameFiles {
         "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n\(network.address.address)\t\(hostname)\n"
     }
 
-    /// `/etc/resolv.conf` of one with an address of its own, which reaches no server that listens on the node's loopback interface.
+    /// `/etc/resolv.conf` of one with an address of its own, which reaches no server that listens on the node's
+    /// loopback interface.
     ///
-    /// `upstream` are the files in which such a server says whom it asks itself; the first that names one which can be reached is taken.
+    /// `upstream` are the files in which such a server says whom it asks itself; the first that names one which can be
+    /// reached is taken.
     static func resolver(node: String, upstream: [String]) -> String {
         let files = ([node] + upstream).map { file in
             let lines = file.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)

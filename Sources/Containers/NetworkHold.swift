@@ -5,9 +5,10 @@ internal import Synchronization
 
 /// Takes what arrives for one container while it stands still, and gives it to the container afterwards.
 ///
-/// The bridge decides for each frame where it goes: to the container's interface or to a TAP device of ours. So no frame is lost or taken
-/// twice when that is switched, and what the kernel joined into large segments comes as it would over a wire. The device is gone with the process that opened
-/// it: an agent that is killed leaves a bridge that finds the container's interface again.
+/// The bridge decides for each frame where it goes: to the container's interface or to a TAP device of ours. So no
+/// frame is lost or taken twice when that is switched, and what the kernel joined into large segments comes as it would
+/// over a wire. The device is gone with the process that opened it: an agent that is killed leaves a bridge that finds
+/// the container's interface again.
 final class NetworkHold: Sendable {
     /// Until the thread that reads it takes it over.
     private let device: Mutex<TapDevice?>
@@ -22,8 +23,8 @@ final class NetworkHold: Sendable {
         var waiting: [CheckedContinuation<Void, Never>] = []
     }
 
-    /// Makes the TAP device, which takes nothing until the bridge is told to send something to it; to be called in the bridge's network
-    /// namespace.
+    /// Makes the TAP device, which takes nothing until the bridge is told to send something to it; to be called in the
+    /// bridge's network namespace.
     init(_ link: ContainerLink, hardwareAddress: [UInt8], limit: ByteCount) throws(SystemError) {
         device = Mutex(try TapDevice(link.hold))
         door = try FrameSocket(link.host)

@@ -35,13 +35,14 @@ struct OCILayout {
         }
     }
 
-    /// Whether a folder holds what `docker save` and `podman save` put into a tar, without the OCI layout that newer ones add.
+    /// Whether a folder holds what `docker save` and `podman save` put into a tar, without the OCI layout that newer
+    /// ones add.
     static func isDockerArchive(_ folder: String) -> Bool {
         FileSystem.exists("\(folder)/manifest.json") && !FileSystem.exists("\(folder)/index.json")
     }
 
-    /// The place of the image that `reference` names among those of such a tar, by `NAME:TAG` or `TAG`; nil takes the only one, or the one
-    /// tagged `latest`.
+    /// The place of the image that `reference` names among those of such a tar, by `NAME:TAG` or `TAG`; nil takes the
+    /// only one, or the one tagged `latest`.
     static func indexInDockerArchive(_ folder: String, reference: String?, name: String) throws -> Int {
         let path = "\(folder)/manifest.json"
         guard FileSystem.status(path)?.kind == .file, let bytes = try? FileSystem.read(path, limit: 8 << 20),
@@ -66,7 +67,8 @@ struct OCILayout {
         )
     }
 
-    /// Whether a name that an image has is the one that was asked for, whole or by its end: `db:latest` and `latest` mean `docker.io/library/db:latest`.
+    /// Whether a name that an image has is the one that was asked for, whole or by its end: `db:latest` and `latest`
+    /// mean `docker.io/library/db:latest`.
     private static func isMeant(_ name: String, by reference: String) -> Bool {
         name == reference || name.hasSuffix(":\(reference)") || name.hasSuffix("/\(reference)")
     }
@@ -79,7 +81,8 @@ struct OCILayout {
         )
     }
 
-    /// Finds the image that `reference` names: a name, a tag, or a manifest's digest; nil takes the only one, or the one tagged `latest`.
+    /// Finds the image that `reference` names: a name, a tag, or a manifest's digest; nil takes the only one, or the
+    /// one tagged `latest`.
     func image(_ reference: String?) throws -> Image {
         let index = try decode(OCIImage.Index.self, at: "\(folder)/index.json", "index.json")
         let descriptor = try choose(reference, from: index.manifests)

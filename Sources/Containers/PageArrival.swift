@@ -6,7 +6,8 @@ internal import Synchronization
 
 /// The memory of a restored container that runs before all of it is there.
 ///
-/// Answers CRIU's page daemon on a socket that only it and this process have; every connection has one thread of its own.
+/// Answers CRIU's page daemon on a socket that only it and this process have; every connection has one thread of its
+/// own.
 package final class PageArrival: Sendable {
     /// How it ended.
     package enum End: Sendable {
@@ -74,7 +75,8 @@ package final class PageArrival: Sendable {
                 let result = serve(number)
                 source.close()
                 finish(result ?? (isContainerAlive() ? .failed(Self.gone) : .containerEnded))
-                // The daemon learns of a failure by this, and the shim, which holds it in its exit, kills the container before it lets it go.
+                // The daemon learns of a failure by this, and the shim, which holds it in its exit, kills the container
+                // before it lets it go.
                 close(number)
             }
         } catch {

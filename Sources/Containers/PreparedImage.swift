@@ -2,7 +2,8 @@ package import ClusterModel
 
 /// Names one image by what it contains, so that a restored container gets exactly the files that it was dumped on.
 ///
-/// `sha256-HEX` is an OCI manifest; `tar-HEX` a root file system tar, by path, size, time and inode; `folder-HEX` a folder, by path.
+/// `sha256-HEX` is an OCI manifest; `tar-HEX` a root file system tar, by path, size, time and inode; `folder-HEX` a
+/// folder, by path.
 package struct ImageKey: Identifier {
     package let rawValue: String
     package init(rawValue: String) { self.rawValue = rawValue }
@@ -13,7 +14,8 @@ package struct PinnedImage: Sendable, Hashable {
     package var key: ImageKey
     /// What its registry calls it, `sha256:HEX`; nil when it came from elsewhere.
     ///
-    /// Another one than in the key where the registry has Docker's manifest: the key is of the OCI manifest that skopeo makes of that.
+    /// Another one than in the key where the registry has Docker's manifest: the key is of the OCI manifest that skopeo
+    /// makes of that.
     package var registryDigest: String?
 
     package init(_ key: ImageKey, registryDigest: String? = nil) {

@@ -2,8 +2,8 @@ package import Checkpointing
 package import ClusterModel
 package import LinuxSystem
 
-/// Whom the kernel ends first when the node runs out of memory: jobs before the machine's own programs, and those that have a
-/// deadline last of them.
+/// Whom the kernel ends first when the node runs out of memory: jobs before the machine's own programs, and those that
+/// have a deadline last of them.
 package enum MemoryKillOrder: Sendable, Equatable, CaseIterable {
     case withDeadline, withoutDeadline
 
@@ -119,8 +119,8 @@ package struct RestoreRequest: Sendable {
     ///
     /// nil means the node's.
     package var network: ContainerNetwork?
-    /// Whether what arrives goes on being held when the container runs, until `ContainerRuntime.unlockNetwork(of:)`: for a caller that has older
-    /// frames to inject first.
+    /// Whether what arrives goes on being held when the container runs, until `ContainerRuntime.unlockNetwork(of:)`:
+    /// for a caller that has older frames to inject first.
     package var staysLocked = false
     /// Whether it must end when the node's lease does; see ``StartRequest/isFenced``.
     package var isFenced = false
@@ -205,6 +205,7 @@ package struct AdoptedContainer: Sendable, Equatable {
     package var wasThawed: Bool
     /// Numbers of the devices that it was given.
     package var devices: [Int] = []
-    /// Whether anything of it may have run; false only for one that is lost and whose start or restore did not get so far.
+    /// Whether anything of it may have run; false only for one that is lost and whose start or restore did not get so
+    /// far.
     package var mayHaveRun = true
 }

@@ -115,9 +115,9 @@ struct RuntimeSpecification: Codable, Equatable {
 
 /// Which system calls a container may use, as runc takes it.
 ///
-/// Everything is allowed but what is named. An allow-list as other engines ship it must be kept in step with every kernel, and what it
-/// adds over this list is already withheld by the missing capabilities. What CRIU cannot dump is answered with ENOSYS, so that a
-/// runtime falls back to what CRIU can (libuv, Java and tokio do for io_uring).
+/// Everything is allowed but what is named. An allow-list as other engines ship it must be kept in step with every
+/// kernel, and what it adds over this list is already withheld by the missing capabilities. What CRIU cannot dump is
+/// answered with ENOSYS, so that a runtime falls back to what CRIU can (libuv, Java and tokio do for io_uring).
 struct SeccompProfile: Codable, Equatable {
     struct Argument: Codable, Equatable {
         var index: Int

@@ -25,8 +25,8 @@ struct Tool: Sendable {
 
     /// Runs it to its end; the caller judges the result.
     ///
-    /// `forContainers`: it unpacks files for a container's users, so what their archive gives no mode (a folder that is only part of a
-    /// name) must not get it from the umask of the agent, which may hide everything.
+    /// `forContainers`: it unpacks files for a container's users, so what their archive gives no mode (a folder that is
+    /// only part of a name) must not get it from the umask of the agent, which may hide everything.
     func run(
         _ arguments: [String],
         environment: [String]? = nil,
@@ -93,7 +93,8 @@ extension FileSystem {
         try OwnedDescriptor(opening: path, O_RDONLY | O_NONBLOCK).read(upTo: count)
     }
 
-    /// The bytes that a folder takes on disk, links not followed; what vanishes while it is being read counts as nothing.
+    /// The bytes that a folder takes on disk, links not followed; what vanishes while it is being read counts as
+    /// nothing.
     static func allocatedBytes(of path: String) -> ByteCount {
         var raw = stat()
         guard unsafe lstat(path, &raw) == 0 else { return .zero }

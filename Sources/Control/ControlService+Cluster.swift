@@ -286,7 +286,8 @@ extension ControlService {
         return reply
     }
 
-    /// Takes the vote of a node that is about to be shut out, so that no quorum counts on a vote that nobody listens to.
+    /// Takes the vote of a node that is about to be shut out, so that no quorum counts on a vote that nobody listens
+    /// to.
     ///
     /// - Throws: `RPCFailure` when the others cannot decide without that vote, unless that is what is wanted.
     func takeVote(of node: NodeID, isForced: Bool) async throws {

@@ -39,7 +39,8 @@ extension ControlService {
         }
     }
 
-    /// Asks the other agents how they are: voters first, then nodes that take no jobs although they could, then the rest.
+    /// Asks the other agents how they are: voters first, then nodes that take no jobs although they could, then the
+    /// rest.
     func survey(_ state: ClusterState, _ group: ReplicaStatus, for call: RPCCall) async -> Survey {
         guard let others = others(for: call) else { return Survey() }
         let nodes = state.nodes.filter { $0.state.isLive && $0.node != node.node }
@@ -138,7 +139,8 @@ extension ControlService {
         return expired
     }
 
-    /// Whether a node that does not answer is silent because its certificate was revoked: as far as the replicated state can tell.
+    /// Whether a node that does not answer is silent because its certificate was revoked: as far as the replicated
+    /// state can tell.
     ///
     /// One that was lost long after that had been let in again with a new certificate.
     static func isShutOut(_ record: NodeRecord, since revoked: Timestamp?, lossDelay: Duration, now: Timestamp) -> Bool

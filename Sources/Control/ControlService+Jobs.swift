@@ -190,8 +190,8 @@ extension ControlService {
         return "There is no \(missing) on node \(place), and the job cannot start without it."
     }
 
-    /// A path that a job needs where it begins and that is not there; nil when nothing is, and for other nodes: what they have is found out
-    /// there.
+    /// A path that a job needs where it begins and that is not there; nil when nothing is, and for other nodes: what
+    /// they have is found out there.
     private func missingPath(_ specification: JobSpecification, on place: String) async -> String? {
         guard place == node.node.rawValue else { return nil }
         return await controller.host.missing(of: specification.pathsOnNode)
@@ -286,7 +286,8 @@ extension ControlService {
         }
     }
 
-    /// What came of a restore, from the job as it is now and what was decided since; a failure when it was not restored.
+    /// What came of a restore, from the job as it is now and what was decided since; a failure when it was not
+    /// restored.
     static func restoreReply(
         _ job: JobRecord,
         _ decisions: [Decision],

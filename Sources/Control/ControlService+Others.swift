@@ -36,7 +36,8 @@ extension ControlService {
 
     // MARK: Samples
 
-    /// The points of a job's history, oldest first, from every node that had it, and the nodes that have some for certain and do not answer.
+    /// The points of a job's history, oldest first, from every node that had it, and the nodes that have some for
+    /// certain and do not answer.
     func samples(of record: JobRecord, for call: RPCCall) async throws -> ([WireSample], silent: [NodeID]) {
         let unwritten = await controller.unwrittenSamples.filter { $0.job == record.id }
         // What the replica holds back is written before decisions are read.

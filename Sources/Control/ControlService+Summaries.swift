@@ -63,9 +63,11 @@ extension ControlService {
         return isSilent(since: contact, at: replica.clock())
     }
 
-    /// Those of these jobs whose containers have ended as far as this node can tell, and who runs them now it cannot know; each with the reason.
+    /// Those of these jobs whose containers have ended as far as this node can tell, and who runs them now it cannot
+    /// know; each with the reason.
     ///
-    /// A node that hears no leader for the partition timeout ends its jobs, and so does one that the leader does not hear.
+    /// A node that hears no leader for the partition timeout ends its jobs, and so does one that the leader does not
+    /// hear.
     func unsure(of records: [JobRecord]) async -> [JobID: String] {
         let state = await replica.state
         guard !state.nodes.isEmpty else { return [:] }

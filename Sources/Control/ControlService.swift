@@ -17,8 +17,9 @@ import Transport
 
 /// Answers the control plane: what `godwit` and other clients ask.
 ///
-/// Every change is proposed to the replicated state and acknowledged when it is durable; then the node controller carries it out.
-/// Who may do what: `read` looks, `submit` also submits jobs and acts on the own ones, `admin` acts on every job.
+/// Every change is proposed to the replicated state and acknowledged when it is durable; then the node controller
+/// carries it out. Who may do what: `read` looks, `submit` also submits jobs and acts on the own ones, `admin` acts on
+/// every job.
 package struct ControlService: Sendable {
     let node: OwnNode
     let replica: Replica

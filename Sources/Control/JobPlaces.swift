@@ -9,13 +9,15 @@ struct JobPlaces: Equatable {
     struct Stay: Equatable {
         var node: NodeID
         var since: Timestamp
-        /// What the node has of the job from this moment on, and up to this one, is of this stay; nil where the node had no other before or after.
+        /// What the node has of the job from this moment on, and up to this one, is of this stay; nil where the node
+        /// had no other before or after.
         var from: Timestamp?
         var until: Timestamp?
     }
 
     private(set) var stays: [Stay] = []
-    /// Nodes that it moved from or to, or is on: a story also names some that it was only meant for, and some that took what it wrote with them.
+    /// Nodes that it moved from or to, or is on: a story also names some that it was only meant for, and some that took
+    /// what it wrote with them.
     private(set) var certain: Set<NodeID> = []
     /// Nodes that were lost with it: what it wrote there is missing until they are back.
     private(set) var lost: Set<NodeID> = []
@@ -64,7 +66,8 @@ struct JobPlaces: Equatable {
         if stays.last?.node != node { stays.append(Stay(node: node, since: moment)) }
     }
 
-    /// Parts what a node has of several stays in the middle of the time in which the job was elsewhere, as clocks differ a little.
+    /// Parts what a node has of several stays in the middle of the time in which the job was elsewhere, as clocks
+    /// differ a little.
     private mutating func separateStays() {
         for index in stays.indices {
             let node = stays[index].node

@@ -3,8 +3,9 @@ import Yams
 
 /// Reads YAML, and JSON, which YAML contains, into a document that remembers where each part stands.
 ///
-/// What comes in over the network is bounded before it is believed: bytes, depth, parts, aliases. Keys are texts and occur once
-/// in a mapping; the tags of YAML's own schema are accepted, others are refused, since they would mean nothing here.
+/// What comes in over the network is bounded before it is believed: bytes, depth, parts, aliases. Keys are texts and
+/// occur once in a mapping; the tags of YAML's own schema are accepted, others are refused, since they would mean
+/// nothing here.
 package enum YAMLDocument {
     /// Bytes of a document.
     package static let byteLimit = 1 << 20
@@ -52,7 +53,8 @@ package enum YAMLDocument {
 
     private static func isJSON(_ text: String) -> Bool { text.first { !$0.isWhitespace } == "{" }
 
-    /// JSON with each escaped pair of surrogates (`\ud83d\udcbb`) as the character that it is: YAML knows no such pairs.
+    /// JSON with each escaped pair of surrogates (`\ud83d\udcbb`) as the character that it is: YAML knows no such
+    /// pairs.
     private static func withoutPairs(_ text: String) -> String {
         guard text.utf8.contains(UInt8(ascii: "\\")) else { return text }
         return text.replacing(/\\(?:u([dD][89abAB][0-9a-fA-F]{2})\\u([dD][c-fC-F][0-9a-fA-F]{2})|.)/) { match in

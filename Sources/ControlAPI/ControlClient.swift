@@ -12,16 +12,17 @@ package final class ControlClient: Sendable {
     /// The connection that carries the calls.
     package let rpc: RPCClient
 
-    /// Of all clients in this process that were given no other; made when first used, and never ended: what a connection leaves may
-    /// still want to be freed on it.
+    /// Of all clients in this process that were given no other; made when first used, and never ended: what a
+    /// connection leaves may still want to be freed on it.
     private static let sharedLoop: any EventLoopGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
 
     private init(_ rpc: RPCClient) { self.rpc = rpc }
 
     /// Connects to the first agent that answers, in the order given.
     ///
-    /// Without a `group` one event loop serves all clients of the process, and never ends. Throws the only agent's failure, or one that names each
-    /// agent's; a refusal (`forbidden`, `unimplemented`) ends the search, since the next agent of the cluster would say the same.
+    /// Without a `group` one event loop serves all clients of the process, and never ends. Throws the only agent's
+    /// failure, or one that names each agent's; a refusal (`forbidden`, `unimplemented`) ends the search, since the
+    /// next agent of the cluster would say the same.
     package static func connect(
         _ credentials: Credentials,
         software: String,

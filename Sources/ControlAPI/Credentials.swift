@@ -12,8 +12,9 @@ package struct Credentials: Sendable {
 
     /// Loads what the caller names, and what it does not name from the usual places.
     ///
-    /// Identity: `identityPath`, else `$GODWIT_IDENTITY`, else `~/.config/godwit/identity.pem`. Agents: `agents`, else `$GODWIT_AGENT`
-    /// (separated by commas), else the lines of `~/.config/godwit/agent` (`#` begins a comment), else `127.0.0.1:7420`.
+    /// Identity: `identityPath`, else `$GODWIT_IDENTITY`, else `~/.config/godwit/identity.pem`. Agents: `agents`, else
+    /// `$GODWIT_AGENT` (separated by commas), else the lines of `~/.config/godwit/agent` (`#` begins a comment), else
+    /// `127.0.0.1:7420`.
     ///
     /// - Throws: `TLSError` for the identity file, `RPCFailure` with code `invalid` for an address.
     package static func load(

@@ -3,8 +3,9 @@ import Synchronization
 
 /// Tells the folder of this node's checkpoints from the empty place of a disk that is not mounted.
 ///
-/// The folder and a file beside it hold the same random name from the first start on. An agent whose state is new knows no name yet, and
-/// takes what there is. So does one that finds checkpoints there: they were copied from the disk before.
+/// The folder and a file beside it hold the same random name from the first start on. An agent whose state is new knows
+/// no name yet, and takes what there is. So does one that finds checkpoints there: they were copied from the disk
+/// before.
 package final class CheckpointDisk: Sendable {
     let folder: String
     private let turn = Mutex(())

@@ -3,7 +3,8 @@ package import ClusterModel
 
 /// Where complete checkpoints are kept: the boundary between the agent and its image store.
 package protocol CheckpointStore: Sendable {
-    /// Compresses images and layer from memory and makes them durable; all or nothing. Cancelling the task forgets what it wrote.
+    /// Compresses images and layer from memory and makes them durable; all or nothing. Cancelling the task forgets what
+    /// it wrote.
     ///
     /// `onGrowing` is called when `growing` begins to give what is written; never for what is not sealed.
     func store(
@@ -31,13 +32,15 @@ package protocol CheckpointStore: Sendable {
         lazily: Bool
     ) async throws -> ExtractedImages
     func markDamaged(job: JobID, generation: CheckpointGeneration, reason: String) async throws
-    /// Deletes a generation; one that is not there is no error. Throws an `ImageStoreError`; `busy` while it is being read.
+    /// Deletes a generation; one that is not there is no error. Throws an `ImageStoreError`; `busy` while it is being
+    /// read.
     func remove(job: JobID, generation: CheckpointGeneration) async throws
     /// Whether the files of a generation are here, good or not.
     func contains(job: JobID, generation: CheckpointGeneration) async -> Bool
     /// Reads every byte, no faster than that; 0 means no bound. Throws a `CopyProblem`.
     func verify(job: JobID, generation: CheckpointGeneration, bytesPerSecond: Int64) async throws
-    /// Reads every byte and names all damage, no faster than that; throws a `CopyProblem` when it is not here or cannot be read now.
+    /// Reads every byte and names all damage, no faster than that; throws a `CopyProblem` when it is not here or cannot
+    /// be read now.
     func examine(
         job: JobID,
         generation: CheckpointGeneration,

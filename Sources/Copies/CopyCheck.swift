@@ -81,7 +81,8 @@ extension CopyKeeper {
         return check
     }
 
-    /// Asks a holder to read its own copy, because what it sent is not what the catalog knows; does not wait for what it finds.
+    /// Asks a holder to read its own copy, because what it sent is not what the catalog knows; does not wait for what
+    /// it finds.
     nonisolated func haveChecked(_ holder: NodeID, _ job: JobID, _ generation: CheckpointGeneration) {
         Task(name: "copy.blame") { [link] in
             try? await link.checkCopy(job, generation, on: holder) { _ in }

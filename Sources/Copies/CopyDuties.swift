@@ -33,15 +33,16 @@ package struct CheckpointKeyDuty: LeaderDuty {
 
     /// The proposals that bring the keys up to date.
     ///
-    /// An agent that is alone makes them before anything can be asked of it. So the key's entry stands in the log before that of any job, and
-    /// whoever takes a checkpoint has read it.
+    /// An agent that is alone makes them before anything can be asked of it. So the key's entry stands in the log
+    /// before that of any job, and whoever takes a checkpoint has read it.
     package static func steps(
         _ state: ClusterState,
         at time: Timestamp,
         secret: (Int) throws -> [UInt8]
     ) throws -> [LeaderStep] {
         let sending = try state.keyring.map { try GossipKeyring.decode($0.secret.bytes.span).sendingNumber }
-        // An agent alone has no gossip yet; the key that it makes is the one of the first gossip key that there will be.
+        // An agent alone has no gossip yet; the key that it makes is the one of the first gossip key that there will
+        // be.
         let gossipKey = sending ?? GossipKeyring.firstNumber
         var steps: [LeaderStep] = []
         if let number = state.nextCheckpointKey(gossipKey: gossipKey) {

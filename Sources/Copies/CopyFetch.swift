@@ -35,7 +35,8 @@ actor CopyFetch {
     private var shares = true
     private var outcome: CopyTransferOutcome?
 
-    /// `raw` is what the catalog knows of the size of the images; `arrival` is what has come of it by now; `onBlame` hears of holders that have something else than what it knows.
+    /// `raw` is what the catalog knows of the size of the images; `arrival` is what has come of it by now; `onBlame`
+    /// hears of holders that have something else than what it knows.
     init(
         job: JobID,
         generation: CheckpointGeneration,

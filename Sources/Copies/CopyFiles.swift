@@ -2,10 +2,11 @@ package import Checkpointing
 package import ClusterModel
 import ImageStore
 
-/// Data of a checkpoint that another node reads: of one that is being written here, which gives what there is, or of a whole one.
+/// Data of a checkpoint that another node reads: of one that is being written here, which gives what there is, or of a
+/// whole one.
 package protocol CopyData: Sendable {
-    /// Up to `limit` bytes from `offset` on; waits for those that are still to be written, and gives none at the end, or when the checkpoint has
-    /// become whole meanwhile.
+    /// Up to `limit` bytes from `offset` on; waits for those that are still to be written, and gives none at the end,
+    /// or when the checkpoint has become whole meanwhile.
     func read(from offset: UInt64, limit: Int) async throws -> [UInt8]
 }
 
@@ -27,7 +28,8 @@ package protocol IncomingCopy: Sendable {
     var spared: UInt64 { get }
     /// Bytes that came before the index and need not come again, known once it has begun.
     var kept: UInt64 { get }
-    /// Takes the index if it is the one that the catalog knows by this seal, and gives the bytes of data that belong to it.
+    /// Takes the index if it is the one that the catalog knows by this seal, and gives the bytes of data that belong to
+    /// it.
     func begin(index: [UInt8], seal: ImageSeal) async throws -> UInt64
     /// Takes data; before the index that of a checkpoint that is still being written.
     func write(_ bytes: [UInt8], at offset: UInt64) async throws

@@ -20,7 +20,8 @@ extension CopyKeeper {
 
     /// Deletes files that nobody counts to this node, and tells of those that are gone.
     ///
-    /// Either only when it was so at the last look too: what is under way between disk and catalog is set straight by then.
+    /// Either only when it was so at the last look too: what is under way between disk and catalog is set straight by
+    /// then.
     func sweep() async {
         let stored: [CheckpointRecord]
         do { stored = try await images.catalog() } catch {

@@ -45,8 +45,9 @@ package struct CopySettings: Sendable {
 
 /// Holds the copies that this node should have against those that it has, and carries out the difference.
 ///
-/// What should be here is in the replicated state. It fetches what is wanted of it, deletes what nobody counts to it any more, reads everything once in
-/// a while, and reports what came of it; an agent that was killed in between finds the same in the state and on the disk.
+/// What should be here is in the replicated state. It fetches what is wanted of it, deletes what nobody counts to it
+/// any more, reads everything once in a while, and reports what came of it; an agent that was killed in between finds
+/// the same in the state and on the disk.
 package actor CopyKeeper: CopySource, Service {
     typealias Key = JobGeneration
 
@@ -64,7 +65,8 @@ package actor CopyKeeper: CopySource, Service {
         didSet { metrics?.underWay.set(fetches.count) }
     }
     private var retries: CopyRetries
-    /// What is here is damaged and about to be deleted: until then it is not taken for a copy, though one may be wanted again already.
+    /// What is here is damaged and about to be deleted: until then it is not taken for a copy, though one may be wanted
+    /// again already.
     var condemned: Set<Key> = []
     /// Files that nobody knew at the last look.
     var strays: Set<Key> = []
@@ -361,7 +363,8 @@ package actor CopyKeeper: CopySource, Service {
             .copy(.copyDamaged(job: job, generation: generation, node: node, reason: reason, time: now()))
         )
         guard outcome?.acceptance != nil else {
-            // Where the leader had just taken it off this node, the others' copies are none the worse; what is seen here may be a moment old.
+            // Where the leader had just taken it off this node, the others' copies are none the worse; what is seen
+            // here may be a moment old.
             for _ in 0..<50 {
                 guard let now = await replica.state.job(job)?.checkpoint(generation), now.state == .complete else {
                     return false

@@ -17,7 +17,8 @@ struct CopyRequest: Sendable, Equatable {
     var isUrgent: Bool
     /// Generations of the job whose data is there already.
     var held: [CheckpointGeneration] = []
-    /// Whether it is still being written, and what there is of its data is wanted until it is whole; it has no digest yet.
+    /// Whether it is still being written, and what there is of its data is wanted until it is whole; it has no digest
+    /// yet.
     var isGrowing = false
 }
 
@@ -31,8 +32,8 @@ struct CopyPiece: Sendable, Equatable {
 
 /// Sends checkpoints of this node to others, so fast as it may.
 ///
-/// Of several copies of one checkpoint the one that is furthest goes first: it makes the checkpoint outlive this node, and the others take the bandwidth that
-/// it leaves.
+/// Of several copies of one checkpoint the one that is furthest goes first: it makes the checkpoint outlive this node,
+/// and the others take the bandwidth that it leaves.
 package final class CopySender: Sendable {
     /// Which copy it is, in the order in which they were asked for.
     private struct Ticket: Sendable {

@@ -14,7 +14,8 @@ struct EarlyCopy: Sendable {
     var byteCount: UInt64
 }
 
-/// Takes in checkpoints that are still being written elsewhere, until this node is asked to keep them or they are of no use.
+/// Takes in checkpoints that are still being written elsewhere, until this node is asked to keep them or they are of no
+/// use.
 final class EarlyCopies: Sendable {
     private struct Arrival {
         let task: Task<EarlyCopy?, Never>
@@ -32,7 +33,8 @@ final class EarlyCopies: Sendable {
     private let logger: Logger
     private let arrivals = Mutex<[JobGeneration: Arrival]>([:])
 
-    /// At most `limit` come or lie here at once, none comes for longer than `longest`, and what has come waits for `patience` to be claimed.
+    /// At most `limit` come or lie here at once, none comes for longer than `longest`, and what has come waits for
+    /// `patience` to be claimed.
     init(
         images: any CheckpointStore,
         link: any PeerLink,

@@ -5,8 +5,9 @@ internal import Synchronization
 
 /// The GPUs of this machine and what they are doing.
 ///
-/// NVIDIA devices come from the driver's library, or from `nvidia-smi` where that cannot be opened; AMD devices from sysfs. A driver
-/// can hang in a call for ever, so the calls are made on a thread of their own and waiting for it has a limit.
+/// NVIDIA devices come from the driver's library, or from `nvidia-smi` where that cannot be opened; AMD devices from
+/// sysfs. A driver can hang in a call for ever, so the calls are made on a thread of their own and waiting for it has a
+/// limit.
 package final class GPUInventory: Sendable {
     private typealias Answer = Result<[DeviceSample], GPUError>
     private struct State {
@@ -52,8 +53,8 @@ package final class GPUInventory: Sendable {
 
     /// All GPUs, NVIDIA's first; empty on a machine that has none.
     ///
-    /// - Returns: the samples; a device that cannot be used has a `problem`. When NVIDIA's driver fails or hangs beside devices of AMD, that is
-    ///   the problem of its devices.
+    /// - Returns: the samples; a device that cannot be used has a `problem`. When NVIDIA's driver fails or hangs beside
+    ///   devices of AMD, that is the problem of its devices.
     /// - Throws: ``GPUError`` when there is only NVIDIA's driver, and it fails or hangs.
     package func devices() async throws -> [DeviceSample] {
         let id = state.withLock { state in
@@ -111,7 +112,8 @@ package final class GPUInventory: Sendable {
             defer { state.isAsking = true }
             return !state.isAsking
         }
-        // While a question hangs, later ones join it and run into their own limit: no second thread is lost to the driver.
+        // While a question hangs, later ones join it and run into their own limit: no second thread is lost to the
+        // driver.
         guard mustAsk else { return }
         do throws(SystemError) {
             try SystemThread.start(name: "godwit-gpu") { [self] in answer(ask()) }
@@ -180,7 +182,8 @@ package final class GPUInventory: Sendable {
         }
     }
 
-    /// Opened at the first question and kept; looked for again as long as there is none, since a driver may be installed later.
+    /// Opened at the first question and kept; looked for again as long as there is none, since a driver may be
+    /// installed later.
     private func source() -> Source {
         let settings = opening.withLock { $0 }
         switch settings.source {

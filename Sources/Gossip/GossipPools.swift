@@ -14,14 +14,15 @@ struct GossipNode: Sendable, Hashable {
 
 /// The pools that an agent takes part in, and what it carries between them.
 ///
-/// A shell for each pool on one event loop and one port. Follows the plan: a pool that the node should be in is opened and joined, and
-/// one that it should be in no longer is left, but only after the others had time to do the same.
+/// A shell for each pool on one event loop and one port. Follows the plan: a pool that the node should be in is opened
+/// and joined, and one that it should be in no longer is left, but only after the others had time to do the same.
 actor GossipPools {
     nonisolated let eventLoop: any EventLoop
     nonisolated private let executor: any SerialExecutor
     nonisolated var unownedExecutor: UnownedSerialExecutor { unsafe executor.asUnownedSerialExecutor() }
 
-    /// How long a node stays in a pool that it is to leave, and how long a site must be without a gateway before another stands in.
+    /// How long a node stays in a pool that it is to leave, and how long a site must be without a gateway before
+    /// another stands in.
     static let patience: Duration = .seconds(5)
     /// How often the list of nodes is looked through for members that the pool does not know.
     private static let seekPeriod: Duration = .seconds(60)
@@ -81,7 +82,8 @@ actor GossipPools {
 
     // MARK: The plan
 
-    /// Takes part in the pools that this list of the cluster's nodes asks for; called whenever it may have changed, and now and then.
+    /// Takes part in the pools that this list of the cluster's nodes asks for; called whenever it may have changed, and
+    /// now and then.
     /// - Throws: `MembershipConfigurationError`, `TLSError`; what was opened stays.
     func follow(_ nodes: [GossipNode]) async throws {
         guard !isClosed else { return }
@@ -195,7 +197,8 @@ actor GossipPools {
         return nodes.filter { members.contains($0.plan.node) }.compactMap(\.endpoint)
     }
 
-    /// Asks members that the list has and the pool does not, as after a partition that lasted until the dead were forgotten.
+    /// Asks members that the list has and the pool does not, as after a partition that lasted until the dead were
+    /// forgotten.
     private func seek(_ name: PoolName, _ nodes: [GossipNode], _ plan: PoolPlan, _ now: ContinuousClock.Instant) async {
         guard let pool = pools[name], now - pool.soughtAt >= Self.seekPeriod else { return }
         pools[name]?.soughtAt = now
@@ -266,7 +269,8 @@ actor GossipPools {
     }
 
     /// Answers the request that another agent's shell sent over a stream.
-    /// - Throws: `DecodeError` for bytes that no shell writes; `MembershipShellError` when this node is not in that pool.
+    /// - Throws: `DecodeError` for bytes that no shell writes; `MembershipShellError` when this node is not in that
+    ///   pool.
     func answerExchange(_ envelope: [UInt8]) async throws -> [UInt8] {
         let (tag, request) = PoolName.opening(envelope)
         guard let shell = pools.first(where: { $0.key.tag == tag })?.value.shell else {

@@ -15,10 +15,11 @@ import Synchronization
 package import Telemetry
 import Transport
 
-/// Takes part in the gossip of the cluster's agents, from the moment at which there is more than one and a keyring to seal with.
+/// Takes part in the gossip of the cluster's agents, from the moment at which there is more than one and a keyring to
+/// seal with.
 ///
-/// Gossip finds crashes within seconds and doubts before that: nothing new is placed on a node that it doubts, and people see it. What may be
-/// run where is not its business; for that a leader counts on its own clock.
+/// Gossip finds crashes within seconds and doubts before that: nothing new is placed on a node that it doubts, and
+/// people see it. What may be run where is not its business; for that a leader counts on its own clock.
 package final class GossipService: Service, GossipStreams {
     private let facts: OwnNode
     private let replica: Replica
@@ -67,7 +68,8 @@ package final class GossipService: Service, GossipStreams {
     /// Every node that gossip knows, at this site and at others, with its facts; empty while this agent takes no part.
     func view() async -> [SeenMember] { await pools?.view() ?? [] }
 
-    /// Nodes that gossip doubts or holds for dead, those whose agents have said goodbye, and those of sites that are cut off.
+    /// Nodes that gossip doubts or holds for dead, those whose agents have said goodbye, and those of sites that are
+    /// cut off.
     package func suspects() async -> Set<NodeID> {
         Set(await view().filter { $0.isDoubted || $0.member.status == .left }.map(\.member.node))
     }

@@ -7,11 +7,13 @@ import Transport
 
 /// Makes the first keyring of the gossip, and takes a rotation one step further.
 ///
-/// A new key is known to all before it is used, and used by all before the older ones go. What is to be done next can be seen from the
-/// keyring, so a new leader goes on where the old one stopped. A node that is shut out is kept from gossip by a key that it is not told.
+/// A new key is known to all before it is used, and used by all before the older ones go. What is to be done next can
+/// be seen from the keyring, so a new leader goes on where the old one stopped. A node that is shut out is kept from
+/// gossip by a key that it is not told.
 struct KeyringDuty: LeaderDuty {
     let name = "keyring"
-    /// Between two steps of a rotation: every agent has the keyring by then, or is out of touch and gets it before it takes part again.
+    /// Between two steps of a rotation: every agent has the keyring by then, or is out of touch and gets it before it
+    /// takes part again.
     private let keyringPause: Duration = .seconds(10)
 
     func steps(_ view: LeaderView) throws -> [LeaderStep] {
@@ -43,7 +45,8 @@ struct KeyringDuty: LeaderDuty {
 
     /// Whether a node that is shut out has the only key: then it still takes part in gossip until there is another.
     ///
-    /// The last step of a rotation comes two pauses after its key was made, at least, so who was shut out before that never had the key.
+    /// The last step of a rotation comes two pauses after its key was made, at least, so who was shut out before that
+    /// never had the key.
     static func isKnownOutside(
         _ stored: StoredKeyring,
         _ revocations: [ClusterState::Revocation],

@@ -4,8 +4,8 @@ import Synchronization
 
 /// Hands the membership's events to any number of readers, each with a queue of its own.
 ///
-/// A queue that is full loses its oldest event, which is counted: a reader that must not miss anything looks at the members, and takes
-/// an event as the sign to do so.
+/// A queue that is full loses its oldest event, which is counted: a reader that must not miss anything looks at the
+/// members, and takes an event as the sign to do so.
 final class MembershipEvents: Sendable {
     private struct State {
         var readers: [UInt64: AsyncStream<MembershipEvent>.Continuation] = [:]

@@ -58,10 +58,11 @@ enum MembershipShellError: Error, Equatable, CustomStringConvertible {
     }
 }
 
-/// Drives one `SWIM.Membership`: seals and carries its datagrams, runs its streams and timers, and tells the agent what it reports.
+/// Drives one `SWIM.Membership`: seals and carries its datagrams, runs its streams and timers, and tells the agent what
+/// it reports.
 ///
-/// Runs on an event loop, where the datagrams arrive and the timers fire: nothing waits for a thread of the pool that all tasks share, so
-/// a tick is late only when the loop itself is. Give it a loop that does nothing slow.
+/// Runs on an event loop, where the datagrams arrive and the timers fire: nothing waits for a thread of the pool that
+/// all tasks share, so a tick is late only when the loop itself is. Give it a loop that does nothing slow.
 actor MembershipShell {
     nonisolated let eventLoop: any EventLoop
     nonisolated private let executor: any SerialExecutor
@@ -157,7 +158,8 @@ actor MembershipShell {
         carryOut()
     }
 
-    /// Looks for the pool at these addresses, for as long as the configuration says; without any it is a pool of one at once.
+    /// Looks for the pool at these addresses, for as long as the configuration says; without any it is a pool of one at
+    /// once.
     ///
     /// - Returns: how many members live, this node included.
     /// - Throws: `MembershipShellError`; `CancellationError` when the task is cancelled, while the search goes on.
@@ -580,7 +582,8 @@ extension MembershipConfiguration {
 }
 
 extension PoolName {
-    /// What precedes a request for an exchange in a pool that has a name: 2, and the tag; in the common pool nothing does.
+    /// What precedes a request for an exchange in a pool that has a name: 2, and the tag; in the common pool nothing
+    /// does.
     fileprivate var envelope: [UInt8] {
         guard self != .common else { return [] }
         return [2] + [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: tag >> UInt32($0)) }

@@ -2,10 +2,10 @@ import ClusterModel
 
 /// When a node's facts are told again.
 ///
-/// One piece of news costs every member ten sends or so, and all nodes have loads: at two hundred nodes that each told a load every
-/// ten seconds, gossip would need twenty kilobytes a second of each. So only what is so and remains so is told: anything but a load at
-/// once; a load that moved by a fifth of the whole when that has lasted for a while; and a smaller move once an hour. Who needs loads
-/// by the second has them from the reports that the leader gets.
+/// One piece of news costs every member ten sends or so, and all nodes have loads: at two hundred nodes that each told
+/// a load every ten seconds, gossip would need twenty kilobytes a second of each. So only what is so and remains so is
+/// told: anything but a load at once; a load that moved by a fifth of the whole when that has lasted for a while; and a
+/// smaller move once an hour. Who needs loads by the second has them from the reports that the leader gets.
 struct NodeFactsPace: Sendable {
     /// How long a move of the load must last.
     static let holding: Duration = .seconds(5)

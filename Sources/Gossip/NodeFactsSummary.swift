@@ -4,7 +4,8 @@ package import WireFormat
 
 /// What a node tells all others about itself, in at most 512 bytes: the layout "facts" in `proto/gossip.md`.
 ///
-/// A view for people and for choosing where to look first; what decides (placement, fencing) is in the replicated state.
+/// A view for people and for choosing where to look first; what decides (placement, fencing) is in the replicated
+/// state.
 package struct NodeFactsSummary: Sendable, Equatable {
     /// What changes all the time.
     package struct Load: Sendable, Equatable {
@@ -70,7 +71,8 @@ package struct NodeFactsSummary: Sendable, Equatable {
     /// Whether containers can be dumped and restored there.
     var canCheckpoint: Bool { capabilities.isSuperset(of: ["criu", "runc"]) }
 
-    /// Capabilities that have a number, which is their place here; new ones are added at the end and none is ever moved.
+    /// Capabilities that have a number, which is their place here; new ones are added at the end and none is ever
+    /// moved.
     ///
     /// `criu.memoryTracking` is told by earlier agents only.
     static let capabilityNames = [

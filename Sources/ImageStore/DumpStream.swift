@@ -54,7 +54,8 @@ package struct DumpPiece: Sendable, Equatable {
 
 /// Reads a dump that lies in memory, compressed piece by piece.
 ///
-/// The files must not change from here on. The pieces have an order, so that who has the first so many can ask for the rest.
+/// The files must not change from here on. The pieces have an order, so that who has the first so many can ask for the
+/// rest.
 package final class DumpReader: Sendable {
     /// In the order of their indexes.
     package let files: [DumpFile]

@@ -2,7 +2,8 @@ package import ClusterModel
 internal import Synchronization
 
 extension ImageStore {
-    /// The data of a checkpoint that is being written now; nil when none is, or when it is not sealed and so stays on its node.
+    /// The data of a checkpoint that is being written now; nil when none is, or when it is not sealed and so stays on
+    /// its node.
     package func growing(_ job: JobID, _ generation: CheckpointGeneration) -> GrowingImage? {
         guard let place = try? place(job, generation) else { return nil }
         return growing.withLock { $0[place] }
@@ -16,7 +17,8 @@ extension ImageStore {
 
 /// The data file of a checkpoint that is being written, for another node that takes it in meanwhile.
 ///
-/// The threads that write it leave gaps behind, which others fill; what has no gap before it can be read. It is sealed like everything that leaves the node.
+/// The threads that write it leave gaps behind, which others fill; what has no gap before it can be read. It is sealed
+/// like everything that leaves the node.
 package final class GrowingImage: Sendable {
     private struct State {
         /// Everything before is written.

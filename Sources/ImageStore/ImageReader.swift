@@ -152,7 +152,8 @@ final class ImageReader: Sendable {
         }
     }
 
-    /// Decodes all regions on the store's threads, into a target or only to check them; but not those that are deferred.
+    /// Decodes all regions on the store's threads, into a target or only to check them; but not those that are
+    /// deferred.
     func decodeAll(
         into target: ExtractionTarget?,
         configuration: ImageStoreConfiguration,

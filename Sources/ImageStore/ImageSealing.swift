@@ -30,9 +30,10 @@ package final class CheckpointKeychain: Sendable {
 
 /// What seals one image: a key that no other image has.
 ///
-/// It is derived from a cluster's key and a salt that was drawn for this image alone (HKDF-Expand with SHA-256, RFC 5869 section 2.3). So the place of
-/// a region in the data file can be its nonce: it is there once, and a region that was moved, or taken from another image, does not
-/// open. The index is one sealed message of the same key; it holds the job, the generation and each region's place.
+/// It is derived from a cluster's key and a salt that was drawn for this image alone (HKDF-Expand with SHA-256, RFC
+/// 5869 section 2.3). So the place of a region in the data file can be its nonce: it is there once, and a region that
+/// was moved, or taken from another image, does not open. The index is one sealed message of the same key; it holds the
+/// job, the generation and each region's place.
 struct ImageSealing: Sendable {
     /// The number of the cluster's key.
     let key: UInt64
@@ -94,7 +95,8 @@ struct ImageSealing: Sendable {
 
     // MARK: The index
 
-    /// The index file: magic, version (2), zero (6), the key's number (8), the salt (32), all little-endian; then the sealed index and its tag.
+    /// The index file: magic, version (2), zero (6), the key's number (8), the salt (32), all little-endian; then the
+    /// sealed index and its tag.
     func sealed(index: [UInt8]) throws -> [UInt8] {
         var bytes = Self.magic
         bytes += [UInt8(Self.version & 0xFF), UInt8(Self.version >> 8), 0, 0, 0, 0, 0, 0]

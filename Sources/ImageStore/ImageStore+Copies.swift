@@ -4,8 +4,8 @@ internal import Glibc
 internal import LinuxSystem
 internal import Synchronization
 
-// Copies of a checkpoint travel as the bytes of its two files, which are sealed: whoever has the cluster's keys can tell a good copy from any
-// other bytes, and nobody else can read it.
+// Copies of a checkpoint travel as the bytes of its two files, which are sealed: whoever has the cluster's keys can
+// tell a good copy from any other bytes, and nobody else can read it.
 extension ImageStore {
     /// Opens a checkpoint for sending it to another node; it stays as it is until the result is let go.
     ///
@@ -29,8 +29,9 @@ extension ImageStore {
 
     /// Begins to take in a copy of a checkpoint that another node has, or is writing.
     ///
-    /// With `sharing`, data of earlier generations that is here need not come again. `room` is what all copies that are coming may take
-    /// together for more to be taken in of one whose index is not here yet; nil: what is free on the disk.
+    /// With `sharing`, data of earlier generations that is here need not come again. `room` is what all copies that are
+    /// coming may take together for more to be taken in of one whose index is not here yet; nil: what is free on the
+    /// disk.
     package func incoming(
         _ job: JobID,
         _ generation: CheckpointGeneration,
@@ -102,7 +103,8 @@ package final class OutgoingImage: Sendable {
 
 /// A copy that arrives: nothing of it is a checkpoint before `finish` has looked at every byte.
 ///
-/// Its own data may come before its index, from the first byte on: that is how a checkpoint is taken in that is still being written elsewhere.
+/// Its own data may come before its index, from the first byte on: that is how a checkpoint is taken in that is still
+/// being written elsewhere.
 package final class IncomingImage: Sendable {
     private struct State {
         var index: [UInt8]?
@@ -158,9 +160,11 @@ package final class IncomingImage: Sendable {
         "The copy of checkpoint \(place.generation) of job \(place.job) was not stored"
     }
 
-    /// Takes the index, looks whether it is the one that the catalog knows and whether there is room, and gives the bytes of data that belong to it.
+    /// Takes the index, looks whether it is the one that the catalog knows and whether there is room, and gives the
+    /// bytes of data that belong to it.
     ///
-    /// - Throws: `ImageStoreError`: `damaged` when whoever sent it has another one, `noSpace` when the disk is too full.
+    /// - Throws: `ImageStoreError`: `damaged` when whoever sent it has another one, `noSpace` when the disk is too
+    ///   full.
     package func begin(index bytes: [UInt8], seal: ImageSeal) async throws -> UInt64 {
         try await WorkerThreads.run { [self] _ in
             guard try ImageSealing.digest(of: bytes) == seal.digest else {
@@ -279,7 +283,8 @@ package final class IncomingImage: Sendable {
 
     /// Opens every region, makes the copy durable and gives it its name.
     ///
-    /// - Throws: `ImageStoreError` with code `damaged` when some byte is not as it was sealed; then the bytes are of no use.
+    /// - Throws: `ImageStoreError` with code `damaged` when some byte is not as it was sealed; then the bytes are of no
+    ///   use.
     package func finish() async throws -> CheckpointRecord {
         try await WorkerThreads.run { [self] cancellation in
             guard let index = state.withLock({ $0.index }) else {

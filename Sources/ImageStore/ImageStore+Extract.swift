@@ -3,7 +3,8 @@ package import ClusterModel
 internal import LinuxSystem
 
 extension ImageStore {
-    /// Reads every stored byte of a checkpoint and decodes it; throws with file and region at the first thing that is wrong.
+    /// Reads every stored byte of a checkpoint and decodes it; throws with file and region at the first thing that is
+    /// wrong.
     ///
     /// With a rate above 0, one thread reads, no faster than that.
     @discardableResult
@@ -29,7 +30,8 @@ extension ImageStore {
         }
     }
 
-    /// Reads every stored byte of a checkpoint as `verify` does, and goes on where something is wrong, so that all damage is named.
+    /// Reads every stored byte of a checkpoint as `verify` does, and goes on where something is wrong, so that all
+    /// damage is named.
     ///
     /// - Throws: `ImageStoreError` when there is no such checkpoint, or it cannot be read now; damage is in the result.
     package func examine(
@@ -58,10 +60,12 @@ extension ImageStore {
         }
     }
 
-    /// Writes a checkpoint's files back as they were and returns what it holds; success means that every byte was checked.
+    /// Writes a checkpoint's files back as they were and returns what it holds; success means that every byte was
+    /// checked.
     ///
-    /// `imagesFolder` must be empty or absent; it gets mode 0700. The archive of the writable layer goes to `layerArchive`, where nothing may be;
-    /// without that path it is only checked. On any error the files written are removed again.
+    /// `imagesFolder` must be empty or absent; it gets mode 0700. The archive of the writable layer goes to
+    /// `layerArchive`, where nothing may be; without that path it is only checked. On any error the files written are
+    /// removed again.
     @discardableResult
     package func extract(
         _ job: JobID,

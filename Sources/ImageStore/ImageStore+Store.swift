@@ -7,12 +7,14 @@ internal import Synchronization
 extension ImageStore {
     /// Compresses images and archive into a new generation; when the call returns, it survives a crash of the machine.
     ///
-    /// The images themselves stay where they are. On any error nothing of the generation is left, and earlier generations are as they were.
+    /// The images themselves stay where they are. On any error nothing of the generation is left, and earlier
+    /// generations are as they were.
     ///
-    /// With `sharing`, regions that the job's newest good generation has too are not stored again: the new one keeps its data files under names of
-    /// its own, so that either can be removed without the other.
+    /// With `sharing`, regions that the job's newest good generation has too are not stored again: the new one keeps
+    /// its data files under names of its own, so that either can be removed without the other.
     ///
-    /// `onGrowing` is called, on a thread of the store's, when ``growing(_:_:)`` begins to give the data; never for an image that is not sealed.
+    /// `onGrowing` is called, on a thread of the store's, when ``growing(_:_:)`` begins to give the data; never for an
+    /// image that is not sealed.
     package func store(
         _ source: ImageSource,
         sharing: Bool = false,
@@ -86,7 +88,8 @@ extension ImageStore {
         try observer?(.published)
     }
 
-    /// Refuses early what would most likely not fit: as much as the job's last checkpoint shrank to, or half of the data for a first one.
+    /// Refuses early what would most likely not fit: as much as the job's last checkpoint shrank to, or half of the
+    /// data for a first one.
     private func checkSpace(for files: [SourceFile], job: JobID) throws {
         let data = Double(files.reduce(0) { $0 + $1.dataBytes })
         let last = try recordsNow(of: job).last { $0.state == .complete && $0.rawBytes > .zero }

@@ -6,9 +6,9 @@ internal import Synchronization
 
 /// The checkpoints that a node keeps on its disk.
 ///
-/// Each generation of a job is a folder `JOB/GENERATION` with a `data` file, an `index`, and, when something was found wrong, a file `damaged`.
-/// It gets its name by one rename after all of it is durable, so a crash at any moment leaves a generation in full or not at all. The calls here block on
-/// threads of the store's own and never on Swift's.
+/// Each generation of a job is a folder `JOB/GENERATION` with a `data` file, an `index`, and, when something was found
+/// wrong, a file `damaged`. It gets its name by one rename after all of it is durable, so a crash at any moment leaves
+/// a generation in full or not at all. The calls here block on threads of the store's own and never on Swift's.
 package final class ImageStore: Sendable {
     /// The folder; mode 0700, since images hold whatever the job had in memory.
     package let folder: String

@@ -15,7 +15,8 @@ package struct ImageStoreConfiguration: Sendable, Equatable {
     ///
     /// A checkpoint that would take it is refused before it is written.
     package var reserve: ByteCount
-    /// Added to the nice value of the worker threads, 0...19; default 5, so that the agent itself is never late because of them.
+    /// Added to the nice value of the worker threads, 0...19; default 5, so that the agent itself is never late because
+    /// of them.
     package var niceness: Int
 
     /// Makes a configuration; values out of range are taken to the nearest one in range.
@@ -34,7 +35,8 @@ package struct ImageStoreConfiguration: Sendable, Equatable {
     }
 }
 
-/// What the file system has been asked for so far while the store changes; tests look at the folder at each of these moments.
+/// What the file system has been asked for so far while the store changes; tests look at the folder at each of these
+/// moments.
 package enum StoreStep: Sendable, Equatable {
     /// The folder that is not yet a generation exists.
     case partialCreated

@@ -4,8 +4,8 @@ internal import Glibc
 
 /// Finds the pages of a region that an earlier generation has; one per thread.
 ///
-/// Pages are compared byte by byte: those of a process's memory with what the earlier generation has of the same address, all others with what is at the same
-/// place of its file of the same name.
+/// Pages are compared byte by byte: those of a process's memory with what the earlier generation has of the same
+/// address, all others with what is at the same place of its file of the same name.
 @safe final class KnownPages {
     private let base: SharedBase
     private let tool: ImageReader.Tool
@@ -29,10 +29,11 @@ internal import Glibc
 
     deinit { unsafe bytes.deallocate() }
 
-    /// Where pages of a region lie that are stored already, few enough parts for one more; none when storing all of it anew is better.
+    /// Where pages of a region lie that are stored already, few enough parts for one more; none when storing all of it
+    /// anew is better.
     ///
-    /// `present` says which pages hold anything but zeros, `offset` where the region begins in its file. What cannot be read of the earlier generation
-    /// is stored anew.
+    /// `present` says which pages hold anything but zeros, `offset` where the region begins in its file. What cannot be
+    /// read of the earlier generation is stored anew.
     func parts(
         of raw: UnsafeRawBufferPointer,
         _ present: UInt64,
@@ -71,7 +72,8 @@ internal import Glibc
         return RegionPart(extent: extent, taken: part.taken, pages: pages)
     }
 
-    /// The parts that a region is composed of: the largest, and so few that the next generations can add theirs; none when they are less than half of it.
+    /// The parts that a region is composed of: the largest, and so few that the next generations can add theirs; none
+    /// when they are less than half of it.
     static func worthTaking(_ parts: [RegionPart], of present: UInt64) -> [RegionPart] {
         var parts = parts
         if parts.count >= RegionPart.limit {
@@ -83,7 +85,8 @@ internal import Glibc
         return count * 2 >= present.nonzeroBitCount ? parts : []
     }
 
-    /// The regions of the earlier generation that may have pages of this stretch of a file, in the order of the stretch.
+    /// The regions of the earlier generation that may have pages of this stretch of a file, in the order of the
+    /// stretch.
     private func overlaps(of name: String, _ range: Range<UInt64>) -> [Overlap] {
         let runs =
             base.alignment?.runs(of: name, in: range)

@@ -52,7 +52,8 @@ package enum PagePieces {
 }
 
 extension ImageRegion {
-    /// Whether a file of that length can have it: no longer than a region may be, within the file, and naming no page that it has not.
+    /// Whether a file of that length can have it: no longer than a region may be, within the file, and naming no page
+    /// that it has not.
     func isPossible(inFileOf length: UInt64) -> Bool {
         guard rawLength <= UInt64(ImageIndex.regionBytes), rawOffset <= length, rawLength <= length - rawOffset else {
             return false

@@ -92,6 +92,7 @@ final class PositionedFile: Sendable {
 
     /// Gives the lock back.
     ///
-    /// Closing alone would leave it to a child that another thread is just starting, until that has executed its program.
+    /// Closing alone would leave it to a child that another thread is just starting, until that has executed its
+    /// program.
     func unlock() { flock(descriptor.rawValue, LOCK_UN) }
 }

@@ -6,8 +6,8 @@ internal import LinuxSystem
 
 /// Turns one region into stored bytes and back; one per thread.
 ///
-/// Pages that hold only zeros are left out, the others are packed and compressed as one LZ4 block; where that saves less than a 32nd, the packed
-/// pages are kept as they are, which costs nothing to read.
+/// Pages that hold only zeros are left out, the others are packed and compressed as one LZ4 block; where that saves
+/// less than a 32nd, the packed pages are kept as they are, which costs nothing to read.
 @safe package final class RegionCodec {
     /// What became of one region; its place in the data file is the caller's business.
     package struct Encoded: Sendable, Equatable {
@@ -46,7 +46,8 @@ internal import LinuxSystem
 
     /// Encodes 1 to 262,144 bytes into `output`, which must have room for as many.
     ///
-    /// With content hashes, nothing is written for what `isKnown` says is stored already, nor for those of the present pages that `knownPages` gives.
+    /// With content hashes, nothing is written for what `isKnown` says is stored already, nor for those of the present
+    /// pages that `knownPages` gives.
     package func encode(
         _ raw: UnsafeRawBufferPointer,
         into output: UnsafeMutableRawBufferPointer,
@@ -188,7 +189,8 @@ extension ImageRegion {
         }
     }
 
-    /// Puts present pages, which lie one after the other, to their places in the region's bytes; what lies between them stays as it is.
+    /// Puts present pages, which lie one after the other, to their places in the region's bytes; what lies between them
+    /// stays as it is.
     func spread(_ present: UnsafeRawBufferPointer, over bytes: UnsafeMutableRawBufferPointer) {
         var at = 0
         Self.forEachRun(of: pages, rawLength: Int(rawLength)) { offset, count in
@@ -198,7 +200,8 @@ extension ImageRegion {
         }
     }
 
-    /// Writes present pages, which lie one after the other, to their places in the file; what lies between them stays a hole.
+    /// Writes present pages, which lie one after the other, to their places in the file; what lies between them stays a
+    /// hole.
     func spread(_ present: UnsafeRawBufferPointer, over file: PositionedFile) throws(SystemError) {
         var at = 0
         try Self.forEachRun(of: pages, rawLength: Int(rawLength)) { (offset, count) throws(SystemError) in

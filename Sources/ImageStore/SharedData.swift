@@ -13,7 +13,8 @@ final class SharedBase: Sendable {
     let reader: ImageReader
     /// Where it has the memory that is to be stored; nil when page maps of either are not as this release knows them.
     let alignment: PageAlignment?
-    /// The number in `sources` of each data file of the earlier generation, its own first; 0 for what is not referred to.
+    /// The number in `sources` of each data file of the earlier generation, its own first; 0 for what is not referred
+    /// to.
     private let numbers: [UInt16]
     /// The earlier generation's files by name.
     private let files: [String: Int]
@@ -52,8 +53,9 @@ final class SharedBase: Sendable {
     func file(named name: String) -> Int? { files[name] }
 }
 
-// Data files are shared by names: a generation that refers to the data of an earlier one has a hard link to it. The file system counts the
-// names, so removing a generation is what it always was, whoever goes first, and a crash leaves no count wrong.
+// Data files are shared by names: a generation that refers to the data of an earlier one has a hard link to it. The
+// file system counts the names, so removing a generation is what it always was, whoever goes first, and a crash leaves
+// no count wrong.
 extension ImageStore {
     /// The regions of the job's newest good generation, with names for their data files in the folder of the new one.
     func sharedBase(
@@ -111,7 +113,8 @@ extension ImageStore {
         return SharedBase(reader, sources: kept.map { all[$0] }, numbers: numbers, alignment: alignment)
     }
 
-    /// How many stored bytes of each data file an image refers to, its own first; of an extent as large a part as its pages that are taken.
+    /// How many stored bytes of each data file an image refers to, its own first; of an extent as large a part as its
+    /// pages that are taken.
     static func liveBytes(of index: ImageIndex) -> [UInt64] {
         var taken: [StoredExtent: UInt64] = [:]
         for region in index.files.lazy.flatMap(\.regions) {
@@ -150,8 +153,9 @@ extension ImageStore {
 
     /// Which data files are referred to further, given what is referred to of each now.
     ///
-    /// At most as many as an index can name and one less, for the new generation's own data will be the next; the ones with least in use go, and
-    /// are stored anew as far as they are used. So do the worst as long as more than half of all the bytes would be kept for nothing.
+    /// At most as many as an index can name and one less, for the new generation's own data will be the next; the ones
+    /// with least in use go, and are stored anew as far as they are used. So do the worst as long as more than half of
+    /// all the bytes would be kept for nothing.
     static func worthKeeping(_ files: [(live: UInt64, length: UInt64)]) -> [Int] {
         var kept = files.indices.filter { files[$0].live > 0 }
         kept.sort { files[$0].live > files[$1].live }

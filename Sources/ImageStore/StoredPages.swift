@@ -32,10 +32,11 @@ struct DeferredRegions: Sendable {
 }
 
 extension ImageStore {
-    /// As ``extract(_:_:to:layerArchive:)``, but leaves out the memory that CRIU can take later, when that is at least `minimum`.
+    /// As ``extract(_:_:to:layerArchive:)``, but leaves out the memory that CRIU can take later, when that is at least
+    /// `minimum`.
     ///
-    /// What is left out are holes in the files. Where nothing is, because there is too little of it or the images are not such that it could be
-    /// found, the result has no pages, and everything was extracted and checked.
+    /// What is left out are holes in the files. Where nothing is, because there is too little of it or the images are
+    /// not such that it could be found, the result has no pages, and everything was extracted and checked.
     package func extractWithoutMemory(
         _ job: JobID,
         _ generation: CheckpointGeneration,
@@ -128,8 +129,8 @@ package final class StoredPages: Sendable {
 
     /// Appends pages of a process from an address on, at least one and at most as many as asked for, and says how many.
     ///
-    /// Blocks on the disk, and on another thread that reads. Throws `ImageStoreError` with code `damaged` when the stored bytes are not what was
-    /// written, and `unsuitable` when no such page was left out.
+    /// Blocks on the disk, and on another thread that reads. Throws `ImageStoreError` with code `damaged` when the
+    /// stored bytes are not what was written, and `unsuitable` when no such page was left out.
     package func read(
         process: UInt64,
         address: UInt64,
@@ -197,7 +198,8 @@ package final class StoredPages: Sendable {
 }
 
 extension ImageReader {
-    /// Which memory the image has and where; nil when that is not written as this release knows it, which is CRIU's to judge.
+    /// Which memory the image has and where; nil when that is not written as this release knows it, which is CRIU's to
+    /// judge.
     func memory(with tool: Tool) throws -> DumpedMemory? {
         var (contents, sizes): ([String: [UInt8]], [String: UInt64]) = ([:], [:])
         for file in index.files where file.kind == .image {

@@ -4,7 +4,8 @@ internal import Synchronization
 
 /// Threads for work that blocks or computes for long.
 ///
-/// Swift's own threads are as many as cores and serve every task of the agent; a second of compression on each would hold up its resizes.
+/// Swift's own threads are as many as cores and serve every task of the agent; a second of compression on each would
+/// hold up its resizes.
 enum WorkerThreads {
     private final class Work: Sendable {
         let niceness: Int
@@ -14,8 +15,9 @@ enum WorkerThreads {
 
     /// Runs `body` on a thread of its own and waits without holding a thread of Swift's.
     ///
-    /// `body` learns of a cancellation of the calling task through the flag it is given. What it holds and what it returns is released by its
-    /// thread before the caller goes on: whoever lets go of a store after its last call has closed it.
+    /// `body` learns of a cancellation of the calling task through the flag it is given. What it holds and what it
+    /// returns is released by its thread before the caller goes on: whoever lets go of a store after its last call has
+    /// closed it.
     @concurrent
     static func run<Result: Sendable>(
         _ body: @escaping @Sendable (CancellationFlag) throws -> Result
@@ -128,7 +130,8 @@ final class SharedWork<Item: Sendable>: Sendable {
         self.cancellation = cancellation
     }
 
-    /// Runs `body` for each item on up to `threads` threads; throws the first error, after which no further item is begun.
+    /// Runs `body` for each item on up to `threads` threads; throws the first error, after which no further item is
+    /// begun.
     ///
     /// `make` gives each thread what it needs for itself.
     func forEach<Tool>(

@@ -33,8 +33,8 @@ actor CheckpointShell {
         var settled: Duration
     }
 
-    /// `onFreeze` hears when the container stands still and when it runs again, `onGrowing` when other nodes can take in what is written;
-    /// `onRecord` writes the catalog.
+    /// `onFreeze` hears when the container stands still and when it runs again, `onGrowing` when other nodes can take
+    /// in what is written; `onRecord` writes the catalog.
     init(
         _ request: CheckpointRequest,
         of subject: CheckpointSubject,

@@ -88,7 +88,8 @@ package protocol HeldMemory: PageSource {
     func abort() async
 }
 
-/// A start that came to nothing because the node's lease had ended: the job's container was taken from it, and did not fail.
+/// A start that came to nothing because the node's lease had ended: the job's container was taken from it, and did not
+/// fail.
 struct StartFenced: Error {}
 
 /// A memory limit that the kernel does not take, because more is in use and cannot be given back; the old one holds.
@@ -131,13 +132,14 @@ package struct FoundContainer: Sendable, Equatable {
 
 /// The containers of one node: the boundary between the agent's decisions and runc, CRIU and cgroups.
 ///
-/// `SystemContainerHost` is the real one, `SimulatedContainerHost` (in the tests) the in-memory twin. Every call is about one
-/// container; calls about different containers may run at once. Errors say what failed, why, and what to do, in one line.
+/// `SystemContainerHost` is the real one, `SimulatedContainerHost` (in the tests) the in-memory twin. Every call is
+/// about one container; calls about different containers may run at once. Errors say what failed, why, and what to do,
+/// in one line.
 package protocol ContainerHost: MigrationHost {
     /// Every container that exists on the node, whoever started it; what is half-made is removed first.
     func adopt() async throws -> [FoundContainer]
-    /// The first of these files and folders, of which containers are made or which they mount, that is not there; nil when all are, or when
-    /// that cannot be found out soon.
+    /// The first of these files and folders, of which containers are made or which they mount, that is not there; nil
+    /// when all are, or when that cannot be found out soon.
     func missing(of paths: [String]) async -> String?
     /// Makes and starts a container; afterwards it runs, or nothing of it exists.
     ///
@@ -159,7 +161,8 @@ package protocol ContainerHost: MigrationHost {
     ///
     /// What it returns to a task that was cancelled means nothing.
     func exit(of key: ContainerKey) async -> ContainerExit
-    /// Asks it to end, and makes it end after the grace; returns when it is gone, at once when it is gone already. A frozen container is thawed first.
+    /// Asks it to end, and makes it end after the grace; returns when it is gone, at once when it is gone already. A
+    /// frozen container is thawed first.
     func stop(_ key: ContainerKey, grace: Duration) async throws
     /// Deletes everything of a container that has ended, but not the job's logs.
     func remove(_ key: ContainerKey) async throws

@@ -4,7 +4,8 @@ import Glibc
 import LinuxSystem
 import Synchronization
 
-/// Which image each job runs: it keeps the one of its first start, and that one is not collected while the job may run again.
+/// Which image each job runs: it keeps the one of its first start, and that one is not collected while the job may run
+/// again.
 ///
 /// On disk too, since a job that waits or is suspended has no container from which an agent that starts could learn it.
 final class JobImages: Sendable {
@@ -34,7 +35,8 @@ final class JobImages: Sendable {
     /// Remembers the image of a job; `isStored` says that it lies in the cache, whose collector must know of it.
     func note(_ image: PinnedImage, of job: JobID, isStored: Bool) throws(SystemError) {
         guard images.withLock({ $0.updateValue(image, forKey: job) != image }), isStored else { return }
-        // Not forced to disk: after a crash of the machine an image can be fetched again, and every start would pay for it.
+        // Not forced to disk: after a crash of the machine an image can be fetched again, and every start would pay for
+        // it.
         let path = "\(folder)/\(job)"
         try OwnedDescriptor(opening: path, O_WRONLY | O_CREAT | O_TRUNC, mode: 0o600)
             .write(Array(image.text.utf8), path: path)

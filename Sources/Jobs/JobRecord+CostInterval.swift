@@ -3,7 +3,8 @@ package import ClusterModel
 import ClusterState
 
 extension JobRecord {
-    /// The interval that holds because the job gives none; nil for a job that never goes on from a checkpoint, and before anything is known.
+    /// The interval that holds because the job gives none; nil for a job that never goes on from a checkpoint, and
+    /// before anything is known.
     ///
     /// `memory` is what its container has in use.
     package func costInterval(memory: ByteCount?, now: Timestamp) -> CostInterval? {

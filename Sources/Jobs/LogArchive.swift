@@ -60,7 +60,8 @@ struct LogArchive: Sendable {
                     let wanted = lines.filter(query.wants).map(\.wire)
                     if !wanted.isEmpty { try await emit(wanted) }
                 }
-                // A container that was removed meanwhile took its logs with it, into the archive: the rest is read there.
+                // A container that was removed meanwhile took its logs with it, into the archive: the rest is read
+                // there.
                 hasMoved = hasMoved || !FileSystem.exists(folder)
             }
             if isLast && !hasMoved { return }
@@ -87,7 +88,8 @@ struct LogArchive: Sendable {
         var missing = count
         var end: (Incarnation, LogPosition)?
         for (incarnation, folder) in folders(of: query.job, present).reversed() {
-            // A stream that is not wanted takes part of what is looked through, so more is looked through than asked for.
+            // A stream that is not wanted takes part of what is looked through, so more is looked through than asked
+            // for.
             let factor = query.includesOutput && query.includesErrors ? 1 : 8
             let (lines, position) = try LogReader(folder: folder) { false }.tail(max(1, missing) * factor)
             if end == nil { end = (incarnation, position) }

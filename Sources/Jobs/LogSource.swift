@@ -21,8 +21,8 @@ package struct LogQuery: Sendable {
 
 /// Where the output of jobs is kept.
 package protocol LogSource: Sendable {
-    /// Hands out lines in batches, oldest first, through all incarnations of the job; returns at the end, or when it follows, when
-    /// `isOver` says that the job has ended and all was handed out.
+    /// Hands out lines in batches, oldest first, through all incarnations of the job; returns at the end, or when it
+    /// follows, when `isOver` says that the job has ended and all was handed out.
     func read(
         _ query: LogQuery,
         isOver: @escaping @Sendable () async -> Bool,

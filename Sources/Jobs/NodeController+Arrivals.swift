@@ -15,7 +15,8 @@ extension NodeController {
         var following: Task<Void, Never>
     }
 
-    /// Follows the memory of a container that has just been restored; until it has arrived, no checkpoint of it is begun.
+    /// Follows the memory of a container that has just been restored; until it has arrived, no checkpoint of it is
+    /// begun.
     func follow(_ key: ContainerKey, _ checkpoint: CheckpointRecord, _ awaited: ByteCount) {
         follow(key) { await self.arrived(key, checkpoint, awaited, $0) }
     }
@@ -63,7 +64,8 @@ extension NodeController {
         await reconcile([key.job])
     }
 
-    /// Follows the memory of a container that has come from another node; when all is there, that node is not needed any more.
+    /// Follows the memory of a container that has come from another node; when all is there, that node is not needed
+    /// any more.
     ///
     /// `sent` is what went across before it ran.
     func follow(_ key: ContainerKey, _ memory: RemoteMemory, from source: NodeID, sent: ByteCount) {
@@ -138,7 +140,8 @@ extension NodeController {
         await note(.restored, sentence, of: key)
     }
 
-    /// Waits for memory that is still to come, when the agent stops: without it those containers would have to be restored again.
+    /// Waits for memory that is still to come, when the agent stops: without it those containers would have to be
+    /// restored again.
     func endArrivals() async {
         let open = arrivals.values.map(\.following)
         guard !open.isEmpty else { return }

@@ -88,8 +88,8 @@ extension NodeController {
 
     /// Calls off every checkpoint, waits until none is being taken, and sets going what still stands still.
     ///
-    /// Nobody would thaw a container between the end of this agent and the start of the next one. A user's request stays in the
-    /// record, so that the next agent serves it.
+    /// Nobody would thaw a container between the end of this agent and the start of the next one. A user's request
+    /// stays in the record, so that the next agent serves it.
     func endCheckpoints() async {
         let clock = ContinuousClock()
         let end = clock.now + settings.checkpointPatience
@@ -98,7 +98,8 @@ extension NodeController {
             let open = operations.filter { $0.value.kind == .checkpoint }
             if open.isEmpty { return }
             if clock.now >= nextCall {
-                // Said again each second: an operation hears nothing while it thaws, and could be called off after that.
+                // Said again each second: an operation hears nothing while it thaws, and could be called off after
+                // that.
                 for operation in open.values { operation.giveUp?(Self.stopReason) }
                 nextCall = clock.now + .seconds(1)
             }
@@ -126,7 +127,8 @@ extension NodeController {
         await failInterruptedCheckpoint(record)
     }
 
-    /// Notes that a container stands still or goes on; a thaw puts the CPU limit back that held when the checkpoint began.
+    /// Notes that a container stands still or goes on; a thaw puts the CPU limit back that held when the checkpoint
+    /// began.
     func setFrozen(_ key: ContainerKey, _ isFrozen: Bool, cpuLimit: VCPUCount?) async {
         guard containers[key.job]?.key == key else { return }
         containers[key.job]?.isFrozen = isFrozen

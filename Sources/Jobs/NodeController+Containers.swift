@@ -72,7 +72,8 @@ extension NodeController {
         return claim
     }
 
-    /// What the job's constraints say against this node, for an agent that is alone; in a cluster the leader has asked that.
+    /// What the job's constraints say against this node, for an agent that is alone; in a cluster the leader has asked
+    /// that.
     package nonisolated func constraintObstacle(_ specification: JobSpecification) -> String? {
         Obstacle.constraint(
             of: specification.constraints,
@@ -301,7 +302,8 @@ extension NodeController {
         }
     }
 
-    /// Ends all containers that may not run while no leader can be reached: by then the leader may have given their jobs to others.
+    /// Ends all containers that may not run while no leader can be reached: by then the leader may have given their
+    /// jobs to others.
     ///
     /// Their shims do the same when this agent does not come to it.
     func endFenced(_ state: ClusterState) {
@@ -318,7 +320,8 @@ extension NodeController {
         }
     }
 
-    /// Those of these jobs that this node had, and that ended while it heard no leader: who runs them now, it cannot know.
+    /// Those of these jobs that this node had, and that ended while it heard no leader: who runs them now, it cannot
+    /// know.
     ///
     /// True of those that ended by themselves, which no leader knows yet.
     package func endedOutOfTouch(among records: [JobRecord]) -> [JobID: Bool] {
@@ -344,10 +347,11 @@ extension NodeController {
         }
     }
 
-    /// Writes the limits of a record to its container, where they differ from what is written, and tells once what fails.
+    /// Writes the limits of a record to its container, where they differ from what is written, and tells once what
+    /// fails.
     ///
-    /// What could not be written is tried again whenever the job is looked at. A memory limit that the job does not fit into is taken back
-    /// instead: it would end the job at its next start.
+    /// What could not be written is tried again whenever the job is looked at. A memory limit that the job does not fit
+    /// into is taken back instead: it would end the job at its next start.
     func applyLimits(_ record: JobRecord) {
         guard let news = writeLimits(record) else { return }
         containers[record.id]?.telling = Task(name: "job.note") { await tell(news) }
@@ -400,7 +404,8 @@ extension NodeController {
         if news.refused != nil, outcomes.last?.refusal == nil { containers[news.warning.job]?.limitsProblem = nil }
     }
 
-    /// Writes each limit by itself, so that one that is refused does not keep the other back; returns the first refusal.
+    /// Writes each limit by itself, so that one that is refused does not keep the other back; returns the first
+    /// refusal.
     private func writeLimits(_ record: JobRecord, _ status: ContainerStatus, refused: inout ByteCount?) -> String? {
         var problem: String?
         if status.cpuLimit != record.cpuLimit, !status.isFrozen {
@@ -447,7 +452,8 @@ extension NodeController {
         for container in found {
             let record = state.job(container.key.job)
             if let number = container.heldMove, container.state == .running {
-                // Whose it is, only the log can tell: what is known here may be older than what the agent before has done.
+                // Whose it is, only the log can tell: what is known here may be older than what the agent before has
+                // done.
                 if let record, record.node == node { seen.insert(record.id) }
                 let claim = Claim(memory: record?.memoryLimit ?? .zero, devices: container.devices)
                 claims[container.key.job] = claim
@@ -462,7 +468,8 @@ extension NodeController {
                 continue
             }
             if !container.mayHaveRun, record.migrationTask(on: node) == .receive(container.key.incarnation) {
-                // Its restore was cut short by the end of the agent, and the source has all of it still: the move goes on.
+                // Its restore was cut short by the end of the agent, and the source has all of it still: the move goes
+                // on.
                 await endStray(container, record)
                 continue
             }

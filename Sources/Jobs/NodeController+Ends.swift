@@ -8,8 +8,9 @@ import ResourceSamples
 extension NodeController {
     /// An end as it counts for the job.
     ///
-    /// A job without a memory limit may take all that its node has. When the kernel ends it for that, its retries are used up: as a container that
-    /// others took from it, it would fill the node again and again. One that had less than half of the memory was not the one that filled it.
+    /// A job without a memory limit may take all that its node has. When the kernel ends it for that, its retries are
+    /// used up: as a container that others took from it, it would fill the node again and again. One that had less than
+    /// half of the memory was not the one that filled it.
     func causeOfEnd(_ exit: ContainerExit, _ last: CgroupSample?, _ job: JobID) async -> ContainerExit {
         let exit = settled(exit, last, containers[job])
         guard exit == .signalled(number: 9, isOutOfMemory: false), let last, last.isMachineOutOfMemory,
@@ -21,8 +22,8 @@ extension NodeController {
 
     /// An end with what the kernel's count of processes that it killed for want of memory has to do with it.
     ///
-    /// The count is of the whole container: a kill that is told for a minute is no reason for an end by another signal, or by the same. A shell that
-    /// waited for the killed process reports 128 + 9.
+    /// The count is of the whole container: a kill that is told for a minute is no reason for an end by another signal,
+    /// or by the same. A shell that waited for the killed process reports 128 + 9.
     private func settled(_ exit: ContainerExit, _ last: CgroupSample?, _ status: ContainerStatus?) -> ContainerExit {
         let isRecent =
             if let last, let status {
@@ -37,9 +38,11 @@ extension NodeController {
         }
     }
 
-    /// Whether a container had at least half of the node's memory when it was ended, by its last reading and the one before that.
+    /// Whether a container had at least half of the node's memory when it was ended, by its last reading and the one
+    /// before that.
     ///
-    /// The highest that it ever had counts only when that is new: it may be of files that the job read long ago, whose memory the kernel takes back.
+    /// The highest that it ever had counts only when that is new: it may be of files that the job read long ago, whose
+    /// memory the kernel takes back.
     private func filledNode(_ last: CgroupSample, before: CgroupSample?) -> Bool {
         guard let peak = last.memoryPeak else { return true }
         let highest = before.map { peak > ($0.memoryPeak ?? .zero) ? peak : $0.memory } ?? peak

@@ -60,8 +60,8 @@ extension NodeController {
 
     /// The time as the policy sees it: the wall clock, which for the policy never goes back.
     ///
-    /// After the clock was set back, it runs at half speed until the clock has caught up: what the policy does from time to time
-    /// goes on, and deadlines are met rather too early than too late.
+    /// After the clock was set back, it runs at half speed until the clock has caught up: what the policy does from
+    /// time to time goes on, and deadlines are met rather too early than too late.
     private func policyMoment() -> Timestamp {
         let (moment, instant) = (now(), steady())
         let told =
@@ -262,8 +262,9 @@ extension NodeController {
 
     /// The weight that a container is made with: never less than one vCPU's.
     ///
-    /// The runtime's last steps and the program's first ones run inside the cgroup; with the weight of a best-effort job beside
-    /// busy neighbours they would take seconds. The policy's own allocation follows as soon as the container runs.
+    /// The runtime's last steps and the program's first ones run inside the cgroup; with the weight of a best-effort
+    /// job beside busy neighbours they would take seconds. The policy's own allocation follows as soon as the container
+    /// runs.
     func startAllocation(_ record: JobRecord) -> VCPUCount {
         max(standings[record.id]?.allocation ?? .zero, min(settings.capacity, 1))
     }
@@ -281,7 +282,8 @@ extension NodeController {
         for record in state.liveJobs where containers[record.id] != nil { remember(record.id, at: moment) }
     }
 
-    /// Keeps the last point of a container's history, so that it reaches to the end; `reading` is the CPU time of the container.
+    /// Keeps the last point of a container's history, so that it reaches to the end; `reading` is the CPU time of the
+    /// container.
     func rememberEnd(of key: ContainerKey, reading: Duration?, at moment: Timestamp) async {
         if let reading, let settled = await replica.state.job(key.job)?.ledger.settled {
             standings[key.job]?.consumed = settled + reading
@@ -417,7 +419,8 @@ extension NodeController {
     ///
     /// `memory` is the limit that was asked for: one that was refused may have been taken back already.
     ///
-    /// - Returns: how long the cgroup writes took, and what the kernel refused; nil when all is written, or nothing runs yet.
+    /// - Returns: how long the cgroup writes took, and what the kernel refused; nil when all is written, or nothing
+    ///   runs yet.
     package func applyNow(_ job: JobID, memory: ByteCount? = nil) async -> (duration: Duration, problem: String?) {
         // A container that is just being made gets its limits when it is there; whoever asked wants to see them.
         let patience = ContinuousClock.now + .seconds(5)

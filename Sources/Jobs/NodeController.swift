@@ -72,9 +72,9 @@ package struct NodeControllerSettings: Sendable {
 
 /// Holds what should run on this node against what runs, and carries out the difference.
 ///
-/// What should run is in the replicated state: `JobRecord.task` says what is to be done for a job. The controller does one thing
-/// for a job at a time, reports what came of it as a command, and looks again; an agent that was killed in between does the same
-/// from the records. Samples and predictions are all that it keeps for itself.
+/// What should run is in the replicated state: `JobRecord.task` says what is to be done for a job. The controller does
+/// one thing for a job at a time, reports what came of it as a command, and looks again; an agent that was killed in
+/// between does the same from the records. Samples and predictions are all that it keeps for itself.
 package actor NodeController {
     let node: NodeID
     let replica: Replica
@@ -89,7 +89,8 @@ package actor NodeController {
     let desk: MigrationDesk
     /// From the beginning: what changes between `open` and `run` concerns what `open` has begun.
     private let subscription: ChangeHub.Subscription
-    /// Says that there may be retired checkpoints to be deleted: large files take their time, and nothing else waits for that.
+    /// Says that there may be retired checkpoints to be deleted: large files take their time, and nothing else waits
+    /// for that.
     private let collecting = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
     let metrics: AgentMetrics
     let logger: Logger
@@ -402,8 +403,8 @@ package actor NodeController {
 
     /// Proposes until it is durable: for what has happened and cannot be taken back.
     ///
-    /// A disk that is full or broken keeps this waiting; what happened is also on record in the container's folder, so that an
-    /// agent that is restarted finds it.
+    /// A disk that is full or broken keeps this waiting; what happened is also on record in the container's folder, so
+    /// that an agent that is restarted finds it.
     @discardableResult
     func report(_ commands: [Command]) async -> [Outcome] {
         var wait = settings.writeRetry.first
@@ -424,7 +425,8 @@ package actor NodeController {
 
     func noteStorageProblem(_ problem: String?) { writeProblem = problem }
 
-    /// What is wrong with the disk: that a change could not be made durable, that no container has room, or that checkpoints are not there.
+    /// What is wrong with the disk: that a change could not be made durable, that no container has room, or that
+    /// checkpoints are not there.
     package var storageProblem: String? {
         get async {
             if let problem = writeProblem ?? settings.diskProblem() { return problem }
@@ -448,7 +450,8 @@ package actor NodeController {
         }
     }
 
-    /// Deletes the files of checkpoints that nobody wants any more; what cannot be deleted now is tried again with the next change, and after each period.
+    /// Deletes the files of checkpoints that nobody wants any more; what cannot be deleted now is tried again with the
+    /// next change, and after each period.
     func collectRetired(_ state: ClusterState) async {
         guard !isStopping else { return }
         let retiring = state.retiringCheckpoints

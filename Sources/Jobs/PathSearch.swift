@@ -1,7 +1,8 @@
 import LinuxSystem
 import Synchronization
 
-/// Finds out which paths are missing, without waiting long for a network mount whose server is gone: that answers nobody.
+/// Finds out which paths are missing, without waiting long for a network mount whose server is gone: that answers
+/// nobody.
 final class PathSearch: Sendable {
     private let exists: @Sendable (String) -> Bool
     private let patience: Duration

@@ -2,7 +2,8 @@ import LinuxSystem
 import QoS
 import Storage
 
-/// Where an agent leaves what its policy has learned of the jobs to the next one: a file in memory, as the containers are that go on.
+/// Where an agent leaves what its policy has learned of the jobs to the next one: a file in memory, as the containers
+/// are that go on.
 ///
 /// Without it, or when a newer release has another form of it, the policy learns anew, which takes minutes.
 package struct PolicyMemory: Sendable {

@@ -4,15 +4,15 @@ import Synchronization
 
 /// Whether the file system of the state folder has room for another container.
 ///
-/// A node without it starts nothing and takes nothing new: what is placed there would fail at once, and a node whose jobs fail at once looks
-/// free.
+/// A node without it starts nothing and takes nothing new: what is placed there would fail at once, and a node whose
+/// jobs fail at once looks free.
 package final class StateDisk: Sendable {
     private let folder: String
     private let available: @Sendable (String) -> ByteCount?
     private let isFull = Mutex(false)
 
-    /// Below this there is no room; as much again must be free before there is room once more, so that it does not change its mind
-    /// with every log line.
+    /// Below this there is no room; as much again must be free before there is room once more, so that it does not
+    /// change its mind with every log line.
     static let minimumFree = ByteCount.mebibytes(8)
 
     /// Looks at the file system that holds a folder.

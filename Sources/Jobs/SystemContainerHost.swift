@@ -94,8 +94,9 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         let adopted = try await runtime.adopt(holding: Set(held.keys))
         let standing = adopted.filter { if case .running = $0.state { held[$0.id] != nil } else { false } }
         let kept = Set(standing.map { "\($0.id)\(Self.migrationSuffix)" })
-        // What a dump or restore left in memory belongs to an agent that is gone; and now that the runtime has adopted, those that went
-        // on without their agent are over, too. Only what was handed over, or may have been, is still wanted.
+        // What a dump or restore left in memory belongs to an agent that is gone; and now that the runtime has adopted,
+        // those that went on without their agent are over, too. Only what was handed over, or may have been, is still
+        // wanted.
         for name in (try? FileSystem.list(scratch)) ?? [] where Self.isFolderName(name) && !kept.contains(name) {
             try? FileSystem.removeAll("\(scratch)/\(name)")
         }
@@ -215,7 +216,8 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         return image
     }
 
-    /// The image that the job had at its first start, so that a registry is asked once and all iterations run the same program.
+    /// The image that the job had at its first start, so that a registry is asked once and all iterations run the same
+    /// program.
     private func prepareImage(_ plan: ContainerPlan) async throws -> PreparedImage {
         if let known = jobImages.image(of: plan.key.job), let image = await images.image(known.key) { return image }
         let image = try await images.prepare(plan.specification.image)
@@ -275,8 +277,9 @@ package final class SystemContainerHost: ContainerHost, LogSource {
 
     /// What the runtime saw, as the cluster tells it.
     ///
-    /// Whom the kernel ended because the machine had no memory left did not need more than it may have: such a job was lost, and goes on from its last
-    /// checkpoint. `NodeController` counts it otherwise when a job without a limit filled the machine.
+    /// Whom the kernel ended because the machine had no memory left did not need more than it may have: such a job was
+    /// lost, and goes on from its last checkpoint. `NodeController` counts it otherwise when a job without a limit
+    /// filled the machine.
     static func exit(
         _ exit: Containers.ContainerExit,
         isMachineOutOfMemory: Bool = false

@@ -3,8 +3,8 @@ import Synchronization
 
 /// Lets one caller in at a time, in the order in which they came.
 ///
-/// For what must be decided and made durable before the next one is decided, with awaits in between, where an actor alone would
-/// let others in.
+/// For what must be decided and made durable before the next one is decided, with awaits in between, where an actor
+/// alone would let others in.
 package final class TurnQueue: Sendable {
     private struct State {
         var isTaken = false
@@ -20,7 +20,8 @@ package final class TurnQueue: Sendable {
 
     /// Runs the body alone.
     ///
-    /// - Throws: what the body throws; `StorageError` when too many wait; `CancellationError` when cancelled before its turn.
+    /// - Throws: what the body throws; `StorageError` when too many wait; `CancellationError` when cancelled before its
+    ///   turn.
     package func run<Value>(_ body: () async throws -> Value) async throws -> Value {
         try await take()
         defer { give() }

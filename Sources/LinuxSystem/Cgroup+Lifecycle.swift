@@ -6,8 +6,8 @@ internal import ResourceSamples
 extension Cgroup {
     /// Stops all its processes where they are and waits until the kernel says so; about 3 ms.
     ///
-    /// Polls in steps of 50 µs at first, where CRIU polls in steps of 100 ms. A process in an uninterruptible wait delays it; when
-    /// `timeout` is over, or the task is cancelled, everything runs again and it fails.
+    /// Polls in steps of 50 µs at first, where CRIU polls in steps of 100 ms. A process in an uninterruptible wait
+    /// delays it; when `timeout` is over, or the task is cancelled, everything runs again and it fails.
     @concurrent
     package func freeze(timeout: Duration = .seconds(5)) async throws {
         let (file, isUnified) = try file("freezer", v1: "freezer.state", v2: "cgroup.freeze")
@@ -32,7 +32,8 @@ extension Cgroup {
                 } else {
                     try await Task.sleep(for: .milliseconds(1))
                 }
-                // A v1 group in which processes fork can stay FREEZING: a second request takes the new ones in (cgroup-v1/freezer).
+                // A v1 group in which processes fork can stay FREEZING: a second request takes the new ones in
+                // (cgroup-v1/freezer).
                 if !isUnified, rounds.isMultiple(of: 64) { try FileSystem.writeValue("FROZEN", to: file) }
             }
         } catch {
@@ -47,8 +48,8 @@ extension Cgroup {
         try FileSystem.writeValue(isUnified ? "0" : "THAWED", to: file)
     }
 
-    /// Whether nobody can trace a process that has been stopped (SIGSTOP) while the cgroup is frozen: so with the freezer of the first version, which
-    /// holds up whoever tries until the thaw.
+    /// Whether nobody can trace a process that has been stopped (SIGSTOP) while the cgroup is frozen: so with the
+    /// freezer of the first version, which holds up whoever tries until the thaw.
     package var freezerHoldsTracers: Bool { hierarchy.controller("freezer")?.isUnified == false }
 
     /// Whether all its processes stand still.

@@ -5,7 +5,8 @@ package import ResourceSamples
 
 /// The cgroup of one container in all hierarchies: what it may use, and whether it runs.
 ///
-/// A value that only names it; nothing is kept open. Every change is one write(2) to one file where the kernel allows that.
+/// A value that only names it; nothing is kept open. Every change is one write(2) to one file where the kernel allows
+/// that.
 package struct Cgroup: Sendable, Equatable {
     package let hierarchy: CgroupHierarchy
     /// From the root of each hierarchy; what an OCI configuration has as `linux.cgroupsPath`.
@@ -45,8 +46,8 @@ package struct Cgroup: Sendable, Equatable {
 
     /// Sets the share of CPU time under contention, in proportion to the allocation; idle time stays free for all.
     ///
-    /// v1: 1024 shares for a vCPU, in 2...262144. v2: weight 100 for a vCPU, in 1...10000; on machines with more than 100
-    /// processors proportionally less, so that one cgroup can still be given all of them.
+    /// v1: 1024 shares for a vCPU, in 2...262144. v2: weight 100 for a vCPU, in 1...10000; on machines with more than
+    /// 100 processors proportionally less, so that one cgroup can still be given all of them.
     package func setCPUWeight(_ allocation: VCPUCount) throws(SystemError) {
         let (file, isUnified) = try file("cpu", v1: "cpu.shares", v2: "cpu.weight")
         try FileSystem.writeValue(Self.cpuWeight(allocation, isUnified: isUnified), to: file)
@@ -73,7 +74,8 @@ package struct Cgroup: Sendable, Equatable {
             try FileSystem.writeValue("\(amount.map(String.init) ?? "max") \(microseconds)", to: file)
             return
         }
-        // The period is nearly always right already; reading it is cheaper than a write, which restarts the bandwidth timer.
+        // The period is nearly always right already; reading it is cheaper than a write, which restarts the bandwidth
+        // timer.
         let periodFile = FileSystem.parent(of: file) + "/cpu.cfs_period_us"
         if amount != nil, try FileSystem.readLine(periodFile) != String(microseconds) {
             try FileSystem.writeValue(String(microseconds), to: periodFile)
@@ -124,7 +126,8 @@ package struct Cgroup: Sendable, Equatable {
 
     private func setUnifiedMemoryLimit(_ limit: ByteCount?, folder: String) throws {
         if let limit {
-            // memory.max below the present use would have the kernel kill; the high mark first makes it reclaim, as v1 does.
+            // memory.max below the present use would have the kernel kill; the high mark first makes it reclaim, as v1
+            // does.
             if try memoryUse(folder) > UInt64(clamping: limit.rawValue) {
                 try FileSystem.writeValue(String(limit.rawValue), to: folder + "/memory.high")
                 defer { try? FileSystem.writeValue("max", to: folder + "/memory.high") }

@@ -89,7 +89,8 @@ package struct CgroupHierarchy: Sendable, Equatable {
         return mode == .v2 && (name == "freezer" || name == "cpuacct")
     }
 
-    /// The distinct places at which a cgroup has a folder, each with the controllers used there; the unified one comes last.
+    /// The distinct places at which a cgroup has a folder, each with the controllers used there; the unified one comes
+    /// last.
     package var places: [(mountPoint: String, isUnified: Bool)] {
         var mountPoints: [String] = []
         for controller in controllers

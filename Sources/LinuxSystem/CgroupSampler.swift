@@ -19,7 +19,8 @@ package final class CgroupSampler: Sendable {
     private let memory: KeptFile?
     private let memoryPeak: KeptFile?
     private let memoryEvents: KeptFile?
-    /// v1: the most that was used and the limit, of memory and of memory with swap; on v2 `memory.events` says whether a limit was in the way.
+    /// v1: the most that was used and the limit, of memory and of memory with swap; on v2 `memory.events` says whether
+    /// a limit was in the way.
     ///
     /// Linux 6.13 and later no longer count in `memory.failcnt`.
     private let memoryLimits: [(peak: KeptFile, limit: KeptFile)]
@@ -68,7 +69,8 @@ package final class CgroupSampler: Sendable {
     /// Reads all counters once.
     ///
     /// - Returns: the sample, timed by the wall clock just before the reading of the CPU time.
-    /// - Throws: ``SystemError`` whose `isAbsent` is true when the cgroup has been removed; ``SampleError`` for an unknown form.
+    /// - Throws: ``SystemError`` whose `isAbsent` is true when the cgroup has been removed; ``SampleError`` for an
+    ///   unknown form.
     package func sample() throws -> CgroupSample {
         try buffer.withLock { buffer in
             var sample = CgroupSample(time: WallClock.now(), cpuTime: .zero)

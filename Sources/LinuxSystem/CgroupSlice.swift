@@ -5,9 +5,10 @@ package import ResourceSamples
 
 /// The cgroup below which the containers' cgroups are, one to a container.
 ///
-/// The default is a group of its own at the root (`/godwit`), as container engines with the cgroupfs driver have it: it stays when
-/// the agent's service is restarted, and the kernel's "no internal processes" rule cannot get in the way of that. Where the agent may
-/// only use the part of the tree that was delegated to it, ``delegated(in:memberships:)`` puts containers beside the agent.
+/// The default is a group of its own at the root (`/godwit`), as container engines with the cgroupfs driver have it: it
+/// stays when the agent's service is restarted, and the kernel's "no internal processes" rule cannot get in the way of
+/// that. Where the agent may only use the part of the tree that was delegated to it, ``delegated(in:memberships:)``
+/// puts containers beside the agent.
 package struct CgroupSlice: Sendable, Equatable {
     package let hierarchy: CgroupHierarchy
     /// The same in every hierarchy, from its root, beginning with `/`.
@@ -30,10 +31,11 @@ package struct CgroupSlice: Sendable, Equatable {
         self.path = "/" + parts.joined(separator: "/")
     }
 
-    /// Finds the agent's own cgroup in the unified hierarchy, moves the agent into a leaf `agent` of it, and uses the rest for containers.
+    /// Finds the agent's own cgroup in the unified hierarchy, moves the agent into a leaf `agent` of it, and uses the
+    /// rest for containers.
     ///
-    /// For agents that own only a delegated subtree (`Delegate=yes`, or a container). Calling it again, also after a restart that left
-    /// the agent in the leaf, gives the same slice.
+    /// For agents that own only a delegated subtree (`Delegate=yes`, or a container). Calling it again, also after a
+    /// restart that left the agent in the leaf, gives the same slice.
     ///
     /// - Parameters:
     ///   - hierarchy: version 2, or hybrid with useful controllers in the unified hierarchy.
@@ -163,7 +165,8 @@ package struct CgroupSlice: Sendable, Equatable {
         return CgroupValue.words(parsing: bytes.span)
     }
 
-    /// Gives the slice as a whole a weight against the rest of the machine: that of all vCPUs that containers may be promised.
+    /// Gives the slice as a whole a weight against the rest of the machine: that of all vCPUs that containers may be
+    /// promised.
     package func setCPUWeight(capacity: VCPUCount) throws(SystemError) {
         try Cgroup(hierarchy: hierarchy, path: path).setCPUWeight(capacity)
     }

@@ -108,8 +108,8 @@ package enum FileSystem {
 
     /// Replaces a small file at once without forcing it to disk; it needs no more space than the file has already.
     ///
-    /// For what is written again and again and means nothing after a crash of the machine. The text before is kept as `PATH.new`, so that a
-    /// file system that others have filled still takes the next one. Only one writer at a time.
+    /// For what is written again and again and means nothing after a crash of the machine. The text before is kept as
+    /// `PATH.new`, so that a file system that others have filled still takes the next one. Only one writer at a time.
     package static func replace(_ path: String, with text: String, mode: UInt32 = 0o600) throws(SystemError) {
         let spare = "\(path).new"
         do {

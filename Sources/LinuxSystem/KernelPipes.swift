@@ -7,7 +7,8 @@ package enum KernelPipes {
 
     /// Sees to it that this process, and those that it starts, can make pipes of this length.
     ///
-    /// With CAP_SYS_RESOURCE they can. Without it the kernel's bound for all processes (1 MiB unless told otherwise) is raised; it is never lowered.
+    /// With CAP_SYS_RESOURCE they can. Without it the kernel's bound for all processes (1 MiB unless told otherwise) is
+    /// raised; it is never lowered.
     package static func allow(byteCount: Int) throws(SystemError) {
         let isAllowed = try OwnedDescriptor.pipe().take { (reading, writing) throws(SystemError) in
             godwit_set_pipe_size(writing.rawValue, Int32(clamping: byteCount)) >= 0

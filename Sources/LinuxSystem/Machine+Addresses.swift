@@ -1,8 +1,8 @@
 internal import Glibc
 
 extension Machine {
-    /// The IP addresses of this machine by which others may reach it, as text: IPv4 before IPv6, in the kernel's order; neither loopback
-    /// nor link-local ones, and only of interfaces that are up (getifaddrs(3)).
+    /// The IP addresses of this machine by which others may reach it, as text: IPv4 before IPv6, in the kernel's order;
+    /// neither loopback nor link-local ones, and only of interfaces that are up (getifaddrs(3)).
     package static func addresses() -> [String] {
         var first: UnsafeMutablePointer<ifaddrs>?
         guard unsafe getifaddrs(&first) == 0 else { return [] }

@@ -17,7 +17,8 @@ package struct VersionNumber: Comparable, Hashable, Sendable, CustomStringConver
         (self.major, self.minor, self.patch) = (major, minor, patch)
     }
 
-    /// Reads a release such as `6.1.0-18-amd64`, `5.15`, `4.18.0-553.el8_10.x86_64`, `6.18-rc3`; nil when it does not begin with two numbers.
+    /// Reads a release such as `6.1.0-18-amd64`, `5.15`, `4.18.0-553.el8_10.x86_64`, `6.18-rc3`; nil when it does not
+    /// begin with two numbers.
     package init?(parsing release: String) {
         var numbers: [Int] = []
         for part in release.split(separator: ".", maxSplits: 3, omittingEmptySubsequences: false).prefix(3) {

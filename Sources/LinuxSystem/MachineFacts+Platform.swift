@@ -16,7 +16,8 @@ extension MachineFacts {
 }
 
 extension Machine {
-    /// What programs find when they ask the processor: on amd64 that is CPUID, since an older kernel names less of a newer processor in its flags.
+    /// What programs find when they ask the processor: on amd64 that is CPUID, since an older kernel names less of a
+    /// newer processor in its flags.
     static func processorFeatures(flags: [String]) -> ProcessorFeatures {
         guard architecture == "amd64" else { return ProcessorFeatures(flags, architecture: architecture) }
         return ProcessorFeatures(
@@ -53,7 +54,8 @@ struct CPUIDBit: Sendable {
 
     /// nil where the processor does not know the leaf.
     static func registers(_ leaf: UInt32, _ subleaf: UInt32) -> (UInt32, UInt32, UInt32, UInt32)? {
-        // A processor answers a subleaf that it does not know with what it likes: leaf 7 says in EAX how many there are.
+        // A processor answers a subleaf that it does not know with what it likes: leaf 7 says in EAX how many there
+        // are.
         if leaf == 7, subleaf > 0 { guard let first = registers(7, 0), first.0 >= subleaf else { return nil } }
         let words: [UInt32]? = unsafe withUnsafeTemporaryAllocation(of: UInt32.self, capacity: 4) { words in
             unsafe words.initialize(repeating: 0)

@@ -8,7 +8,8 @@ package enum Mounts {
     /// The kernel takes the options of mount(2) in one page.
     private static let optionLimit = 4095
 
-    /// Mounts layers over each other: the first of `lower` is the uppermost; `upper` and `work` must be empty folders of one file system.
+    /// Mounts layers over each other: the first of `lower` is the uppermost; `upper` and `work` must be empty folders
+    /// of one file system.
     ///
     /// - Parameters:
     ///   - target: an existing folder.
@@ -81,10 +82,11 @@ package enum Mounts {
         }
     }
 
-    /// Takes everything off that is mounted on a folder or below it, lazily and the newest first; nothing there is no error.
+    /// Takes everything off that is mounted on a folder or below it, lazily and the newest first; nothing there is no
+    /// error.
     ///
-    /// For folders in which a program that was killed may have left mounts: what is removed below one of them would be removed from
-    /// whatever is mounted.
+    /// For folders in which a program that was killed may have left mounts: what is removed below one of them would be
+    /// removed from whatever is mounted.
     package static func unmountAll(within folder: String) throws(SystemError) {
         let mounts: [MountEntry]
         do { mounts = try Machine.mounts() } catch {

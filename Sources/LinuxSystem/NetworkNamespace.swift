@@ -11,8 +11,8 @@ package enum NetworkNamespace {
 
     /// Runs a call in a namespace: what it opens stays there, wherever it is used afterwards.
     ///
-    /// A thread of its own enters it and ends with the call, so that no other code ever finds itself there. nil means the namespace of
-    /// this process.
+    /// A thread of its own enters it and ends with the call, so that no other code ever finds itself there. nil means
+    /// the namespace of this process.
     package static func run<Result: Sendable>(
         in name: String?,
         _ body: @escaping @Sendable () throws(SystemError) -> Result

@@ -34,7 +34,8 @@ package struct CRIUFacts: Sendable, Equatable {
     }
 }
 
-/// What this machine is and what was found on it, for programs; ``NodeProbe/Result/capabilities`` is the same for people.
+/// What this machine is and what was found on it, for programs; ``NodeProbe/Result/capabilities`` is the same for
+/// people.
 package struct MachineFacts: Sendable, Equatable {
     package var kernel: VersionNumber
     /// As `uname -r` prints it; `unknown` when /proc does not show it.
@@ -133,7 +134,8 @@ package struct NodeProbe: Sendable {
         return ToolFacts(path: path, version: Self.version(in: String(banner)), banner: String(banner))
     }
 
-    /// The first word of a banner that is a version: `runc version 1.1.5+ds1`, `tar (GNU tar) 1.34`, `Version: 4.2.1`, `GitID: v4.2`.
+    /// The first word of a banner that is a version: `runc version 1.1.5+ds1`, `tar (GNU tar) 1.34`, `Version: 4.2.1`,
+    /// `GitID: v4.2`.
     package static func version(in banner: String) -> VersionNumber? {
         for word in banner.split(separator: " ") {
             let digits = word.first == "v" ? word.dropFirst() : word

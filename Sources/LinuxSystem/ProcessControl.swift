@@ -30,8 +30,8 @@ package enum ProcessExit: Equatable, Sendable, CustomStringConvertible {
 
 /// One process for all time: its number, when it started, and in which boot.
 ///
-/// The kernel uses numbers again. A record that is to outlive the agent keeps this, so that a stranger who got the number is
-/// never taken for a container, and never signalled.
+/// The kernel uses numbers again. A record that is to outlive the agent keeps this, so that a stranger who got the
+/// number is never taken for a container, and never signalled.
 package struct ProcessIdentity: Hashable, Sendable, Codable, CustomStringConvertible {
     /// Its number, as this PID namespace sees it.
     package let pid: Int32
@@ -151,8 +151,8 @@ package enum ProcessControl {
 
     /// Reaps children that nobody waits for, as a subreaper must; returns how each ended.
     ///
-    /// A child for which `isExpected` answers true is left to the code that waits for it. The kernel shows the ended children one at
-    /// a time, so those behind an expected one are reaped at the next call.
+    /// A child for which `isExpected` answers true is left to the code that waits for it. The kernel shows the ended
+    /// children one at a time, so those behind an expected one are reaped at the next call.
     package static func reapOrphans(
         except isExpected: (Int32) -> Bool
     ) throws(SystemError) -> [(pid: Int32, exit: ProcessExit)] {

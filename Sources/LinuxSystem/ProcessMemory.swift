@@ -2,11 +2,12 @@ internal import Glibc
 
 /// What this process keeps mapped.
 package enum ProcessMemory {
-    /// Unmaps the pages of code that only the start needed; those still needed come back from the page cache, by a fault each.
+    /// Unmaps the pages of code that only the start needed; those still needed come back from the page cache, by a
+    /// fault each.
     ///
-    /// The kernel maps code by neighbourhoods of 64 KiB (`fault_around_bytes`), and a start walks through most of the program
-    /// once. Only executable private mappings of files are touched: they are never written, so nothing can be lost
-    /// (madvise(2), `MADV_DONTNEED`).
+    /// The kernel maps code by neighbourhoods of 64 KiB (`fault_around_bytes`), and a start walks through most of the
+    /// program once. Only executable private mappings of files are touched: they are never written, so nothing can be
+    /// lost (madvise(2), `MADV_DONTNEED`).
     ///
     /// - Returns: the bytes of mappings that were let go of; zero when /proc cannot be read.
     @discardableResult
@@ -20,7 +21,8 @@ package enum ProcessMemory {
         return released
     }
 
-    /// The address ranges of code in the text of `/proc/PID/maps` (proc(5)): executable, not writable, private, of a file.
+    /// The address ranges of code in the text of `/proc/PID/maps` (proc(5)): executable, not writable, private, of a
+    /// file.
     static func executableFileRanges(_ maps: String) -> [Range<UInt>] {
         maps.split(separator: "\n").compactMap { line in
             let words = line.split(separator: " ")

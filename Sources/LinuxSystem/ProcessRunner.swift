@@ -56,8 +56,8 @@ package struct ProgramResult: Sendable, Equatable {
 
 /// Starts programs with posix_spawn(3).
 ///
-/// No fork: a copy of a Swift process with threads could only deadlock. Children get exactly the descriptors that are named, default
-/// signal handling, and an empty signal mask.
+/// No fork: a copy of a Swift process with threads could only deadlock. Children get exactly the descriptors that are
+/// named, default signal handling, and an empty signal mask.
 package enum ProcessRunner {
     /// Starts a program and returns its number; the caller must wait for it (``ProcessWatcher``).
     ///
@@ -166,7 +166,8 @@ package enum ProcessRunner {
         return result
     }
 
-    /// A descriptor that becomes readable when a task is cancelled; closed when the last of the two sides has let go of it.
+    /// A descriptor that becomes readable when a task is cancelled; closed when the last of the two sides has let go of
+    /// it.
     private final class Cancellation: Sendable {
         private let event: OwnedDescriptor
 

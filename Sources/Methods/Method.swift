@@ -28,11 +28,13 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
     ///   - right: who may call it.
     ///   - flow: how many messages go each way.
     ///   - lane: the connection that carries it between agents.
-    ///   - since: the version of the state that all nodes must know before it is answered; nil when only the agent that answers must know it.
+    ///   - since: the version of the state that all nodes must know before it is answered; nil when only the agent that
+    ///     answers must know it.
     ///   - lineage: the field that keeps out other histories of the cluster.
     ///   - subject: what a request names, for places that depend on it.
     ///   - repeated: the request as it may be asked twice with the effect of once; nil when twice could do harm.
-    ///   - isEndless: whether a request is answered for as long as somebody listens. A stopping agent does not wait for those.
+    ///   - isEndless: whether a request is answered for as long as somebody listens. A stopping agent does not wait for
+    ///     those.
     ///   - timeout: how long a caller waits for the one answer.
     package init(
         _ number: WireMethod,

@@ -25,12 +25,13 @@ package enum MethodPlace: Sendable, Equatable {
     case here
     /// By the leader and by nobody else: what changes the cluster.
     case leader
-    /// By the leader, so that everybody sees what was changed before; without one by whichever agent is asked, from what it has.
+    /// By the leader, so that everybody sees what was changed before; without one by whichever agent is asked, from
+    /// what it has.
     case leaderElseHere
     /// By the node that holds the job that the request names, because what it asks for is only there.
     ///
-    /// A job that no node holds is for the leader. `elseHere`: when that node cannot be reached, the agent that was asked answers from what
-    /// it has, instead of failing.
+    /// A job that no node holds is for the leader. `elseHere`: when that node cannot be reached, the agent that was
+    /// asked answers from what it has, instead of failing.
     case jobsNode(elseHere: Bool)
     /// By a node that has the files of the checkpoint that the request names: it alone can read them.
     case checkpointHolder
@@ -52,13 +53,15 @@ package enum MethodFlow: Sendable, Equatable {
     case once
     /// One request and any number of replies.
     case replies
-    /// Any number of requests and of replies; the first request decides the place. Takes protocol version 2 on every hop.
+    /// Any number of requests and of replies; the first request decides the place. Takes protocol version 2 on every
+    /// hop.
     case bothWays
 }
 
 /// What a connection between two agents carries.
 ///
-/// Several connections, because a follower that reads a long log for a user must not make Raft wait, and a checkpoint neither of them.
+/// Several connections, because a follower that reads a long log for a user must not make Raft wait, and a checkpoint
+/// neither of them.
 package enum MethodLane: Sendable, Hashable, CaseIterable {
     /// What agents ask for themselves.
     case cluster

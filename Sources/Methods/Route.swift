@@ -37,7 +37,8 @@ extension Route {
         self.answer = { call, check in try await answer(method.read(call.request, check), Replies(call: call)) }
     }
 
-    /// Answers a first request and those that follow it; they end when the caller has finished, and throw when it broke off.
+    /// Answers a first request and those that follow it; they end when the caller has finished, and throw when it broke
+    /// off.
     package init<Request, Reply>(
         exchanging method: Method<Request, Reply>,
         _ answer:
@@ -57,7 +58,8 @@ extension Route {
 
     /// Answers on the event loop, in the order of arrival.
     ///
-    /// `answer` must take microseconds. When it throws it must have changed nothing: it is called once more, from a task, to tell the caller.
+    /// `answer` must take microseconds. When it throws it must have changed nothing: it is called once more, from a
+    /// task, to tell the caller.
     package init<Request, Reply>(
         atOnce method: Method<Request, Reply>,
         _ answer: @escaping @Sendable (Request, RPCRequest) throws -> Reply

@@ -14,14 +14,16 @@ import Transport
 package protocol PeerDelegate: Sendable {
     /// Takes in Raft messages, in order; called on an event loop, so it must hand them on and never wait.
     ///
-    /// They were acknowledged when it returns, so what it keeps them in needs a bound; what is beyond it may be dropped. The sender is believed to be
-    /// this member. That each message says the same is for the receiver to check, who reads them.
+    /// They were acknowledged when it returns, so what it keeps them in needs a bound; what is beyond it may be
+    /// dropped. The sender is believed to be this member. That each message says the same is for the receiver to check,
+    /// who reads them.
     func receive(_ messages: [[UInt8]], from member: RaftMemberID)
 
     /// Puts commands into the replicated log if this agent leads.
     func propose(_ commands: [[UInt8]]) async -> ProposeAnswer
 
-    /// Renews a node's right to run containers, once this agent has made sure that it leads; gives the end of its log, or nil.
+    /// Renews a node's right to run containers, once this agent has made sure that it leads; gives the end of its log,
+    /// or nil.
     func renewRightToRun(of node: NodeID) async -> LogIndex?
 
     /// Makes an agent a member; only called while this agent leads, as far as it knows.

@@ -10,8 +10,8 @@ package import Transport
 
 /// Asks other agents what only they know, so that a user gets the whole answer from whichever agent was asked.
 ///
-/// A question goes out in this node's name. By that the other agent knows that it is asked for itself, and asks nobody in turn. Each question
-/// ends after `patience`, and one answer to a user asks `limit` agents at most.
+/// A question goes out in this node's name. By that the other agent knows that it is asked for itself, and asks nobody
+/// in turn. Each question ends after `patience`, and one answer to a user asks `limit` agents at most.
 package final class OtherNodes: Sendable {
     /// How long an agent is waited for: one that takes longer does not answer.
     static let patience: Duration = .seconds(2)
@@ -121,7 +121,8 @@ package final class OtherNodes: Sendable {
         }
     }
 
-    /// What nodes report of themselves and of the jobs that they have, and perhaps others do; nothing of one that does not answer.
+    /// What nodes report of themselves and of the jobs that they have, and perhaps others do; nothing of one that does
+    /// not answer.
     package func reports(of nodes: [NodeID]) async -> [NodeID: WireNodeShowReply] {
         let now = ContinuousClock.now
         let fresh = seen.withLock { seen in

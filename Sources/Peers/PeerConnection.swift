@@ -24,7 +24,8 @@ package struct PeerSettings: Sendable {
     static let patientByteLimit = 16 << 10
     /// Bytes of them.
     var bytesInFlight = 4 << 20
-    /// The pause after the first failure to connect; it doubles with each further one, and half of it is drawn at random.
+    /// The pause after the first failure to connect; it doubles with each further one, and half of it is drawn at
+    /// random.
     var firstRetryDelay = Duration.milliseconds(50)
     /// The longest pause.
     var longestRetryDelay = Duration.seconds(2)

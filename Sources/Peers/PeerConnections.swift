@@ -101,9 +101,9 @@ final class PeerCounters: Sendable {
 
 /// The connections of this agent to all others.
 ///
-/// At most one connection to a node for what agents ask, one for what they pass on for users, and one for copies of checkpoints; made when
-/// something is to be said, kept open, made again after a pause that grows with each failure. Nothing is sent before the certificate at the other end
-/// has shown the node that was wanted.
+/// At most one connection to a node for what agents ask, one for what they pass on for users, and one for copies of
+/// checkpoints; made when something is to be said, kept open, made again after a pause that grows with each failure.
+/// Nothing is sent before the certificate at the other end has shown the node that was wanted.
 package final class PeerConnections: PeerLink {
     /// This agent's node: it has no connection to itself.
     let node: NodeID
@@ -118,9 +118,9 @@ package final class PeerConnections: PeerLink {
 
     /// Prepares to connect; nothing is connected yet.
     ///
-    /// `address` is where the others reach this agent. `tls` gives the context of a client with the node's present certificate,
-    /// each time one is needed. `generator` draws the pauses between attempts. `observe` may be called on an event loop and must
-    /// not wait.
+    /// `address` is where the others reach this agent. `tls` gives the context of a client with the node's present
+    /// certificate, each time one is needed. `generator` draws the pauses between attempts. `observe` may be called on
+    /// an event loop and must not wait.
     package init(
         node: NodeID,
         member: RaftMemberID,
@@ -272,7 +272,8 @@ package final class PeerConnections: PeerLink {
 
     // MARK: End
 
-    /// Closes the connections to peers whose certificates fulfil the condition; whoever needs one connects anew, and the handshake judges.
+    /// Closes the connections to peers whose certificates fulfil the condition; whoever needs one connects anew, and
+    /// the handshake judges.
     ///
     /// - Returns: how many there were.
     package func disconnect(where condition: (CertificateSummary) -> Bool) async -> Int {

@@ -5,10 +5,11 @@ import Synchronization
 
 /// Where the other agents are, and which member of the Raft group each one is.
 ///
-/// Several sources tell, and none of them is always right or always there: the replicated node records, the answer to joining, gossip, and
-/// agents that call. All their addresses are kept, the most reliable source first; a wrong one does no harm, because a connection is only
-/// used after its certificate has shown the node that was wanted. Which member belongs to which node decides who may speak for
-/// a member, so a member that a reliable source gave to one node is never given to another by a lesser one.
+/// Several sources tell, and none of them is always right or always there: the replicated node records, the answer to
+/// joining, gossip, and agents that call. All their addresses are kept, the most reliable source first; a wrong one
+/// does no harm, because a connection is only used after its certificate has shown the node that was wanted. Which
+/// member belongs to which node decides who may speak for a member, so a member that a reliable source gave to one node
+/// is never given to another by a lesser one.
 package final class PeerDirectory: Sendable {
     /// Who tells, from the most reliable on.
     package enum Source: Int, Sendable, Comparable, CaseIterable {

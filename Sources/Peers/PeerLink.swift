@@ -19,7 +19,8 @@ package protocol PeerLink: Sendable {
 
     /// Sends Raft messages to a member, in order, and forgets them.
     ///
-    /// Never waits. Messages are lost when the member cannot be reached, the oldest ones when too many wait: Raft repeats what matters.
+    /// Never waits. Messages are lost when the member cannot be reached, the oldest ones when too many wait: Raft
+    /// repeats what matters.
     func send(_ messages: [[UInt8]], to member: RaftMemberID)
 
     /// Connects to a member if there is no connection, so that the first message need not wait for it.
@@ -53,7 +54,8 @@ package protocol PeerLink: Sendable {
         receive: @escaping @Sendable (ByteBuffer) async throws -> Void
     ) async throws
 
-    /// Sends a request and the `further` ones to a node while its replies go to `sink`; each direction waits for its reader.
+    /// Sends a request and the `further` ones to a node while its replies go to `sink`; each direction waits for its
+    /// reader.
     func exchange(
         _ method: MethodFacts,
         payload: ByteBuffer,

@@ -43,8 +43,8 @@ package protocol CallRouting: Sendable {
 
 /// Brings every call to the agent that can answer it, so that a user may ask any.
 ///
-/// A call that is passed on is never passed on to a leader again, and one that reached a job's node stays there, so no call goes
-/// round in circles: at most from the agent that was asked to the leader and from there to a job's node.
+/// A call that is passed on is never passed on to a leader again, and one that reached a job's node stays there, so no
+/// call goes round in circles: at most from the agent that was asked to the leader and from there to a job's node.
 package struct RoutingHandler: RPCHandler {
     private let node: NodeID
     private let routes: RouteTable
@@ -198,8 +198,8 @@ package struct RoutingHandler: RPCHandler {
 
     /// Passes a call on to the leader; one that may be repeated only for as long as that is the leader.
     ///
-    /// A leader that hangs, or is cut off, would else keep its callers until the connection is given up, long after there is another. It may
-    /// carry the call out all the same, later: that is why it must be repeatable.
+    /// A leader that hangs, or is cut off, would else keep its callers until the connection is given up, long after
+    /// there is another. It may carry the call out all the same, later: that is why it must be repeatable.
     private func pass(_ call: DeclaredCall, _ repeatable: RPCRequest?, to leader: NodeID) async throws {
         guard let repeatable else {
             return try await link.forward(call.forwarded(to: .leader), to: leader, answering: call.rpc.sink)
@@ -278,8 +278,8 @@ private struct DeclaredCall {
 
     /// Whether a view that failed there may be answered from here.
     ///
-    /// Looking twice does no harm, so it need not be known whether the other agent had begun before it went away; but what was already
-    /// handed out of a stream cannot be taken back.
+    /// Looking twice does no harm, so it need not be known whether the other agent had begun before it went away; but
+    /// what was already handed out of a stream cannot be taken back.
     func mayBeAnsweredElsewhere(after failure: RPCFailure) -> Bool {
         failure.wasNotBegun || (failure.code == .unavailable && method.flow == .once)
     }

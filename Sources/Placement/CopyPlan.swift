@@ -3,14 +3,15 @@ package import ClusterState
 
 /// Which nodes keep copies of which checkpoints: what the leader has to propose so that each is where its job wants it.
 ///
-/// The plan asks nothing but the replicated state, so a new leader goes on where the old one was. One generation of a job is copied at a time,
-/// the newest first; an older one gets copies only when all newer ones have theirs.
+/// The plan asks nothing but the replicated state, so a new leader goes on where the old one was. One generation of a
+/// job is copied at a time, the newest first; an older one gets copies only when all newer ones have theirs.
 package struct CopyPlan: Sendable {
     /// Copies that one node fetches at once.
     package var limitForNode: Int
     /// How long a lost node's copies count as if it came back: a machine that is started again costs no traffic.
     package var repairDelay: Duration
-    /// How long a node that declined a generation is not asked for it again; twice as long each time it declines it once more, up to `declinePauseLimit`.
+    /// How long a node that declined a generation is not asked for it again; twice as long each time it declines it
+    /// once more, up to `declinePauseLimit`.
     package var declinePause: Duration = .seconds(60)
     /// The longest of these pauses; what one question costs is the copy's index at most, where there is no room.
     package var declinePauseLimit: Duration = .seconds(600)
@@ -29,7 +30,8 @@ package struct CopyPlan: Sendable {
     ///   - suspects: nodes that are not asked now.
     ///   - now: goes into the commands.
     ///   - limit: no further job is looked at when there are so many; what is left comes with the next call.
-    /// - Returns: `placeCopies` and `copyGone`, in the order of the jobs' submission; nothing when all is as it should be.
+    /// - Returns: `placeCopies` and `copyGone`, in the order of the jobs' submission; nothing when all is as it should
+    ///   be.
     package func commands(
         _ state: ClusterState,
         suspects: Set<NodeID> = [],
@@ -46,7 +48,8 @@ package struct CopyPlan: Sendable {
         return commands
     }
 
-    /// The nodes that will most likely be asked to keep the checkpoint that a job is taking; none where it wants no copies.
+    /// The nodes that will most likely be asked to keep the checkpoint that a job is taking; none where it wants no
+    /// copies.
     ///
     /// What the leader sees by then may be another state; it alone decides.
     package func likelyHolders(
@@ -103,7 +106,8 @@ package struct CopyPlan: Sendable {
         return commands
     }
 
-    /// Copies that are not needed any more: those of nodes that are lost for long, and one too many of a node that is being drained or loaded most.
+    /// Copies that are not needed any more: those of nodes that are lost for long, and one too many of a node that is
+    /// being drained or loaded most.
     private func surplus(_ entry: CatalogEntry, of job: JobRecord, count: Int, _ view: View) -> [Command] {
         let live = entry.holders.filter(view.isLive)
         guard live.count >= count else { return [] }
@@ -166,9 +170,10 @@ package struct CopyPlan: Sendable {
             .copy(.placeCopies(job: job.id, generation: entry.generation, nodes: wanted.sorted(), time: now))
         }
 
-        /// The best nodes for more copies: where the job asks for another site one of those first, else those at the site of the first copy
-        /// and no others; of these the ones that have not declined it, then those that could go on with the job, then those that have the generation before, of which they need not get
-        /// what is the same, then those that keep least.
+        /// The best nodes for more copies: where the job asks for another site one of those first, else those at the
+        /// site of the first copy and no others; of these the ones that have not declined it, then those that could go
+        /// on with the job, then those that have the generation before, of which they need not get what is the same,
+        /// then those that keep least.
         mutating func choose(
             _ count: Int,
             for entry: CatalogEntry,

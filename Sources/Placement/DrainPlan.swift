@@ -1,7 +1,8 @@
 package import ClusterModel
 package import ClusterState
 
-/// Which jobs are asked to leave nodes that are being drained, with a last checkpoint: few of a node at a time, and only such as another node can take now.
+/// Which jobs are asked to leave nodes that are being drained, with a last checkpoint: few of a node at a time, and
+/// only such as another node can take now.
 ///
 /// Those that can move without ending do that instead (``MigrationPlan``).
 package struct DrainPlan: Sendable {

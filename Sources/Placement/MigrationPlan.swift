@@ -1,7 +1,8 @@
 package import ClusterModel
 package import ClusterState
 
-/// Which running jobs move where: few of a node at a time, only where they can go on, and by themselves only from nodes that are being drained.
+/// Which running jobs move where: few of a node at a time, only where they can go on, and by themselves only from nodes
+/// that are being drained.
 package struct MigrationPlan: Sendable {
     /// Moves that one node takes part in at once.
     package var limitForNode: Int
@@ -153,7 +154,8 @@ package struct MigrationPlan: Sendable {
         return commands
     }
 
-    /// Whether a job leaves its node by moving, rather than with a last checkpoint: it can, and has not failed to twice.
+    /// Whether a job leaves its node by moving, rather than with a last checkpoint: it can, and has not failed to
+    /// twice.
     package func movesLive(_ job: JobRecord, among nodes: [NodeView], now: Timestamp) -> Bool {
         (job.failedMigrations?.count ?? 0) < 2 && choose(job, among: nodes, now: now).to != nil
     }

@@ -158,8 +158,8 @@ struct NodeMeans: Sendable {
 
     /// What of the node is taken, as the job would feel it: the larger of its vCPUs and its memory, 1 is all of it.
     ///
-    /// Best-effort jobs hardly disturb one with a deadline. A job that needs no devices feels those of a node as one more node full of
-    /// work, so that they stay free as long as others have room.
+    /// Best-effort jobs hardly disturb one with a deadline. A job that needs no devices feels those of a node as one
+    /// more node full of work, so that they stay free as long as others have room.
     func load(for job: PlacementCandidate) -> Double {
         guard vcpus > 0 else { return .infinity }
         let cpu = (promised + unpromised * (job.isBestEffort ? 1 : 0.1)) / vcpus

@@ -107,7 +107,8 @@ package enum Obstacle: Sendable, Equatable {
         }
     }
 
-    /// By which a node says that it takes no jobs because its disk is full, or the one with its checkpoints is not there.
+    /// By which a node says that it takes no jobs because its disk is full, or the one with its checkpoints is not
+    /// there.
     package static let fullDiskLabel = JobSpecification.Label(key: "godwit-disk", value: "full")
 
     static func isDiskFull(_ record: NodeRecord) -> Bool { record.label(fullDiskLabel.key) == fullDiskLabel.value }
@@ -159,7 +160,8 @@ package enum Obstacle: Sendable, Equatable {
         return node.freeAddresses > 0 ? nil : .addresses(network.range)
     }
 
-    /// The first reason why the node cannot take the job: what the administrator and the job say comes before what is free.
+    /// The first reason why the node cannot take the job: what the administrator and the job say comes before what is
+    /// free.
     static func first(to job: PlacementCandidate, on node: NodeView) -> Obstacle? {
         let record = node.record
         guard record.state == .active || record.state == .lost else { return .absent(record.state) }

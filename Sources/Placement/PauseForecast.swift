@@ -3,8 +3,9 @@ import ClusterState
 
 /// How long jobs will stand still when they move, from how long they did.
 ///
-/// A move that takes all memory along while the job stands still takes longer the more there is; one that leaves memory to be fetched later does
-/// not. What counts is how the newest moves went. The job's own last one comes first, then those of all jobs; before there are any, an assumption holds.
+/// A move that takes all memory along while the job stands still takes longer the more there is; one that leaves memory
+/// to be fetched later does not. What counts is how the newest moves went. The job's own last one comes first, then
+/// those of all jobs; before there are any, an assumption holds.
 struct PauseForecast: Sendable {
     /// A pause, and what it rests on.
     struct Pause: Sendable, Equatable {
@@ -61,7 +62,8 @@ struct PauseForecast: Sendable {
         return Pause(duration: .seconds(full(bytes)), source: by)
     }
 
-    /// Seconds of a full move: what is assumed, corrected by how far that was wrong, for moves of about this size above all.
+    /// Seconds of a full move: what is assumed, corrected by how far that was wrong, for moves of about this size above
+    /// all.
     private func full(_ bytes: Double) -> Double {
         // The assumption counts like half a move of this size, so that one odd measurement does not decide.
         var (sum, weights) = (0.5, 0.5)

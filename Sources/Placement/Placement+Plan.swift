@@ -7,8 +7,8 @@ extension Placement {
 
     /// What the leader has to propose so that every queued job has the node that it should have.
     ///
-    /// Nothing, when nothing has changed. Jobs are taken by deadline, then weight, then age. Call it when jobs or nodes have changed, and once a
-    /// second besides: a job that waits for its next try is placed when that is due.
+    /// Nothing, when nothing has changed. Jobs are taken by deadline, then weight, then age. Call it when jobs or nodes
+    /// have changed, and once a second besides: a job that waits for its next try is placed when that is due.
     ///
     /// - Parameters:
     ///   - state: as of the last applied command; propose only as its leader.
@@ -79,7 +79,8 @@ extension Placement {
             return isSameReason(record.message, reason)
                 ? [] : [.job(.waiting(job: record.id, reason: reason, time: now))]
         }
-        // A node that only hesitates may keep what nobody else can take, and one that knows more of what is in the way says it itself.
+        // A node that only hesitates may keep what nobody else can take, and one that knows more of what is in the way
+        // says it itself.
         guard let place = state.node(node), place.acceptsAssignments else {
             return [.job(.unassign(job: record.id, reason: reason, time: now))]
         }
@@ -95,7 +96,8 @@ extension Placement {
     /// Whether a message of a job says that no node can take its checkpoint, so that it may wait for long.
     package static func isWithoutFitNode(_ message: String) -> Bool { message.hasPrefix(unfitNodesHead) }
 
-    /// What kind of node a job waits for whose checkpoint no node can take; nil when one could that only has no room now.
+    /// What kind of node a job waits for whose checkpoint no node can take; nil when one could that only has no room
+    /// now.
     ///
     /// The job waits however long that takes: only who owns it knows whether what is done is worth less than the time.
     private static func unfitNodes(

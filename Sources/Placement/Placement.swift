@@ -107,7 +107,8 @@ extension Placement {
         return Selection(index: least.index, keepsDeadline: false, possibleCount: possible.count, keepingCount: 0)
     }
 
-    /// The same as having no obstacle, but quick where there is one of the node's own or the job asks for nothing particular.
+    /// The same as having no obstacle, but quick where there is one of the node's own or the job asks for nothing
+    /// particular.
     private static func canTake(_ job: PlacementCandidate, _ index: Int, of nodes: [NodeView]) -> Bool {
         let means = nodes[index].means
         guard means.hasRoom(for: job) else { return false }

@@ -144,7 +144,8 @@ package struct CheckpointWay: Sendable, Equatable {
         platform = entry.platform
     }
 
-    /// How far it is to a node: nothing where the job ran and its files are, more where only the files are, yet more where they must be fetched.
+    /// How far it is to a node: nothing where the job ran and its files are, more where only the files are, yet more
+    /// where they must be fetched.
     ///
     /// Farthest are nodes with an older kernel, which may lack what the job began to use.
     func distance(to node: NodeRecord) -> Double {

@@ -2,8 +2,9 @@ package import ClusterModel
 
 /// Why a machine cannot go on with the memory of a process that ran on another one.
 ///
-/// A program may have found anything that its processor offers, so the other one must offer all of it. An older kernel can be lacking what the
-/// program began to use; mostly it is not, so that keeps only those from it who run well where they are.
+/// A program may have found anything that its processor offers, so the other one must offer all of it. An older kernel
+/// can be lacking what the program began to use; mostly it is not, so that keeps only those from it who run well where
+/// they are.
 package enum PlatformObstacle: Sendable, Equatable {
     /// Another kind of processor.
     case architecture(String, wanted: String)

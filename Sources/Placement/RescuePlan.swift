@@ -2,11 +2,13 @@ package import ClusterModel
 package import ClusterState
 import QoS
 
-/// What the leader does when a node cannot keep its deadlines, or a job with a deadline finds no room: the cheapest way that helps.
+/// What the leader does when a node cannot keep its deadlines, or a job with a deadline finds no room: the cheapest way
+/// that helps.
 ///
-/// Within a node its agent moves vCPUs between jobs all the time, so what is left here costs more: a job goes to another node, with a pause
-/// and the transfer of its memory, or a job without a deadline ends with a checkpoint and waits until there is room again. Ways are
-/// compared by kind, then by the pause. What the plan remembers is only since when there is trouble; a new leader waits that long anew.
+/// Within a node its agent moves vCPUs between jobs all the time, so what is left here costs more: a job goes to
+/// another node, with a pause and the transfer of its memory, or a job without a deadline ends with a checkpoint and
+/// waits until there is room again. Ways are compared by kind, then by the pause. What the plan remembers is only since
+/// when there is trouble; a new leader waits that long anew.
 package struct RescuePlan: Sendable {
     /// One thing to be done.
     package struct Step: Sendable, Equatable {
@@ -27,7 +29,8 @@ package struct RescuePlan: Sendable {
         package init(job: JobID, way: Way, reason: String) { (self.job, self.way, self.reason) = (job, way, reason) }
     }
 
-    /// How long there must be trouble before something is done; default 5 s, since a forecast may be wrong for a moment.
+    /// How long there must be trouble before something is done; default 5 s, since a forecast may be wrong for a
+    /// moment.
     package var patience: Duration
     /// How long a job has run at least before it is disturbed; default 60 s, so that none is sent to and fro.
     package var stay: Duration
@@ -101,7 +104,8 @@ package struct RescuePlan: Sendable {
     ///   - state: as of the last applied command.
     ///   - suspects: nodes to which nothing goes now, and from which nothing is asked.
     ///   - now: the present moment.
-    /// - Returns: at most one way for each node or waiting job in trouble; nothing while an earlier one is being carried out there.
+    /// - Returns: at most one way for each node or waiting job in trouble; nothing while an earlier one is being
+    ///   carried out there.
     package mutating func steps(_ state: ClusterState, suspects: Set<NodeID> = [], now: Timestamp) -> [Step] {
         forecast = nil
         var situation = Situation(
@@ -175,7 +179,8 @@ package struct RescuePlan: Sendable {
         }
     }
 
-    /// CPU seconds of deadlines for which a node has no room; what is out of reach even alone counts for nothing, since no move of others helps it.
+    /// CPU seconds of deadlines for which a node has no room; what is out of reach even alone counts for nothing, since
+    /// no move of others helps it.
     private static func excess(_ jobs: [PlacementCandidate], on view: NodeView) -> Double {
         let capacity = view.record.vcpus.rawValue
         let free = capacity - jobs.reduce(0) { $0 + ($1.pinned?.rawValue ?? 0) }
@@ -190,7 +195,8 @@ package struct RescuePlan: Sendable {
 
     // MARK: A node with too many deadlines
 
-    /// The best move of one of its jobs to a node that keeps its deadline, pause included; nil when none makes it better.
+    /// The best move of one of its jobs to a node that keeps its deadline, pause included; nil when none makes it
+    /// better.
     private func relief(of index: Int, excess: Double, _ situation: Situation) -> Option? {
         let scene = situation.scenes[index]
         var best: Option?
@@ -223,7 +229,8 @@ package struct RescuePlan: Sendable {
         return best
     }
 
-    /// The node that would be chosen for a job if it were not where it is, provided that its deadline and those there are kept.
+    /// The node that would be chosen for a job if it were not where it is, provided that its deadline and those there
+    /// are kept.
     ///
     /// None that has declined the job, or takes part in as many moves as it may.
     private func target(

@@ -3,7 +3,8 @@ package import ClusterState
 
 /// Which checkpoints a node lets go when all that it keeps takes more than it should.
 ///
-/// The oldest go first, of whichever job; what some job needs stays, however full the node is: then it declines copies of others instead.
+/// The oldest go first, of whichever job; what some job needs stays, however full the node is: then it declines copies
+/// of others instead.
 package struct SpacePlan: Sendable {
     /// Share of the bound from which on checkpoints go.
     package var beginning = 0.9

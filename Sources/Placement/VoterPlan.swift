@@ -26,7 +26,8 @@ package struct VoterMember: Sendable, Equatable {
     package var standing: Standing
     /// Whether its log is close enough to the leader's that its vote would count at once.
     package var isCaughtUp: Bool
-    /// Whether one that left or is shut out still answers: until its vote is taken away, that vote is needed and counts.
+    /// Whether one that left or is shut out still answers: until its vote is taken away, that vote is needed and
+    /// counts.
     package var isAnswering: Bool
     /// Whether its node takes a vote at all.
     package var mayVote: Bool
@@ -75,10 +76,11 @@ package struct VoterAdvice: Sendable, Equatable {
 
 /// Decides who votes: as many as the cluster can use, spread over sites, gateways first, and never because of a flap.
 ///
-/// One step at a time, asked anew after each: what is advised depends only on what is there now, so a new leader goes on where the old one
-/// stopped. No step leaves fewer live voters than a quorum of the voters that there are after it. An odd number of voters becomes the next odd
-/// number in one change: of two voters either one's loss would stop the cluster, and four can spare no more than three. Only the loss of a voter, or an
-/// exchange, makes the number even for a while.
+/// One step at a time, asked anew after each: what is advised depends only on what is there now, so a new leader goes
+/// on where the old one stopped. No step leaves fewer live voters than a quorum of the voters that there are after it.
+/// An odd number of voters becomes the next odd number in one change: of two voters either one's loss would stop the
+/// cluster, and four can spare no more than three. Only the loss of a voter, or an exchange, makes the number even for
+/// a while.
 package struct VoterPlan: Sendable, Equatable {
     /// A member is counted on when it has answered for so long without a break.
     package var settle: Duration
@@ -92,8 +94,9 @@ package struct VoterPlan: Sendable, Equatable {
 
     /// How many of so many members that can be counted on should vote: 1, 3 or 5.
     ///
-    /// Never an even number: of two voters both must answer, so the second adds a machine that can stop the cluster and none that can be
-    /// spared; four can spare one, as three can. Five can spare two; more only make every write wait for more disks.
+    /// Never an even number: of two voters both must answer, so the second adds a machine that can stop the cluster and
+    /// none that can be spared; four can spare one, as three can. Five can spare two; more only make every write wait
+    /// for more disks.
     package static func wantedCount(ofStable count: Int) -> Int { count >= 5 ? 5 : count >= 3 ? 3 : 1 }
 
     /// The least count of voters that can decide.
@@ -137,8 +140,8 @@ package struct VoterPlan: Sendable, Equatable {
         }
     }
 
-    /// The members that should vote: the leader, then each in turn from the site with the fewest so far; there gateways, then those that
-    /// vote already.
+    /// The members that should vote: the leader, then each in turn from the site with the fewest so far; there
+    /// gateways, then those that vote already.
     private func target(_ members: [VoterMember], leader: UInt64) -> Set<UInt64> {
         var open = members.filter { isStable($0, leader) && ($0.mayVote || $0.member == leader) }
         var chosen: Set<UInt64> = []
@@ -179,7 +182,8 @@ package struct VoterPlan: Sendable, Equatable {
         }
     }
 
-    /// A voter that is silent for good loses its vote before another gets one: it adds to the quorum and not to the votes.
+    /// A voter that is silent for good loses its vote before another gets one: it adds to the quorum and not to the
+    /// votes.
     private func replacement(_ voters: [VoterMember], _ leader: UInt64) -> VoterAdvice? {
         let dead = voters.first {
             !isStable($0, leader) && (!isLive($0, leader) || $0.standing == .shutOut) && $0.member != leader
@@ -201,7 +205,8 @@ package struct VoterPlan: Sendable, Equatable {
             target.contains($0.member) && !$0.isVoter && $0.standing.isLive && $0.isCaughtUp
         }
         let isGrowing = voters.count < target.count
-        // From an odd number to the next, or from an even one to the odd one above; one more for a while where one takes another's place.
+        // From an odd number to the next, or from an even one to the odd one above; one more for a while where one
+        // takes another's place.
         let count = isGrowing && !voters.count.isMultiple(of: 2) ? 2 : 1
         guard waiting.count >= count else { return nil }
         let chosen = waiting.prefix(count)
@@ -221,8 +226,8 @@ package struct VoterPlan: Sendable, Equatable {
     /// Takes the vote of one that is not wanted, once another has its place and all answer.
     private func demotion(_ members: [VoterMember], _ target: Set<UInt64>, _ leader: UInt64) -> VoterAdvice? {
         let voters = members.filter(\.isVoter)
-        // Who answers may be counted on soon. A leader that has just begun counts on no learner yet, which is no reason to leave all to
-        // one disk until it does.
+        // Who answers may be counted on soon. A leader that has just begun counts on no learner yet, which is no reason
+        // to leave all to one disk until it does.
         let hopeful = members.count {
             (isStable($0, leader) || isLive($0, leader)) && ($0.mayVote || $0.member == leader)
         }

@@ -5,7 +5,8 @@ import ClusterState
 extension Placement {
     /// Why no node can take a job.
     ///
-    /// Where nothing but room is missing, the node that comes closest is named with what it has; else the nodes are counted by reason.
+    /// Where nothing but room is missing, the node that comes closest is named with what it has; else the nodes are
+    /// counted by reason.
     static func obstacles(to job: PlacementCandidate, among nodes: [NodeView]) -> String {
         guard !nodes.isEmpty else { return "Waits for a node: the cluster has none yet." }
         var found = nodes.compactMap { node in Obstacle.first(to: job, on: node).map { (node: node.record.node, $0) } }
@@ -33,7 +34,8 @@ extension Placement {
             + stranger(to: job, among: nodes)
     }
 
-    /// Says of the first node that the job names and that is not there which one was probably meant; empty when all are.
+    /// Says of the first node that the job names and that is not there which one was probably meant; empty when all
+    /// are.
     private static func stranger(to job: PlacementCandidate, among nodes: [NodeView]) -> String {
         let known = nodes.map(\.record.node.rawValue)
         guard let name = job.specification.constraints.nodes.first(where: { !known.contains($0.rawValue) }) else {
@@ -56,7 +58,8 @@ extension Placement {
         return counts.map { "\($0.count) \($0.obstacle.summary)" }.joined(separator: ", ")
     }
 
-    /// What several nodes lack, which of them lacks the least, and whether none of them has so much at all; nil when that is not one thing.
+    /// What several nodes lack, which of them lacks the least, and whether none of them has so much at all; nil when
+    /// that is not one thing.
     private static func shortage(
         _ lacking: [(node: NodeID, obstacle: Obstacle)],
         isAll: Bool
@@ -111,8 +114,8 @@ extension Placement {
 
     /// Whether two messages give the same reason to wait, whatever their numbers.
     ///
-    /// What is free changes with every job that ends, and a node may say in other words what the leader says: a job's story tells neither
-    /// again.
+    /// What is free changes with every job that ends, and a node may say in other words what the leader says: a job's
+    /// story tells neither again.
     package static func isSameReason(_ one: String, _ other: String) -> Bool {
         one == other || outline(one) == outline(other)
     }

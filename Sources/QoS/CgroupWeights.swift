@@ -2,9 +2,9 @@ package import ClusterModel
 
 /// Allocations as cgroup weights: how a guarantee under contention is carried out without taking idle cycles away.
 ///
-/// Sibling cgroups share CPU in proportion to their weights while they compete. The whole node stands for the largest weight, so a job's
-/// weight follows from its own allocation alone (nobody else's must be written when it changes), and the scale is used in full:
-/// steps of 0.0002 vCPUs on two vCPUs in version 2, finer in version 1.
+/// Sibling cgroups share CPU in proportion to their weights while they compete. The whole node stands for the largest
+/// weight, so a job's weight follows from its own allocation alone (nobody else's must be written when it changes), and
+/// the scale is used in full: steps of 0.0002 vCPUs on two vCPUs in version 2, finer in version 1.
 package enum CgroupWeights {
     /// `cpu.shares` of version 1.
     package static let sharesRange = 2...262_144

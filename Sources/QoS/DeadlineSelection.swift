@@ -7,9 +7,10 @@ enum DeadlineSelection {
     ///
     /// `demands` are sorted by deadline. Demands that do not fit alone are never kept.
     ///
-    /// The problem is NP-hard in general (it contains knapsack). Small sets are searched exactly. Larger ones go by Moore and Hodgson's rule
-    /// (Management Science 15 (1968)), which is optimal for equal weights on one processor: take demands in the order of their
-    /// deadlines and, whenever they do not fit, give up the one with the least weight per CPU second; then try the given up ones again.
+    /// The problem is NP-hard in general (it contains knapsack). Small sets are searched exactly. Larger ones go by
+    /// Moore and Hodgson's rule (Management Science 15 (1968)), which is optimal for equal weights on one processor:
+    /// take demands in the order of their deadlines and, whenever they do not fit, give up the one with the least
+    /// weight per CPU second; then try the given up ones again.
     static func keep(_ demands: [FluidDemand], weights: [Double], capacity: Double) -> [Bool] {
         func fits(_ chosen: [Bool]) -> Bool {
             FluidSchedule.latest(demands.indices.filter { chosen[$0] }.map { demands[$0] }, capacity: capacity)

@@ -27,12 +27,12 @@ package enum FluidSchedule {
 
     /// Whether all demands fit, and the least that each must be given now.
     ///
-    /// Exact, in O(n^2 log n). Demands are sorted by deadline. Between two deadlines the jobs that are still due differ only in how long they
-    /// would need at full width, `work / limit`, so, going backwards in time, each interval takes as much work as it can hold and levels
-    /// those lengths from the top: what is left for the earlier intervals is then the least possible, in sum and in its longest part
-    /// (the fluid form of Horvath, Lam and Sethi's level algorithm, J. ACM 24 (1977), run backwards). What remains before the first
-    /// interval has no room. For demands without parallel limits this is the test of processor demand: the work due by `d` is at most
-    /// `capacity * d`.
+    /// Exact, in O(n^2 log n). Demands are sorted by deadline. Between two deadlines the jobs that are still due differ
+    /// only in how long they would need at full width, `work / limit`, so, going backwards in time, each interval takes
+    /// as much work as it can hold and levels those lengths from the top: what is left for the earlier intervals is
+    /// then the least possible, in sum and in its longest part (the fluid form of Horvath, Lam and Sethi's level
+    /// algorithm, J. ACM 24 (1977), run backwards). What remains before the first interval has no room. For demands
+    /// without parallel limits this is the test of processor demand: the work due by `d` is at most `capacity * d`.
     package static func latest(_ demands: [FluidDemand], capacity: Double) -> Latest {
         let count = demands.count
         var levels = demands.map { max(0, $0.work) / $0.limit }
@@ -94,9 +94,11 @@ package enum FluidSchedule {
         return 0
     }
 
-    /// Divides an amount by weight among jobs with limits; nobody gets more than his limit, and what one cannot take goes to the others.
+    /// Divides an amount by weight among jobs with limits; nobody gets more than his limit, and what one cannot take
+    /// goes to the others.
     ///
-    /// This is what a kernel's fair scheduler does with cgroup weights, in the long run. Entries with zero weight get nothing.
+    /// This is what a kernel's fair scheduler does with cgroup weights, in the long run. Entries with zero weight get
+    /// nothing.
     package static func share(_ amount: Double, weights: [Double], limits: [Double]) -> [Double] {
         var shares = [Double](repeating: 0, count: weights.count)
         var isOpen = weights.indices.map { weights[$0] > 0 && limits[$0] > 0 }
@@ -122,7 +124,8 @@ package enum FluidSchedule {
 
     /// Rates in the order of the demands: first what each must have, then the rest to the earliest deadline.
     ///
-    /// `demands` are sorted by deadline; `limits` may be below the demands' own, for jobs that cannot use more at the moment.
+    /// `demands` are sorted by deadline; `limits` may be below the demands' own, for jobs that cannot use more at the
+    /// moment.
     static func rates(_ demands: [FluidDemand], floors: [Double], limits: [Double], capacity: Double) -> [Double] {
         var rates = [Double](repeating: 0, count: demands.count)
         let wanted = demands.indices.map { min(floors[$0], limits[$0]) }
@@ -143,7 +146,8 @@ package enum FluidSchedule {
 
     /// When each demand ends, in seconds from now, if nothing else comes: the policy run forward on expected work.
     ///
-    /// `demands` are sorted by deadline; those in `last` run only on what the others leave. A demand that never ends within a year is `infinity`.
+    /// `demands` are sorted by deadline; those in `last` run only on what the others leave. A demand that never ends
+    /// within a year is `infinity`.
     static func ends(_ demands: [FluidDemand], last: [Bool], capacity: Double) -> [Double] {
         var ends = [Double](repeating: .infinity, count: demands.count)
         var remaining = demands.map(\.work)

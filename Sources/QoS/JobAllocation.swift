@@ -15,7 +15,8 @@ package struct JobAllocation: Sendable, Codable, Equatable {
     package var predictedEnd: Timestamp?
     /// `deadline - predictedEnd`: negative when late.
     package var slack: Duration?
-    /// Allocation that reaches the deadline when nothing else changes; nil for best effort and for a deadline that has passed.
+    /// Allocation that reaches the deadline when nothing else changes; nil for best effort and for a deadline that has
+    /// passed.
     package var required: VCPUCount?
     /// What the job's own iterations have taught; nil for other kinds of job.
     package var speed: SpeedModel?
@@ -56,6 +57,7 @@ package struct Admission: Sendable, Codable, Equatable {
     package var deadline: Timestamp?
     /// Mean vCPUs from now to the deadline that the declared work needs; zero for best effort.
     package var required: VCPUCount
-    /// Mean vCPUs from now to the deadline that the promises already made leave for this job; for best effort, what they leave now.
+    /// Mean vCPUs from now to the deadline that the promises already made leave for this job; for best effort, what
+    /// they leave now.
     package var available: VCPUCount
 }

@@ -33,9 +33,11 @@ package struct JobView: Sendable, Codable, Equatable {
     package var iterationConsumed: Duration
     /// vCPUs in use since the sample before; nil before the second sample.
     package var recentUsage: VCPUCount?
-    /// vCPUs that it can use over the long run, as an earlier controller has learned, ``QoSController/width(of:)``; nil when none has.
+    /// vCPUs that it can use over the long run, as an earlier controller has learned, ``QoSController/width(of:)``; nil
+    /// when none has.
     package var width: VCPUCount?
-    /// Share of the last seconds in which a task of the job waited for CPU (PSI `some`), 0...1; nil where the kernel does not tell.
+    /// Share of the last seconds in which a task of the job waited for CPU (PSI `some`), 0...1; nil where the kernel
+    /// does not tell.
     package var cpuPressure: Double?
     /// What the job is guaranteed now; nil before the first decision.
     package var allocation: VCPUCount?
@@ -78,7 +80,8 @@ package struct MeasuredIteration: Sendable, Codable, Equatable {
     /// Mean of the vCPUs that it could have run on, at most its parallelism.
     ///
     /// Each second the larger of its allocation and of its
-    /// usage plus what the node left idle. Usage alone would hide the part of an iteration that cannot use more than one vCPU.
+    /// usage plus what the node left idle. Usage alone would hide the part of an iteration that cannot use more than
+    /// one vCPU.
     package var vcpus: VCPUCount
     /// CPU time that it consumed.
     package var consumed: Duration

@@ -21,7 +21,8 @@ package struct QoSConfiguration: Sendable, Codable, Equatable {
 
     /// How wrong declared work may be: 0.5 means that 100 CPU seconds may turn out to be anything from 50 to 150.
     package var workUncertainty = 0.5
-    /// Once a job has consumed more than was thought possible, this fraction of its declared work is assumed to remain, again and again.
+    /// Once a job has consumed more than was thought possible, this fraction of its declared work is assumed to remain,
+    /// again and again.
     package var overrunReserve = 0.1
     /// Deadlines are aimed at this much early: one sample, one decision, and one scheduling delay fit into it.
     package var deadlineGuard: Duration = .seconds(2)
@@ -47,8 +48,9 @@ package struct QoSConfiguration: Sendable, Codable, Equatable {
     package var keepQuantile = 0.1
     /// A job shares spare CPU with best-effort jobs while it is ahead by this factor.
     ///
-    /// Ahead means: it has this many times `1 + maxOverprogress` the time that it needs in the worst case. Infinity means that deadlines
-    /// always come first. Simulated mixes miss 0.1 % more deadlines at 3 than at infinity, 0.4 % at 1.
+    /// Ahead means: it has this many times `1 + maxOverprogress` the time that it needs in the worst case. Infinity
+    /// means that deadlines always come first. Simulated mixes miss 0.1 % more deadlines at 3 than at infinity, 0.4 %
+    /// at 1.
     package var aheadFactor = 3.0
 
     /// The defaults.

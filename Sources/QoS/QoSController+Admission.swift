@@ -3,7 +3,8 @@ package import ClusterModel
 extension QoSController {
     /// Whether a job's deadline can be kept beside those already promised, on the declared work.
     ///
-    /// The answer is a forecast, not a contract: declared work may be wrong. An `infeasible` job is not refused here; whoever asks decides.
+    /// The answer is a forecast, not a contract: declared work may be wrong. An `infeasible` job is not refused here;
+    /// whoever asks decides.
     ///
     /// - Parameters:
     ///   - candidate: the job as it would be submitted.

@@ -1,10 +1,11 @@
 package import ClusterModel
 
 extension QoSController {
-    /// The work that a job has still to do and by when, as admission counts it: its mean, on the declared work and what was measured.
+    /// The work that a job has still to do and by when, as admission counts it: its mean, on the declared work and what
+    /// was measured.
     ///
-    /// For choosing among many nodes, where a whole `admit` per node would cost too much. On a node with fewer vCPUs than `capacity` the
-    /// demand's limit is the node's capacity at most.
+    /// For choosing among many nodes, where a whole `admit` per node would cost too much. On a node with fewer vCPUs
+    /// than `capacity` the demand's limit is the node's capacity at most.
     ///
     /// - Parameters:
     ///   - job: the job as it stands.

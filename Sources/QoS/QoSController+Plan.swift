@@ -11,8 +11,8 @@ extension QoSController {
 
     /// Sets the allocations of the jobs that follow the deadline policy.
     ///
-    /// 1. Find the largest quantile of remaining work at which all deadlines fit together: the reserve against work that was declared
-    ///    too small is then the same for everybody, and as large as the node can afford.
+    /// 1. Find the largest quantile of remaining work at which all deadlines fit together: the reserve against work
+    ///    that was declared too small is then the same for everybody, and as large as the node can afford.
     /// 2. Give everybody what the latest schedule of that work says he must have now.
     /// 3. Give the rest to the earliest deadline; then to deadlines that are lost; then to best-effort jobs by weight.
     mutating func plan(_ indices: [Int], free: Double, _ situation: Situation, _ outcomes: inout [Outcome]) {
@@ -140,8 +140,8 @@ extension QoSController {
 
     /// Whether a job has so much more time than it needs that it can let best-effort jobs have some of what is spare.
     ///
-    /// Measured in time, so that it means the same for every kind of job: the time that is left over the time that the worst case takes at
-    /// full width. Unexpected arrivals are what makes sharing dear, so the bound is far above 1.
+    /// Measured in time, so that it means the same for every kind of job: the time that is left over the time that the
+    /// worst case takes at full width. Unexpected arrivals are what makes sharing dear, so the bound is far above 1.
     private func isAhead(_ job: JobView, _ work: RemainingWork, wasAhead: Bool) -> Bool {
         let ratio = work.left * work.limit(1) / work.work(1)
         let bound = configuration.aheadFactor * (1 + job.maxOverprogress)
@@ -162,7 +162,8 @@ extension QoSController {
         return low
     }
 
-    /// Gives up deadlines when not all can be kept, as few as possible by weight, and takes them back when there is room again.
+    /// Gives up deadlines when not all can be kept, as few as possible by weight, and takes them back when there is
+    /// room again.
     private mutating func select(_ candidates: inout [Candidate], capacity: Double, _ situation: Situation) {
         let jobs = situation.jobs
         func fits(_ chosen: [Candidate], _ quantile: Double) -> Bool {
@@ -200,7 +201,8 @@ extension QoSController {
         } else {
             let kept = DeadlineSelection.keep(
                 candidates.map { $0.work.demand(configuration.keepQuantile) },
-                // A deadline that was given up needs a little more to be taken back, so that two jobs do not change places for ever.
+                // A deadline that was given up needs a little more to be taken back, so that two jobs do not change
+                // places for ever.
                 weights: candidates.map { jobs[$0.index].weight * ($0.isKept ? 1.05 : 1) },
                 capacity: capacity
             )

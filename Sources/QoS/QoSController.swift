@@ -2,9 +2,10 @@ package import ClusterModel
 
 /// Decides what each job of one node is guaranteed, so that as many deadlines as possible are kept.
 ///
-/// Values in, values out: `decide` is called once a second with everything that is known, `admit` once per submission. What the controller
-/// remembers between calls only makes it calmer (what was told, how a job answered to its allocation); losing it costs a few seconds, but for
-/// what a job can use over the long run, which takes minutes to learn: ``JobView/width`` brings it along.
+/// Values in, values out: `decide` is called once a second with everything that is known, `admit` once per submission.
+/// What the controller remembers between calls only makes it calmer (what was told, how a job answered to its
+/// allocation); losing it costs a few seconds, but for what a job can use over the long run, which takes minutes to
+/// learn: ``JobView/width`` brings it along.
 package struct QoSController: Sendable, Codable, Equatable {
     package var configuration: QoSConfiguration
     var memories: [JobID: Memory] = [:]
@@ -77,8 +78,8 @@ package struct QoSController: Sendable, Codable, Equatable {
     ///   - capacity: vCPUs of the node that jobs may use; greater than 0.
     ///   - outside: vCPUs that programs take which are no jobs.
     ///   - now: the present moment; never before that of the call before.
-    /// - Returns: one allocation per job. Those of running jobs add up to the capacity whenever jobs could use it all (jobs under the
-    ///   `paper` policy and pinned jobs get what their rules say, whatever the sum).
+    /// - Returns: one allocation per job. Those of running jobs add up to the capacity whenever jobs could use it all
+    ///   (jobs under the `paper` policy and pinned jobs get what their rules say, whatever the sum).
     package mutating func decide(
         jobs: [JobView],
         capacity: VCPUCount,
@@ -177,9 +178,9 @@ package struct QoSController: Sendable, Codable, Equatable {
 
     /// Learns from what a job made of its allocation.
     ///
-    /// Weights guarantee only approximately. A job that gets less than its allocation although its tasks wait for CPU is given more
-    /// until the intended arrives. A job that does not want what it has (it waits for a disk, or runs one thread) is believed, and the
-    /// others get it; it is believed again as soon as it uses what it has.
+    /// Weights guarantee only approximately. A job that gets less than its allocation although its tasks wait for CPU
+    /// is given more until the intended arrives. A job that does not want what it has (it waits for a disk, or runs one
+    /// thread) is believed, and the others get it; it is believed again as soon as it uses what it has.
     private mutating func observe(_ job: JobView, _ situation: Situation, isSaturated: Bool) {
         let limit = job.limit(capacity: situation.capacity)
         var memory =
@@ -222,7 +223,8 @@ package struct QoSController: Sendable, Codable, Equatable {
         func fallen(_ width: Double, halfLife: Double) -> Double {
             max(0.05, min(width, max(1.1 * usage, width * (1 - 0.69 / halfLife))))
         }
-        // A job that begins with reading its input is not to be given up for that, so what decides about it learns slowly.
+        // A job that begins with reading its input is not to be given up for that, so what decides about it learns
+        // slowly.
         let halfLife = 46.0
         if case .cpuTime(_, let frame) = job.objective {
             memory.pace = fallen(memory.pace ?? memory.width, halfLife: min(halfLife, max(3, frame.inSeconds / 10)))

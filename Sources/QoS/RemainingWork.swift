@@ -2,10 +2,11 @@ import ClusterModel
 
 /// What is believed about the work that a job with a deadline still has before it.
 ///
-/// Declared work is a guess. A batch job that was declared with `D` CPU seconds may need anything from `(1 - u) D` to `(1 + u) D`; having
-/// consumed `x` without ending, it needs more than `x`. Quantile `q` of what remains is therefore taken between `max(x, (1 - u) D)` and
-/// `(1 + u) D`, and a job that outruns even that is assumed to need a little more, again and again. Iterative jobs count iterations, so
-/// their doubt is that of the speed model and shrinks with each iteration.
+/// Declared work is a guess. A batch job that was declared with `D` CPU seconds may need anything from `(1 - u) D` to
+/// `(1 + u) D`; having consumed `x` without ending, it needs more than `x`. Quantile `q` of what remains is therefore
+/// taken between `max(x, (1 - u) D)` and `(1 + u) D`, and a job that outruns even that is assumed to need a little
+/// more, again and again. Iterative jobs count iterations, so their doubt is that of the speed model and shrinks with
+/// each iteration.
 struct RemainingWork {
     /// CPU seconds at quantile 0.
     let least: Double
@@ -105,8 +106,8 @@ struct RemainingWork {
 
     /// Mean vCPUs at full width: for an iterative job below its width, because of starts and of what cannot be divided.
     ///
-    /// The start overhead is declared as an upper bound, so at quantile 0 half of it is thought to be enough; what cannot be divided is as
-    /// doubtful as the whole model.
+    /// The start overhead is declared as an upper bound, so at quantile 0 half of it is thought to be enough; what
+    /// cannot be divided is as doubtful as the whole model.
     func limit(_ quantile: Double) -> Double {
         guard let iterations, let speed, iterations.count > 0 else { return width }
         let work = work(quantile)
@@ -117,7 +118,8 @@ struct RemainingWork {
 
     /// The allocation with which a job comes to a mean rate of CPU use.
     ///
-    /// For a batch job the two are the same. An iterative job uses little while it starts, so while it computes it needs more than its mean.
+    /// For a batch job the two are the same. An iterative job uses little while it starts, so while it computes it
+    /// needs more than its mean.
     func allocation(forRate rate: Double) -> Double {
         guard let iterations, let speed, rate > 0 else { return rate }
         guard iterations.count > 0, rate < limit(0.5) else { return width }
@@ -128,6 +130,7 @@ struct RemainingWork {
         return min(width, needed)
     }
 
-    /// Mean allocation from now to the deadline with which the expected work is just done; nil once the deadline has passed.
+    /// Mean allocation from now to the deadline with which the expected work is just done; nil once the deadline has
+    /// passed.
     var required: Double? { left > 0 ? allocation(forRate: min(limit(0.5), work(0.5) / due)) : nil }
 }

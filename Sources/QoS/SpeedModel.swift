@@ -2,8 +2,9 @@ import ClusterModel
 
 /// How long one iteration takes on `c` vCPUs: `t(c) = fixed + divisible / c`, learned from the job's own iterations.
 ///
-/// `fixed` is what more vCPUs do not shorten, `divisible` what they share (Amdahl's law with measured constants). The CPU time of an
-/// iteration bounds it from below: `t(c) >= cpu / c`, which matters under one vCPU, where the part that cannot be divided slows down too.
+/// `fixed` is what more vCPUs do not shorten, `divisible` what they share (Amdahl's law with measured constants). The
+/// CPU time of an iteration bounds it from below: `t(c) >= cpu / c`, which matters under one vCPU, where the part that
+/// cannot be divided slows down too.
 package struct SpeedModel: Sendable, Codable, Equatable {
     /// Seconds.
     package var fixed: Double
@@ -19,8 +20,8 @@ package struct SpeedModel: Sendable, Codable, Equatable {
     /// Seconds of one iteration on so many vCPUs; `vcpus` is greater than 0.
     package func seconds(on vcpus: Double) -> Double { max(fixed + divisible / vcpus, cpu / vcpus) }
 
-    /// Part of a declared iteration that is taken as not divisible until measurements tell: the six published LINPACK applications
-    /// have 0.39 to 0.51, programs that the user calls parallel tend to less.
+    /// Part of a declared iteration that is taken as not divisible until measurements tell: the six published LINPACK
+    /// applications have 0.39 to 0.51, programs that the user calls parallel tend to less.
     static let assumedFixedFraction = 0.3
 
     /// The user's guess: `expected` on one vCPU.
@@ -35,9 +36,10 @@ package struct SpeedModel: Sendable, Codable, Equatable {
 
     /// Learns from measured iterations, starting from the user's guess.
     ///
-    /// Weighted least squares of `t` over `1 / c`; the newest iteration weighs 1, each older one 0.9 of the next. The guess, scaled to
-    /// the measured level, takes part with a small weight: with one measurement, or many at the same `c`, it decides how the time divides;
-    /// with measurements at two levels it hardly counts. Outliers lose weight (Huber's rule, eight rounds).
+    /// Weighted least squares of `t` over `1 / c`; the newest iteration weighs 1, each older one 0.9 of the next. The
+    /// guess, scaled to the measured level, takes part with a small weight: with one measurement, or many at the same
+    /// `c`, it decides how the time divides; with measurements at two levels it hardly counts. Outliers lose weight
+    /// (Huber's rule, eight rounds).
     package init(declared expected: Duration, uncertainty: Double, measured: [MeasuredIteration]) {
         self.init(declared: expected, uncertainty: uncertainty)
         let points = measured.suffix(32).enumerated().compactMap { offset, one -> Point? in

@@ -2,8 +2,8 @@ internal import ClusterModel
 
 /// Who votes and who only listens (thesis, chapter 4).
 ///
-/// All lists are sorted and without repetition, and no member stands in two of them, except that an outgoing voter may be an
-/// incoming one as well, or one of `nextLearners`.
+/// All lists are sorted and without repetition, and no member stands in two of them, except that an outgoing voter may
+/// be an incoming one as well, or one of `nextLearners`.
 package struct Membership: Sendable, Equatable {
     /// Voters; while joint, the incoming ones, C-new.
     package internal(set) var voters: [RaftMemberID]

@@ -2,7 +2,8 @@ package import ClusterModel
 
 /// One message between two members.
 ///
-/// `proto/raft.md` holds the layout. Where a message travels is the shell's concern; it may be lost, delayed, repeated or overtaken.
+/// `proto/raft.md` holds the layout. Where a message travels is the shell's concern; it may be lost, delayed, repeated
+/// or overtaken.
 package struct Message: Sendable, Equatable {
     package var from: RaftMemberID
     package var to: RaftMemberID
@@ -60,7 +61,8 @@ package struct Append: Sendable, Equatable {
     package var previousIndex: LogIndex
     package var previousTerm: Term
     package var commit: LogIndex
-    /// The newest round of heartbeats when this was sent; the answer proves that the leader was one after that round began.
+    /// The newest round of heartbeats when this was sent; the answer proves that the leader was one after that round
+    /// began.
     package var round: UInt64
     /// They follow each other without a gap, from `previousIndex + 1`.
     package var entries: [Entry]
@@ -70,7 +72,8 @@ package struct Append: Sendable, Equatable {
 package enum AppendOutcome: Sendable, Equatable {
     /// The follower's log is the leader's up to this entry, on disk.
     case matches(LogIndex)
-    /// The entry before the first is not there; the logs may agree at the hint, the follower's last entry whose term is not newer.
+    /// The entry before the first is not there; the logs may agree at the hint, the follower's last entry whose term is
+    /// not newer.
     case rejected(previousIndex: LogIndex, hintIndex: LogIndex, hintTerm: Term)
 }
 
@@ -83,6 +86,7 @@ package struct SnapshotChunk: Sendable, Equatable {
     package var offset: UInt64
     /// The bytes from there on, at most a chunk's bound; empty only for an empty snapshot.
     package var bytes: [UInt8]
-    /// The leader's heartbeat round in which it was sent; the answer returns it, which proves to the leader that it still leads.
+    /// The leader's heartbeat round in which it was sent; the answer returns it, which proves to the leader that it
+    /// still leads.
     package var round: UInt64
 }

@@ -1,4 +1,5 @@
-/// Mistakes that people have made in Raft, to be planted one by one by tests, which prove that the simulator finds each.
+/// Mistakes that people have made in Raft, to be planted one by one by tests, which prove that the simulator finds
+/// each.
 ///
 /// Not visible outside this module and its tests; a node has none unless a test sets them.
 struct PlantedBugs: OptionSet, Sendable {

@@ -28,7 +28,8 @@ struct Progress: Sendable {
     let id: RaftMemberID
     /// Whether its vote counts in the membership in force.
     var isVoter: Bool
-    /// Since when it counts for the quorum that the leader must hear from: one that has just been given a vote is given time to answer.
+    /// Since when it counts for the quorum that the leader must hear from: one that has just been given a vote is given
+    /// time to answer.
     var countsSince: ContinuousClock.Instant
     /// The last entry that is known to be the leader's and on disk, "matchIndex".
     var match: LogIndex = 0
@@ -47,7 +48,8 @@ struct Progress: Sendable {
     var roundStart: ContinuousClock.Instant?
     /// When it was last heard of.
     var contact: ContinuousClock.Instant
-    /// The newest round of heartbeats when it was last told something else than that the leader lives, and when that was.
+    /// The newest round of heartbeats when it was last told something else than that the leader lives, and when that
+    /// was.
     private(set) var newsRound: UInt64 = 0
     private(set) var newsAt: ContinuousClock.Instant
     /// An empty append is due, whose rejection shows that one before it was lost.

@@ -25,7 +25,8 @@ package enum Quorum {
         return sorted[(voters.count - 1) / 2]
     }
 
-    /// Whether a majority said yes, can still say yes, or cannot any more; `vote` is nil for a voter that has not answered.
+    /// Whether a majority said yes, can still say yes, or cannot any more; `vote` is nil for a voter that has not
+    /// answered.
     package static func result(of voters: [RaftMemberID], _ vote: (RaftMemberID) -> Bool?) -> VoteResult {
         guard !voters.isEmpty else { return .won }
         let needed = voters.count / 2 + 1
@@ -37,7 +38,8 @@ package enum Quorum {
 }
 
 extension Membership {
-    /// The largest value that a quorum has reached: in a joint membership a majority of both sets (thesis, section 4.3).
+    /// The largest value that a quorum has reached: in a joint membership a majority of both sets (thesis, section
+    /// 4.3).
     ///
     /// - Returns: nil when there are no voters.
     package func agreed<Value: Comparable>(_ value: (RaftMemberID) -> Value) -> Value? {

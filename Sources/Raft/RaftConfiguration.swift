@@ -6,20 +6,24 @@ package struct RaftConfiguration: Sendable, Equatable {
     package var heartbeatInterval: Duration = .milliseconds(50)
     /// How often a learner hears from the leader when it has everything and knows what is committed.
     ///
-    /// Entries and what is committed are told at once, and a learner that lacks something, or has not shown that it has it, hears from the
-    /// leader as often as a voter. At least `heartbeatInterval`, of which it is a multiple (rounded down), and at most four times
-    /// `electionTimeout`, so that those who look at the group see soon that a learner is gone.
+    /// Entries and what is committed are told at once, and a learner that lacks something, or has not shown that it has
+    /// it, hears from the leader as often as a voter. At least `heartbeatInterval`, of which it is a multiple (rounded
+    /// down), and at most four times `electionTimeout`, so that those who look at the group see soon that a learner is
+    /// gone.
     package var learnerHeartbeatInterval: Duration = .milliseconds(500)
-    /// After so long without a leader, at least, an election begins; each wait is drawn from this to twice this (Raft, section 5.2).
+    /// After so long without a leader, at least, an election begins; each wait is drawn from this to twice this (Raft,
+    /// section 5.2).
     ///
-    /// Also: for so long after it heard from a leader a member helps nobody else to become one, and after so long without
-    /// a quorum a leader steps down (thesis, sections 4.2.3 and 6.2). Ten round trips or more, and longer than a usual stall of a disk.
+    /// Also: for so long after it heard from a leader a member helps nobody else to become one, and after so long
+    /// without a quorum a leader steps down (thesis, sections 4.2.3 and 6.2). Ten round trips or more, and longer than
+    /// a usual stall of a disk.
     package var electionTimeout: Duration = .milliseconds(250)
     /// By how much the lease is shorter than `electionTimeout`.
     ///
     /// Lease reads are linearizable while no two clocks drift apart by more than this within one `electionTimeout`.
     package var leaseMargin: Duration = .milliseconds(25)
-    /// A leader whose disk has not answered for so long steps down, since it cannot lead; a voter in that state does not stand.
+    /// A leader whose disk has not answered for so long steps down, since it cannot lead; a voter in that state does
+    /// not stand.
     package var persistTimeout: Duration = .milliseconds(500)
 
     /// Bytes of entries in one append; a longer entry travels alone.
@@ -44,7 +48,8 @@ package struct RaftConfiguration: Sendable, Equatable {
     package var snapshotReceiverLimit = 16
     /// Larger snapshots are refused by a follower, which could not hold them in memory.
     package var snapshotByteLimit = 512 << 20
-    /// Bytes of log that compaction leaves for the sake of followers that are receiving a snapshot; beyond, it does not wait for them.
+    /// Bytes of log that compaction leaves for the sake of followers that are receiving a snapshot; beyond, it does not
+    /// wait for them.
     package var retainedLogByteLimit = 64 << 20
     /// Whether a follower sends proposals on to the leader, once and without a promise, instead of refusing them.
     package var forwardsProposals = false

@@ -49,7 +49,8 @@ struct RaftLog: Sendable {
         return entries[first..<end]
     }
 
-    /// The last entry up to `index` whose term is at most `term`: where two logs may still agree (Raft, end of section 5.3).
+    /// The last entry up to `index` whose term is at most `term`: where two logs may still agree (Raft, end of section
+    /// 5.3).
     func lastIndex(upTo index: LogIndex, termAtMost term: Term) -> LogIndex {
         var index = min(index, lastIndex)
         while index > offset, let found = self.term(at: index), found > term { index -= 1 }
@@ -95,7 +96,8 @@ struct RaftLog: Sendable {
         return new
     }
 
-    /// Takes the shell's word for an entry and all before it; a word about an entry that was replaced since means nothing.
+    /// Takes the shell's word for an entry and all before it; a word about an entry that was replaced since means
+    /// nothing.
     mutating func notePersisted(_ index: LogIndex, term: Term) {
         if self.term(at: index) == term { persisted = max(persisted, index) }
     }

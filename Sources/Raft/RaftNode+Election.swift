@@ -4,7 +4,8 @@ internal import ClusterModel
 extension RaftNode {
     /// Stands for election without waiting for the timer, as the only founder of a group may do.
     ///
-    /// - Returns: false when this member may not stand: it is no voter, leads already, or heard from a leader a moment ago.
+    /// - Returns: false when this member may not stand: it is no voter, leads already, or heard from a leader a moment
+    ///   ago.
     @discardableResult
     package mutating func standForElection(now: Instant) -> Bool {
         self.now = max(self.now, now)
@@ -47,7 +48,8 @@ extension RaftNode {
 
     /// Decides about a request whose term is ours or, for a pre-vote, newer.
     mutating func decideVote(_ request: VoteRequest, of message: Message) {
-        // Members vote whether or not their own log says that they may: the candidate's may know better (thesis, section 4.2.3).
+        // Members vote whether or not their own log says that they may: the candidate's may know better (thesis,
+        // section 4.2.3).
         let isFree: Bool
         if request.kind == .preVote {
             isFree = message.term > term && !hearsFromLeader

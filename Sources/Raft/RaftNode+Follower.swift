@@ -21,7 +21,8 @@ extension RaftNode {
 
     mutating func receiveHeartbeat(commit: LogIndex, round: UInt64, from sender: RaftMemberID) {
         guard follow(sender) else { return }
-        // The leader never names more here than what it knows to be in this log. If that is not there, the disk was set back.
+        // The leader never names more here than what it knows to be in this log. If that is not there, the disk was set
+        // back.
         guard commit <= log.lastIndex || plantedBugs.contains(.commitsUnmatched) else {
             guard round > 0 else { return }
             let outcome = AppendOutcome.rejected(

@@ -76,7 +76,8 @@ extension RaftNode {
         }
     }
 
-    /// Begins to lead: "upon election, send initial empty AppendEntries RPCs" (Raft, figure 2), with the term's first entry.
+    /// Begins to lead: "upon election, send initial empty AppendEntries RPCs" (Raft, figure 2), with the term's first
+    /// entry.
     mutating func becomeLeader() {
         let first = log.lastIndex + 1
         let others = membership.members.filter { $0 != id }
@@ -124,8 +125,8 @@ extension RaftNode {
 
     /// Whether a member is to hear at this time for heartbeats.
     ///
-    /// Voters always: elections and leases rest on it. A learner in its turn; and while it lacks something, or what it was told may have
-    /// been lost, for as long as it is there at all.
+    /// Voters always: elections and leases rest on it. A learner in its turn; and while it lacks something, or what it
+    /// was told may have been lost, for as long as it is there at all.
     private func isHeartbeatDue(_ progress: Progress, _ turns: UInt64) -> Bool {
         if progress.isVoter { return true }
         if asLeader.heartbeats % turns == progress.id.rawValue % turns { return true }
@@ -188,7 +189,8 @@ extension RaftNode {
         case .rejected(let previousIndex, let hintIndex, let hintTerm):
             let progress = asLeader.progress[position]
             if previousIndex <= progress.match, round > progress.matchRound, !progress.receivesSnapshot {
-                // It was asked after it had acknowledged this entry, and has it no more: its disk was set back, as from a backup.
+                // It was asked after it had acknowledged this entry, and has it no more: its disk was set back, as from
+                // a backup.
                 let agreed = log.lastIndex(upTo: min(hintIndex, previousIndex), termAtMost: hintTerm)
                 return asLeader.progress[position].forget(next: agreed + 1)
             }
@@ -256,8 +258,8 @@ extension RaftNode {
 
     // MARK: Commitment
 
-    /// "If there exists an N such that N > commitIndex, a majority of matchIndex[i] >= N, and log[N].term == currentTerm: set
-    /// commitIndex = N" (Raft, figure 2; section 5.4.2 tells why the term matters).
+    /// "If there exists an N such that N > commitIndex, a majority of matchIndex[i] >= N, and log[N].term ==
+    /// currentTerm: set commitIndex = N" (Raft, figure 2; section 5.4.2 tells why the term matters).
     mutating func advanceLeaderCommit() {
         let leader = asLeader
         let own = plantedBugs.contains(.countsItselfEarly) ? log.lastIndex : log.persisted

@@ -66,7 +66,8 @@ extension RaftNode {
             guard membership.leavesAutomatically, let next = try? membership.leavingJoint() else { return }
             enter(next, context: [])
         } else if !membership.isVoter(id) {
-            // "Once Cnew is committed, the leader steps down" (thesis, section 4.2.2): not before the others know of it.
+            // "Once Cnew is committed, the leader steps down" (thesis, section 4.2.2): not before the others know of
+            // it.
             flushAppends()
             let best = asLeader.progress.filter { membership.voters.contains($0.id) }.max { $0.match < $1.match }
             if let best { sendPrompt(.timeoutNow, to: best.id) }

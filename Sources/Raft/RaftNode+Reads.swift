@@ -4,7 +4,8 @@ internal import ClusterModel
 package enum ReadMode: Sendable, Equatable, CaseIterable {
     /// A quorum confirms after the request that this member leads (thesis, section 6.4).
     case quorum
-    /// At once while the lease holds, else as `quorum` (thesis, section 6.4.1); clocks must keep `RaftConfiguration.leaseMargin`.
+    /// At once while the lease holds, else as `quorum` (thesis, section 6.4.1); clocks must keep
+    /// `RaftConfiguration.leaseMargin`.
     case lease
 }
 
@@ -56,7 +57,8 @@ extension RaftNode {
         }
     }
 
-    /// Whether nobody else can have been elected yet: a quorum promised, when a round began that it answered, to wait for an election timeout.
+    /// Whether nobody else can have been elected yet: a quorum promised, when a round began that it answered, to wait
+    /// for an election timeout.
     var holdsLease: Bool {
         if plantedBugs.contains(.staleLease) { return true }
         let leader = asLeader

@@ -12,8 +12,8 @@ extension RaftNode {
         // The commit index alone is no reason to write: after a restart the leader tells it again.
         if isPromise || ((ready.snapshot != nil || !ready.entries.isEmpty) && hardState != handedHardState) {
             ready.hardState = hardState
-            // No further than the disk has the log already: this write may tear after its first record, and then what lies beyond is
-            // what it was to replace.
+            // No further than the disk has the log already: this write may tear after its first record, and then what
+            // lies beyond is what it was to replace.
             ready.hardState?.commit = min(hardState.commit, log.persisted)
             handedHardState = hardState
         }
@@ -39,7 +39,8 @@ extension RaftNode {
 
     /// Takes note that everything of the `Ready` of this number, and of those before, is on disk and synced.
     ///
-    /// Not to be called when a disk fails to sync: then nothing is known of what it holds, and the member must end and start again.
+    /// Not to be called when a disk fails to sync: then nothing is known of what it holds, and the member must end and
+    /// start again.
     package mutating func persisted(_ number: UInt64, now: Instant) {
         self.now = max(self.now, now)
         guard let last = beingPersisted.last(where: { $0.number <= number }) else { return }

@@ -94,8 +94,8 @@ extension RaftNode {
 
     /// Appends proposals to the log when this member leads (Raft, section 5.3).
     ///
-    /// They are committed together with whatever `committed` will hold at the returned places in the returned term; when an entry of another
-    /// term appears there, they are lost.
+    /// They are committed together with whatever `committed` will hold at the returned places in the returned term;
+    /// when an entry of another term appears there, they are lost.
     ///
     /// - Throws: when nothing was appended; either all are taken or none.
     package mutating func propose(

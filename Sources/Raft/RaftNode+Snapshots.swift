@@ -153,7 +153,8 @@ extension RaftNode {
         }
     }
 
-    /// "Discard the entire log; reset state machine using snapshot contents (and load snapshot's cluster configuration)" (Raft, figure 13).
+    /// "Discard the entire log; reset state machine using snapshot contents (and load snapshot's cluster
+    /// configuration)" (Raft, figure 13).
     private mutating func install(_ snapshot: Snapshot) {
         let metadata = snapshot.metadata
         self.snapshot = snapshot

@@ -2,8 +2,8 @@
 extension RaftNode {
     /// When a leader with a quorum was last known to exist; nil when that was never so since the start.
     ///
-    /// For a leader: when a quorum last answered. For others: when its word last came, which may be one election timeout older than
-    /// its quorum.
+    /// For a leader: when a quorum last answered. For others: when its word last came, which may be one election
+    /// timeout older than its quorum.
     package var lastLeaderContact: Instant? { isLeader ? quorumContact : leaderContact }
 
     /// What the leader knows about the others, sorted by their numbers; empty on members that do not lead.

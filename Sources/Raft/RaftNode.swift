@@ -1,10 +1,10 @@
 package import ClusterModel
 
-/// One member of a Raft group: elections, the replicated log, snapshots, membership (Ongaro and Ousterhout, "In search of an
-/// understandable consensus algorithm", 2014; Ongaro, "Consensus: bridging theory and practice", 2014).
+/// One member of a Raft group: elections, the replicated log, snapshots, membership (Ongaro and Ousterhout, "In search
+/// of an understandable consensus algorithm", 2014; Ongaro, "Consensus: bridging theory and practice", 2014).
 ///
-/// It has no clock, no disk and no network. A shell calls its verbs, carries out what `ready()` returns, and calls `tick` at `deadline`.
-/// The contract is on `Ready`.
+/// It has no clock, no disk and no network. A shell calls its verbs, carries out what `ready()` returns, and calls
+/// `tick` at `deadline`. The contract is on `Ready`.
 package struct RaftNode: Sendable {
     /// A moment of a clock that only goes forward, given with each call; Raft reads no clock itself.
     package typealias Instant = ContinuousClock.Instant
@@ -24,7 +24,8 @@ package struct RaftNode: Sendable {
     var log: RaftLog
     /// The newest snapshot of this member; at index 0 there is none, only a membership.
     var snapshot: Snapshot
-    /// The membership at `snapshot`, and each one that the log holds after it; the last counts, committed or not (thesis, section 4.1).
+    /// The membership at `snapshot`, and each one that the log holds after it; the last counts, committed or not
+    /// (thesis, section 4.1).
     var memberships: [(index: LogIndex, membership: Membership)]
     var generator: SeededGenerator
     /// The latest time that was seen.
@@ -164,8 +165,8 @@ extension RaftNode {
 
     /// Whether this member may be elected.
     ///
-    /// Also while its own removal is not committed: perhaps nobody else has that entry, and then nobody else can be elected (thesis,
-    /// section 4.2.2).
+    /// Also while its own removal is not committed: perhaps nobody else has that entry, and then nobody else can be
+    /// elected (thesis, section 4.2.2).
     var mayStand: Bool {
         if membership.isVoter(id) { return true }
         guard !isMembershipCommitted, memberships.count > 1 else { return false }
@@ -184,8 +185,8 @@ extension RaftNode {
 extension RaftNode {
     /// Takes note of the time and does what is due.
     ///
-    /// - Parameter now: read after everything that happened before this call, or a lease could be thought longer than it is; a
-    ///   time before the last one counts as the last one.
+    /// - Parameter now: read after everything that happened before this call, or a lease could be thought longer than
+    ///   it is; a time before the last one counts as the last one.
     package mutating func tick(now: Instant) {
         self.now = max(self.now, now)
         if isLeader {
@@ -193,7 +194,8 @@ extension RaftNode {
         } else if self.now >= electionDeadline {
             restartElectionTimer()
             if !mayStand {
-                // Who cannot be elected asks for no votes, but should not name a leader either that it does not hear any more.
+                // Who cannot be elected asks for no votes, but should not name a leader either that it does not hear
+                // any more.
                 if !hearsFromLeader(within: configuration.learnerPatience) { state = .follower(leader: nil) }
             } else if !isDiskStalled {
                 campaign(.preVote)
@@ -241,8 +243,8 @@ extension RaftNode {
     private mutating func followNewerTerm(of message: Message) -> Bool {
         switch message.body {
         case .voteRequest(let request):
-            // "If a server receives a RequestVote request within the minimum election timeout of hearing from a current leader, it
-            // does not update its term or grant its vote" (thesis, section 4.2.3).
+            // "If a server receives a RequestVote request within the minimum election timeout of hearing from a current
+            // leader, it does not update its term or grant its vote" (thesis, section 4.2.3).
             if request.kind != .transfer, hearsFromLeader { return false }
             if request.kind != .preVote { becomeFollower(term: message.term, leader: nil) }
         // An answer to an earlier candidacy asks about another term.
@@ -265,7 +267,8 @@ extension RaftNode {
         }
     }
 
-    /// Where this leader keeps what it knows about a member; asked apart, so that nothing else holds that when it changes.
+    /// Where this leader keeps what it knows about a member; asked apart, so that nothing else holds that when it
+    /// changes.
     private func leaderPosition(of member: RaftMemberID) -> Int? {
         guard case .leader(let leader) = state else { return nil }
         return leader.position(of: member)

@@ -1,13 +1,15 @@
 /// What a shell must do now, in the order of the fields.
 ///
 /// Carry out one after the other: send `prompt`; persist `snapshot`, `hardState` and `entries` in one transaction; call
-/// `RaftNode.persisted(_:now:)`; send `messages`; let the state machine take `snapshot`, then `committed`, and call `RaftNode.applied(through:)`;
-/// answer `reads`. A shell that persists in the background may ask for further `Ready` values meanwhile, provided that everything except
-/// `prompt` is carried out in the order in which the values came: no message, no apply and no read before what was to be persisted earlier.
+/// `RaftNode.persisted(_:now:)`; send `messages`; let the state machine take `snapshot`, then `committed`, and call
+/// `RaftNode.applied(through:)`; answer `reads`. A shell that persists in the background may ask for further `Ready`
+/// values meanwhile, provided that everything except `prompt` is carried out in the order in which the values came: no
+/// message, no apply and no read before what was to be persisted earlier.
 package struct Ready: Sendable, Equatable {
     /// Counts the values of one node, from 1; `persisted` takes it back.
     package var number: UInt64
-    /// Messages of a leader that promise nothing about its own disk: they may leave while it writes (thesis, section 10.2.1).
+    /// Messages of a leader that promise nothing about its own disk: they may leave while it writes (thesis, section
+    /// 10.2.1).
     package var prompt: [Message] = []
     /// Replaces the stored snapshot and the whole stored log.
     package var snapshot: Snapshot?
@@ -49,8 +51,8 @@ package struct PersistedState: Sendable, Equatable {
 
     /// The disk of a new member.
     ///
-    /// - Parameter membership: the same voters on every founding member; empty on a member that joins later, which learns from the log who
-    ///   the others are and does not stand for election before.
+    /// - Parameter membership: the same voters on every founding member; empty on a member that joins later, which
+    ///   learns from the log who the others are and does not stand for election before.
     package init(founding membership: Membership) {
         let metadata = SnapshotMetadata(index: 0, term: .zero, membership: membership)
         self.init(hardState: HardState(), snapshot: Snapshot(metadata: metadata, data: []), entries: [])

@@ -3,8 +3,8 @@ import Synchronization
 
 /// Tells tasks that a job changed.
 ///
-/// Each subscriber has a set of jobs that changed since it looked last, so a slow one costs memory for each job once and misses
-/// nothing.
+/// Each subscriber has a set of jobs that changed since it looked last, so a slow one costs memory for each job once
+/// and misses nothing.
 package final class ChangeHub: Sendable {
     private let subscriptions = Mutex<[UInt64: Subscription]>([:])
     private let next = Mutex<UInt64>(0)

@@ -6,8 +6,8 @@ package import Transport
 
 /// A log that is to become the beginning of a new cluster of one, because a majority of its voters was lost for good.
 ///
-/// Everything that the log holds is taken, committed or not: what a majority had accepted is acknowledged even where this node had
-/// not heard so yet, and what only this node had was promised to nobody.
+/// Everything that the log holds is taken, committed or not: what a majority had accepted is acknowledged even where
+/// this node had not heard so yet, and what only this node had was promised to nobody.
 package struct ClusterRecovery: Sendable {
     /// Why a log cannot be made a cluster of one: a sentence for the administrator.
     struct Refusal: Error, CustomStringConvertible {
@@ -103,8 +103,8 @@ package struct ClusterRecovery: Sendable {
 
     /// What the store is to hold: a history of its own, in which this node has a new number and is alone.
     ///
-    /// Messages for the old number reach nobody, and the new lineage keeps everything else out that old members say. Gossip gets a new key
-    /// for the same reason.
+    /// Messages for the old number reach nobody, and the new lineage keeps everything else out that old members say.
+    /// Gossip gets a new key for the same reason.
     package func beginning(
         lineage: UInt64,
         member: RaftMemberID,

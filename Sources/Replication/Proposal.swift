@@ -5,7 +5,8 @@ import Storage
 
 /// A command on its way through the log, marked so that its proposer knows it again on whichever member applies it.
 ///
-/// Layout: version 1, proposer and number as 8 bytes each, most significant first, then the command as `StateCoding` has it.
+/// Layout: version 1, proposer and number as 8 bytes each, most significant first, then the command as `StateCoding`
+/// has it.
 struct LoggedCommand {
     /// Whose number it is.
     var proposer: RaftMemberID
@@ -113,12 +114,14 @@ struct ForwardQueue {
     }
 }
 
-/// Another entry stands where the proposals stood: all but the first ones, whose outcomes are known, can be proposed again.
+/// Another entry stands where the proposals stood: all but the first ones, whose outcomes are known, can be proposed
+/// again.
 struct LostProposal: Error {
     var outcomes: [Outcome]
 }
 
-/// The proposals of one agent whose outcome is not known yet, by the numbers of their commands, and those on their way to a leader.
+/// The proposals of one agent whose outcome is not known yet, by the numbers of their commands, and those on their way
+/// to a leader.
 ///
 /// Whoever waits is answered exactly once: with the outcomes, or with what hinders them.
 struct OpenProposals {

@@ -11,7 +11,8 @@ package protocol RaftLink: Sendable {
     func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> LogPlace
 }
 
-/// Where proposals stand in the log of a leader: committed if what is applied there has this term, lost if it has another.
+/// Where proposals stand in the log of a leader: committed if what is applied there has this term, lost if it has
+/// another.
 package struct LogPlace: Sendable, Equatable {
     /// The leader's, when it appended them.
     package var term: UInt64

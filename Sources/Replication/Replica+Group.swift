@@ -59,7 +59,8 @@ extension Replica {
         do throws(TransferError) { try node.transferLeadership(now: clock()) } catch { return }
         pump()
         let deadline = clock() + raft.electionTimeout * 2
-        // A task of its own: in one that is cancelled a sleep is none, and the messages that hand it over would not be taken in.
+        // A task of its own: in one that is cancelled a sleep is none, and the messages that hand it over would not be
+        // taken in.
         let handing = Task(name: "replica.handover") {
             while node.isLeader, clock() < deadline { try? await Task.sleep(for: .milliseconds(5)) }
         }

@@ -19,11 +19,12 @@ extension Replica {
     /// - Parameters:
     ///   - commands: what is to be done.
     ///   - samples: this node's own; they go to its store only.
-    ///   - term: of the leader that decided on the commands, from what it knew in its reign; nil when they hold whoever leads. They are
-    ///     put into the log by this member in that term or never: a later leader is not asked, and decides by itself.
+    ///   - term: of the leader that decided on the commands, from what it knew in its reign; nil when they hold whoever
+    ///     leads. They are put into the log by this member in that term or never: a later leader is not asked, and
+    ///     decides by itself.
     /// - Returns: what became of each, once that is durable and applied here.
-    /// - Throws: `StorageError` when nothing was changed because of this node's disk; ``ReplicationError`` when a majority could not be
-    ///   asked, or when it is not known whether the change will be made.
+    /// - Throws: `StorageError` when nothing was changed because of this node's disk; ``ReplicationError`` when a
+    ///   majority could not be asked, or when it is not known whether the change will be made.
     @discardableResult
     package func propose(
         _ commands: [Command],
@@ -62,7 +63,8 @@ extension Replica {
         return try await hand(over: encoded, numbers: numbers, began: began, in: term)
     }
 
-    /// Brings proposals into the leader's log, as often as they are certainly not in it, and waits until they are applied here.
+    /// Brings proposals into the leader's log, as often as they are certainly not in it, and waits until they are
+    /// applied here.
     private func hand(
         over encoded: [[UInt8]],
         numbers: Range<UInt64>,
@@ -183,7 +185,8 @@ extension Replica {
         }
     }
 
-    /// Lets changes take a second at most from now on, those under way too: this agent stops, and others may not reach it any more.
+    /// Lets changes take a second at most from now on, those under way too: this agent stops, and others may not reach
+    /// it any more.
     package func hurry() {
         guard !isAlone, hurried == nil else { return }
         hurried = clock()
@@ -222,7 +225,7 @@ extension Replica {
 }
 
 extension Command {
-    /// Whether it rests on what a leader heard in its reign: proposed without the term it could run a job twice, since the next one may have
-    /// renewed the node's right to run by then.
+    /// Whether it rests on what a leader heard in its reign: proposed without the term it could run a job twice, since
+    /// the next one may have renewed the node's right to run by then.
     fileprivate var isOfReign: Bool { if case .node(.nodeLost) = self { true } else { false } }
 }

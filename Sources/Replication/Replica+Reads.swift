@@ -3,8 +3,8 @@ import Raft
 
 // Making sure that the state here is not behind what others were told.
 extension Replica {
-    /// Returns when everything that was acknowledged to anybody before this call is applied here; false when this member does not lead
-    /// or has lost the lead.
+    /// Returns when everything that was acknowledged to anybody before this call is applied here; false when this
+    /// member does not lead or has lost the lead.
     package func isUpToDate() async -> Bool {
         guard node.isLeader else { return false }
         if isAlone { return true }
@@ -17,9 +17,9 @@ extension Replica {
         }
     }
 
-    /// Waits until this member has heard from a leader and has applied all that it knows to be committed, and all that the agent before this one
-    /// can have known: a new leader tells only after its first entry how far the log is committed, and by an older state what runs here would be a
-    /// stranger's.
+    /// Waits until this member has heard from a leader and has applied all that it knows to be committed, and all that
+    /// the agent before this one can have known: a new leader tells only after its first entry how far the log is
+    /// committed, and by an older state what runs here would be a stranger's.
     package func waitUntilReady(for limit: Duration) async -> Bool {
         let deadline = clock() + limit
         while clock() < deadline, !Task.isCancelled {

@@ -8,13 +8,13 @@ package import Telemetry
 
 /// This node's copy of the replicated state, and the only way to change it.
 ///
-/// It drives one member of the Raft group of the cluster's agents. A change is in the logs of a majority, on their disks, before it is
-/// applied, visible and acknowledged: nothing that a caller saw can be lost by a crash, and a disk that is full leaves the state as it
-/// was. An agent that does not lead hands its changes to the leader and sees them applied here like everybody else. A cluster of one is
-/// its own majority and asks nobody.
+/// It drives one member of the Raft group of the cluster's agents. A change is in the logs of a majority, on their
+/// disks, before it is applied, visible and acknowledged: nothing that a caller saw can be lost by a crash, and a disk
+/// that is full leaves the state as it was. An agent that does not lead hands its changes to the leader and sees them
+/// applied here like everybody else. A cluster of one is its own majority and asks nobody.
 ///
-/// What `RaftNode` wants done is done in its order: messages that promise nothing leave at once, everything else after what it promises is
-/// on disk. One writer takes all that waits in one transaction (group commit).
+/// What `RaftNode` wants done is done in its order: messages that promise nothing leave at once, everything else after
+/// what it promises is on disk. One writer takes all that waits in one transaction (group commit).
 package actor Replica {
     /// The state after the last entry that was applied here.
     package private(set) var state: ClusterState
@@ -70,8 +70,8 @@ package actor Replica {
 
     /// Reads what the store holds; throws when it cannot be read or was written by a newer version.
     ///
-    /// An empty store begins a cluster of its own when `founds`, and else waits for a leader to make it a member; `seed` is
-    /// different at every start.
+    /// An empty store begins a cluster of its own when `founds`, and else waits for a leader to make it a member;
+    /// `seed` is different at every start.
     package init(
         store: any StateStoring,
         link: any RaftLink = NoLink(),
@@ -217,7 +217,8 @@ package actor Replica {
         if logged.proposer == member { proposals.applied(logged.number, outcome) }
     }
 
-    /// Goes back to what is on disk after a write that failed, which left nothing there; as after a crash, nothing was promised that is not.
+    /// Goes back to what is on disk after a write that failed, which left nothing there; as after a crash, nothing was
+    /// promised that is not.
     private func beginAgain(after error: any Error) async {
         logger.error("state.commit.failed", metadata: ["error": "\(error)"])
         lastFailure = error

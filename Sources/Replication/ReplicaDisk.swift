@@ -28,7 +28,8 @@ enum ReplicaDisk {
             try await store.found(member: member.rawValue)
         }
         if stored.hardState == nil {
-            // Either nothing was ever written, or by a version that kept its log alone: its commands become the state that the group begins with.
+            // Either nothing was ever written, or by a version that kept its log alone: its commands become the state
+            // that the group begins with.
             let (state, last) = try alone(stored)
             if founds || last > 0 {
                 let metadata = SnapshotMetadata(

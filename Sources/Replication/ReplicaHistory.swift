@@ -5,8 +5,9 @@ import Storage
 
 /// The decisions and samples of applied entries on their way into the tables beside the log.
 ///
-/// They ride with the next write of the log, or are written after a pause when none comes. Lost by a crash, they are made again when the
-/// entries are applied again, so a snapshot waits for them. One replica uses it, and calls it from where it runs.
+/// They ride with the next write of the log, or are written after a pause when none comes. Lost by a crash, they are
+/// made again when the entries are applied again, so a snapshot waits for them. One replica uses it, and calls it from
+/// where it runs.
 final class ReplicaHistory {
     private let store: any StateStoring
     private let logger: Logger

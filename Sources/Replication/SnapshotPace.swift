@@ -1,7 +1,7 @@
 import Raft
 
-/// When a log is worth a snapshot: it has grown by as much as the last one took, so that a large state costs no more for each entry than a
-/// small one; but not without bound.
+/// When a log is worth a snapshot: it has grown by as much as the last one took, so that a large state costs no more
+/// for each entry than a small one; but not without bound.
 struct SnapshotPace {
     /// Entries from one snapshot to the next, at least.
     private let interval: UInt64

@@ -36,7 +36,8 @@ package struct DeviceSample: Sendable, Equatable, Codable {
     /// What the board draws, as the driver averages it; nil when it does not tell.
     package var powerWatts: Double?
     package var processes: [Process]
-    /// A sentence with the remedy when the device cannot be used, such as one that fell off the bus; jobs must not get it.
+    /// A sentence with the remedy when the device cannot be used, such as one that fell off the bus; jobs must not get
+    /// it.
     package var problem: String?
 
     /// Puts a sample together.

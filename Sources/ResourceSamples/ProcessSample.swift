@@ -25,7 +25,8 @@ package struct ProcessSample: Sendable, Equatable, Codable {
 
     /// Reads the text of /proc/PID/stat.
     ///
-    /// The command stands in parentheses and may hold parentheses itself, so the last one in the line closes it (proc(5)).
+    /// The command stands in parentheses and may hold parentheses itself, so the last one in the line closes it
+    /// (proc(5)).
     package init(parsing text: Span<UInt8>) throws(SampleError) {
         let line = text.trimmedBounds
         func failure(_ expected: String) -> SampleError {

@@ -33,7 +33,8 @@ package struct PoolSnapshot: Sendable {
     /// One line for each node that is known in any of an agent's pools, in the order of their keys.
     ///
     /// Who is in two pools, as gateways are, is what its site's pool says: that one looks from near and often. What an
-    /// agent's own pool says goes before what was carried to it, and where a node has gone counts less than where it is.
+    /// agent's own pool says goes before what was carried to it, and where a node has gone counts less than where it
+    /// is.
     package static func combined(_ snapshots: [PoolSnapshot]) -> [SeenMember] {
         let home = snapshots.map(\.pool).max() ?? .common
         var best: [MemberKey: SeenMember] = [:]

@@ -34,7 +34,8 @@ package enum GossipMessage: Sendable, Hashable {
     /// A member with where it is and what it says; only the member itself originates one, to introduce itself and to
     /// refute.
     ///
-    /// With its address also in a refutation: a node that came back elsewhere must not be taken to live at its old place.
+    /// With its address also in a refutation: a node that came back elsewhere must not be taken to live at its old
+    /// place.
     case alive(GossipEntry)
     /// These members could not reach it; 1 to `GossipLimits.accuserCount` of them.
     case suspect(MemberKey, MemberIncarnation, accusers: [MemberKey])
@@ -44,7 +45,8 @@ package enum GossipMessage: Sendable, Hashable {
     case left(MemberKey, MemberIncarnation)
     /// A node's new facts.
     case facts(MemberKey, NodeFacts)
-    /// The fingerprint of the sender's view and the number of live members in it; asks for `viewsAreEqual` or `buckets`.
+    /// The fingerprint of the sender's view and the number of live members in it; asks for `viewsAreEqual` or
+    /// `buckets`.
     case digest(root: UInt64, liveCount: UInt32)
     /// The fingerprint was the same.
     case viewsAreEqual

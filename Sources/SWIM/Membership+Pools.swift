@@ -50,7 +50,8 @@ extension Membership {
 
     // MARK: Between two pools of one node
 
-    /// Whether this node carries what is known here into another pool; from the moment at which it begins to, all of it.
+    /// Whether this node carries what is known here into another pool; from the moment at which it begins to, all of
+    /// it.
     package mutating func setBridging(_ isBridging: Bool) {
         guard isBridging != self.isBridging else { return }
         self.isBridging = isBridging

@@ -1,4 +1,5 @@
-/// CRC-32C (Castagnoli, reflected polynomial 0x82F63B78; RFC 3720, section 12.1), which finds every burst up to 32 bits.
+/// CRC-32C (Castagnoli, reflected polynomial 0x82F63B78; RFC 3720, section 12.1), which finds every burst up to 32
+/// bits.
 ///
 /// SQLite does not notice when a disk returns other bytes than were written; the log and the snapshot must.
 enum Checksum {

@@ -63,7 +63,8 @@ struct LogRange: Sendable, Equatable {
 
     /// Takes a snapshot that this member made itself.
     ///
-    /// - Returns: up to where the log is to be deleted; nil when the stored snapshot is newer, and this one is not to be written.
+    /// - Returns: up to where the log is to be deleted; nil when the stored snapshot is newer, and this one is not to
+    ///   be written.
     mutating func take(_ snapshot: StoredSnapshot, keeping count: Int) throws -> UInt64? {
         try refuse(snapshot.index > lastIndex) {
             "A snapshot of log index \(snapshot.index) came when \(lastIndex) was the last durable one."

@@ -44,8 +44,8 @@ extension StateStore {
 
     /// Replaces log, snapshot, hard state and member number by the beginning of another history, all of it or nothing.
     ///
-    /// Decisions and samples stay. Only for a store that no agent uses: what the old member promised to others is forgotten, which
-    /// is safe only because its number never speaks again.
+    /// Decisions and samples stay. Only for a store that no agent uses: what the old member promised to others is
+    /// forgotten, which is safe only because its number never speaks again.
     ///
     /// - Parameter batch: must have a member, a hard state and a snapshot, and no entries.
     /// - Throws: `StorageError`; then everything is as before.

@@ -5,8 +5,8 @@ import Synchronization
 
 /// The store on disk: one SQLite file, written ahead of every effect.
 ///
-/// WAL with `synchronous=FULL`: a commit returns after its pages are on the disk. One writer at a time takes everything that waits
-/// into one transaction (group commit), so that the cost of a flush is shared; readers never wait for it.
+/// WAL with `synchronous=FULL`: a commit returns after its pages are on the disk. One writer at a time takes everything
+/// that waits into one transaction (group commit), so that the cost of a flush is shared; readers never wait for it.
 package final class StateStore: StateStoring {
     let pool: DatabasePool
     let file: String
@@ -23,7 +23,8 @@ package final class StateStore: StateStoring {
 
     /// Opens the store of a folder, which is made when it is missing, checks it, and returns what it holds.
     ///
-    /// Throws a `StorageError` that says what to do when the folder is in use, unwritable, damaged or newer than this program.
+    /// Throws a `StorageError` that says what to do when the folder is in use, unwritable, damaged or newer than this
+    /// program.
     @concurrent
     package static func open(folder: String) async throws -> (store: StateStore, state: StoredState) {
         let lock = try FolderLock(folder: folder)

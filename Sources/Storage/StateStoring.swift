@@ -2,8 +2,8 @@ package import ClusterModel
 
 /// Where a node keeps what must survive: the log and snapshot of the replicated state, decisions and samples.
 ///
-/// Commands, hard state and snapshots are opaque bytes here. Everything is durable when the call that wrote it returns. There is one
-/// writer that numbers the log; any number of tasks may read.
+/// Commands, hard state and snapshots are opaque bytes here. Everything is durable when the call that wrote it returns.
+/// There is one writer that numbers the log; any number of tasks may read.
 package protocol StateStoring: Sendable {
     /// Everything of the replicated state: who the log belongs to, hard state, snapshot and log.
     func load() async throws -> StoredState
@@ -11,8 +11,9 @@ package protocol StateStoring: Sendable {
     /// Writes a batch, all of it or nothing, and returns when it is durable.
     ///
     /// Batches become durable in the order of the calls: the place in the order is taken before the first suspension.
-    /// Concurrent calls share a transaction; when that fails, it throws to each of them, and nothing of any of them is kept. A batch
-    /// that cannot follow what was written before it is refused alone (`outOfOrder`, `otherMember`), as a whole.
+    /// Concurrent calls share a transaction; when that fails, it throws to each of them, and nothing of any of them is
+    /// kept. A batch that cannot follow what was written before it is refused alone (`outOfOrder`, `otherMember`), as a
+    /// whole.
     func commit(_ batch: StateBatch) async throws
 
     /// Replaces the log before and at the snapshot's index by the snapshot; what follows stays.
@@ -21,7 +22,8 @@ package protocol StateStoring: Sendable {
     ///
     /// - Parameters:
     ///   - snapshot: of an index that the log holds already. One from a leader belongs into a batch.
-    ///   - keeping: how many of the replaced entries stay nevertheless, the newest: followers that are a little behind need them.
+    ///   - keeping: how many of the replaced entries stay nevertheless, the newest: followers that are a little behind
+    ///     need them.
     /// - Throws: `outOfOrder` when the log does not reach the snapshot's index.
     func save(_ snapshot: StoredSnapshot, keeping: Int) async throws
 

@@ -8,7 +8,8 @@ package struct StoredState: Sendable, Equatable {
     package var hardState: [UInt8]?
     /// nil in a new folder, or before the first snapshot.
     package var snapshot: StoredSnapshot?
-    /// What a compaction kept of the log that the snapshot replaces: by rising index, without gaps, up to the snapshot's index.
+    /// What a compaction kept of the log that the snapshot replaces: by rising index, without gaps, up to the
+    /// snapshot's index.
     package var retained: [LogEntry]
     /// By rising index, without gaps, from the snapshot's index + 1 (or 1).
     package var entries: [LogEntry]
@@ -34,7 +35,8 @@ package struct StoredState: Sendable, Equatable {
 
 /// The state as of a log index.
 package struct StoredSnapshot: Sendable, Equatable {
-    /// 0 where nothing was replaced yet, and only the metadata means something: the membership that a group was founded with.
+    /// 0 where nothing was replaced yet, and only the metadata means something: the membership that a group was founded
+    /// with.
     package var index: UInt64
     package var term: Term
     /// What the group must know about the snapshot, its membership above all, in the caller's encoding; opaque here.
@@ -75,8 +77,9 @@ package struct StateBatch: Sendable, Equatable {
     package var hardState: [UInt8]?
     /// A leader's snapshot: replaces the stored one and the log.
     ///
-    /// Entries after its index stay when the log holds the entry at its index with the same term, so that they follow from the same
-    /// history (Raft, section 7 and figure 13); otherwise the whole log goes. It must not be older than the stored snapshot.
+    /// Entries after its index stay when the log holds the entry at its index with the same term, so that they follow
+    /// from the same history (Raft, section 7 and figure 13); otherwise the whole log goes. It must not be older than
+    /// the stored snapshot.
     package var snapshot: StoredSnapshot?
     /// Without gaps; they replace everything of the log from the first one's index on (Raft, section 5.3).
     ///

@@ -2,9 +2,10 @@ import Glibc
 
 /// Room on the disk for the write-ahead log before it is needed.
 ///
-/// A flush of a file that has grown must write the file system's journal too; within room that was written before, it writes the data
-/// alone. Measured on ext4: half the time, and a hundredth at the 99th percentile when other programs use the journal as well.
-/// SQLite begins the WAL anew within the file each time that its pages are in the database, so this is needed once only.
+/// A flush of a file that has grown must write the file system's journal too; within room that was written before, it
+/// writes the data alone. Measured on ext4: half the time, and a hundredth at the 99th percentile when other programs
+/// use the journal as well. SQLite begins the WAL anew within the file each time that its pages are in the database, so
+/// this is needed once only.
 enum WALReserve {
     /// What SQLite gathers before it moves pages to the database (1000 of them), and a transaction of as much again.
     static let byteCount = 8 << 20

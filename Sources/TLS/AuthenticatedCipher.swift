@@ -2,8 +2,8 @@ import COpenSSL
 
 /// AES-256-GCM under one key (NIST SP 800-38D): keeps short messages secret and whole.
 ///
-/// Owns libcrypto's contexts with the expanded key, so that a message costs no key schedule. Not for two threads at once. The
-/// caller promises that no nonce is used twice under a key.
+/// Owns libcrypto's contexts with the expanded key, so that a message costs no key schedule. Not for two threads at
+/// once. The caller promises that no nonce is used twice under a key.
 @safe
 package final class AuthenticatedCipher {
     /// Bytes of a key.
@@ -68,7 +68,8 @@ package final class AuthenticatedCipher {
 
     /// Decrypts `bytes[start...]` in place and takes the tag off its end.
     ///
-    /// - Returns: whether exactly this was sealed under this key and nonce with `additional`; when not, the bytes are worth nothing.
+    /// - Returns: whether exactly this was sealed under this key and nonce with `additional`; when not, the bytes are
+    ///   worth nothing.
     package func open(_ bytes: inout [UInt8], from start: Int, nonce: [UInt8], additional: [UInt8]) -> Bool {
         precondition(nonce.count == Self.nonceByteCount)
         let count = bytes.count - start - Self.tagByteCount
@@ -94,8 +95,8 @@ package final class AuthenticatedCipher {
 package enum KeyDerivation {
     /// The first 32 bytes of HKDF-Expand with SHA-256 (RFC 5869, section 2.3).
     ///
-    /// `key` is uniformly random already, so the extraction step is left out (section 3.3). Different `info` give keys that say
-    /// nothing about each other.
+    /// `key` is uniformly random already, so the extraction step is left out (section 3.3). Different `info` give keys
+    /// that say nothing about each other.
     /// - Throws: `TLSError` with code `library` when libcrypto has no memory.
     package static func expand(_ key: [UInt8], info: [UInt8]) throws(TLSError) -> [UInt8] {
         LibSSL.enter()

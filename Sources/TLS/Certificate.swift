@@ -5,7 +5,8 @@ import Glibc
 
 /// An X.509 certificate.
 ///
-/// libcrypto counts the references and never changes a certificate that was finished, so instances may be shared by threads.
+/// libcrypto counts the references and never changes a certificate that was finished, so instances may be shared by
+/// threads.
 @safe
 package final class Certificate: @unchecked Sendable {
     let pointer: OpaquePointer
@@ -62,7 +63,8 @@ package final class Certificate: @unchecked Sendable {
 
     /// Who the certificate is for.
     ///
-    /// - Throws: `TLSError` with code `identityInvalid` when the certificate does not say it in exactly the form that `PeerIdentity` reads.
+    /// - Throws: `TLSError` with code `identityInvalid` when the certificate does not say it in exactly the form that
+    ///   `PeerIdentity` reads.
     package var identity: PeerIdentity {
         get throws {
             LibSSL.enter()
@@ -161,7 +163,8 @@ final class PrivateKey: @unchecked Sendable {
 
     deinit { unsafe EVP_PKEY_free(pointer) }
 
-    /// A new ECDSA key on P-256: the curve whose signatures libcrypto makes fastest, which is most of a handshake's cost.
+    /// A new ECDSA key on P-256: the curve whose signatures libcrypto makes fastest, which is most of a handshake's
+    /// cost.
     static func random() throws -> PrivateKey {
         LibSSL.enter()
         guard let pointer = unsafe godwit_new_p256_key() else { throw TLSError.library("making a P-256 key") }

@@ -4,8 +4,9 @@ package import ClusterModel
 
 /// A cluster's certificate authority: makes the certificates by which nodes and users are known.
 ///
-/// Keys are ECDSA on P-256. The private key is in `ca.key`, mode 0600, and is needed only to issue. Agents never see it; an agent that renews
-/// certificates is given a `delegate`, whose word counts for nodes only and can be taken back by revoking its serial number.
+/// Keys are ECDSA on P-256. The private key is in `ca.key`, mode 0600, and is needed only to issue. Agents never see
+/// it; an agent that renews certificates is given a `delegate`, whose word counts for nodes only and can be taken back
+/// by revoking its serial number.
 package struct CertificateAuthority: Sendable {
     /// Ten years.
     package static let defaultLifetime = Duration.seconds(3650 * 86_400)
@@ -13,7 +14,8 @@ package struct CertificateAuthority: Sendable {
     package static let defaultDelegateLifetime = Duration.seconds(5 * 365 * 86_400)
     /// One year, for the certificates of nodes and users.
     package static let defaultIssuedLifetime = Duration.seconds(365 * 86_400)
-    /// Certificates are valid from this long before they were made, so that a clock that lags a little does not refuse them.
+    /// Certificates are valid from this long before they were made, so that a clock that lags a little does not refuse
+    /// them.
     static let clockTolerance = Duration.seconds(300)
 
     package let cluster: ClusterID
@@ -50,8 +52,8 @@ package struct CertificateAuthority: Sendable {
         return CertificateAuthority(cluster: cluster, certificate: certificate, above: [], key: key)
     }
 
-    /// Makes an authority below this one that vouches for nodes only, of one site or of all: what an agent may be given, so that it
-    /// renews certificates.
+    /// Makes an authority below this one that vouches for nodes only, of one site or of all: what an agent may be
+    /// given, so that it renews certificates.
     ///
     /// It never outlives this one.
     ///
@@ -115,7 +117,8 @@ package struct CertificateAuthority: Sendable {
         )
     }
 
-    /// Creates `ca.key` (mode 0600) and `ca.crt` in a folder, which is made with mode 0700 when missing, as are those above it.
+    /// Creates `ca.key` (mode 0600) and `ca.crt` in a folder, which is made with mode 0700 when missing, as are those
+    /// above it.
     ///
     /// An existing authority is never overwritten: its key cannot be had again.
     package func save(to folder: String) throws {
@@ -165,8 +168,8 @@ package struct CertificateAuthority: Sendable {
 
     /// Issues the same identity again: a new certificate with a new end.
     ///
-    /// The key stays unless `hasNewKey`. It lives as long as the old certificate did, unless told otherwise. The bundle's other
-    /// authorities are kept, so that a renewal does not end the trust in another site's.
+    /// The key stays unless `hasNewKey`. It lives as long as the old certificate did, unless told otherwise. The
+    /// bundle's other authorities are kept, so that a renewal does not end the trust in another site's.
     ///
     /// - Throws: `TLSError` when the bundle is of another cluster.
     package func renew(
@@ -202,7 +205,8 @@ package struct CertificateAuthority: Sendable {
     ///
     /// `identity` is who asks, as a handshake has shown it. Gives the certificate and those above it in PEM: no secret.
     ///
-    /// - Throws: `TLSError`: with code `wrongPeer` when the request is for somebody else, or this authority may not vouch for the node.
+    /// - Throws: `TLSError`: with code `wrongPeer` when the request is for somebody else, or this authority may not
+    ///   vouch for the node.
     package func answer(
         _ request: [UInt8],
         from identity: PeerIdentity,

@@ -101,8 +101,8 @@ package struct PendingRenewal: Sendable {
 
     /// The new bundle with what an issuer answered.
     ///
-    /// It must be better than the old one in every respect: the same identity, for the new key, from an authority that is trusted already,
-    /// valid now, and for longer. The authorities that the old bundle trusts stay.
+    /// It must be better than the old one in every respect: the same identity, for the new key, from an authority that
+    /// is trusted already, valid now, and for longer. The authorities that the old bundle trusts stay.
     ///
     /// `authorities` are trusted besides those in the old bundle.
     ///

@@ -7,7 +7,8 @@ package struct CertificateSummary: Sendable, Hashable {
     package let serial: String
     /// When it was made.
     ///
-    /// An authority lets certificates begin a little early (`CertificateAuthority.clockTolerance`), which is taken back here.
+    /// An authority lets certificates begin a little early (`CertificateAuthority.clockTolerance`), which is taken back
+    /// here.
     package let issued: Timestamp
     /// Last moment at which it is valid.
     package let notAfter: Timestamp
@@ -42,7 +43,8 @@ package struct CertificateSummary: Sendable, Hashable {
         case expired
     }
 
-    /// Half-way through its life a certificate is to be renewed: as much time is left to do it as has passed without need.
+    /// Half-way through its life a certificate is to be renewed: as much time is left to do it as has passed without
+    /// need.
     package func renewal(at now: Timestamp) -> Renewal {
         if now > notAfter { return .expired }
         return now - issued > (notAfter - issued) / 2 ? .due : .notDue

@@ -2,8 +2,8 @@ package import ClusterModel
 
 /// What an authority below the cluster's own may vouch for: nodes, of one site or of all, and never users.
 ///
-/// It is the URI name of the delegate's certificate, `spiffe://CLUSTER/delegate` or `spiffe://CLUSTER/site/SITE/delegate`, and every handshake
-/// holds the delegate to it.
+/// It is the URI name of the delegate's certificate, `spiffe://CLUSTER/delegate` or
+/// `spiffe://CLUSTER/site/SITE/delegate`, and every handshake holds the delegate to it.
 package struct Delegation: Sendable, Hashable {
     /// Nil: nodes of every site.
     package let site: SiteID?

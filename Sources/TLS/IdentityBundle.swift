@@ -1,6 +1,7 @@
 /// All that a node or user needs to be believed: its private key, its certificate and the authorities it trusts.
 ///
-/// It is one PEM file, so that an administrator has one thing to copy: key first, then the certificate, then the authorities'.
+/// It is one PEM file, so that an administrator has one thing to copy: key first, then the certificate, then the
+/// authorities'.
 package struct IdentityBundle: Sendable {
     /// Who the certificate is for.
     package let identity: PeerIdentity

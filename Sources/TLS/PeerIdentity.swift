@@ -23,8 +23,8 @@ package enum UserRight: String, Sendable, CaseIterable, Comparable {
 
 /// Who is at the other end of a connection: what its certificate says, not what it claims.
 ///
-/// A certificate carries exactly one URI name (SPIFFE-ID, section 2) and repeats nothing of it elsewhere; role and right are the
-/// subject's organizational unit:
+/// A certificate carries exactly one URI name (SPIFFE-ID, section 2) and repeats nothing of it elsewhere; role and
+/// right are the subject's organizational unit:
 ///
 /// - `spiffe://CLUSTER/site/SITE/node/NODE`, OU `worker` or `gateway`
 /// - `spiffe://CLUSTER/user/USER`, OU `admin`, `submit` or `read`

@@ -3,8 +3,8 @@ import Synchronization
 
 /// Both ends of an agent's connections, made from its identity file and made anew when that file changes.
 ///
-/// An administrator renews a certificate by replacing the file; the agent calls `reloadIfChanged` now and then. A file that cannot be
-/// used changes nothing: the agent goes on with what it has and says so.
+/// An administrator renews a certificate by replacing the file; the agent calls `reloadIfChanged` now and then. A file
+/// that cannot be used changes nothing: the agent goes on with what it has and says so.
 package final class ReloadableTLSContext: Sendable {
     /// The identity file.
     package let path: String
@@ -62,7 +62,8 @@ package final class ReloadableTLSContext: Sendable {
     /// Takes the file over when it has changed since it was looked at last; costs one `stat(2)` when not.
     ///
     /// - Returns: whether new connections show another certificate or trust other authorities than before.
-    /// - Throws: `TLSError` once for each change of the file that cannot be used; `problem` tells it as long as it lasts.
+    /// - Throws: `TLSError` once for each change of the file that cannot be used; `problem` tells it as long as it
+    ///   lasts.
     @discardableResult
     package func reloadIfChanged() throws -> Bool {
         try state.withLock { state in

@@ -11,7 +11,8 @@ package enum Revocation: Sendable, Hashable {
     /// The identity is a certificate's URI name.
     case identity(String, issuedUntil: Timestamp)
 
-    /// Reads a serial number as people copy it from `godwit ca show`, `openssl` or a browser: colons and capitals do not matter.
+    /// Reads a serial number as people copy it from `godwit ca show`, `openssl` or a browser: colons and capitals do
+    /// not matter.
     ///
     /// Nil when it is none.
     package init?(serial text: String) {
@@ -30,8 +31,8 @@ package enum Revocation: Sendable, Hashable {
 
 /// The revocations that handshakes consult; shared by all contexts of an agent.
 ///
-/// An agent fills it from the replicated state whenever that changes. Connections that are open already are the business of
-/// who holds them: `revokes(_:)` says which to close.
+/// An agent fills it from the replicated state whenever that changes. Connections that are open already are the
+/// business of who holds them: `revokes(_:)` says which to close.
 package final class RevocationList: Sendable {
     private struct Contents {
         var serials: Set<String> = []

@@ -5,7 +5,8 @@ enum SecretFile {
     /// A file of keys and certificates is never this large.
     private static let limitBytes = 1 << 20
 
-    /// Creates the file with the given bytes; it must not exist, and folders that are missing are made for the owner alone.
+    /// Creates the file with the given bytes; it must not exist, and folders that are missing are made for the owner
+    /// alone.
     ///
     /// The bytes are on disk when the call returns.
     static func create(_ path: String, mode: mode_t, _ bytes: [UInt8], replaceHint: String) throws {
@@ -104,7 +105,8 @@ enum SecretFile {
                 "\(path) is \(status.st_size) bytes long, too large for keys and certificates; name another file"
             )
         }
-        // Room for the file and for seeing its end; clearing the most that a file may have costs the CLI's start a millisecond.
+        // Room for the file and for seeing its end; clearing the most that a file may have costs the CLI's start a
+        // millisecond.
         var bytes = [UInt8](repeating: 0, count: Int(status.st_size) + 1)
         var filled = 0
         while true {

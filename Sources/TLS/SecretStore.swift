@@ -27,13 +27,15 @@ package enum SecretStore {
         let folder = path.lastIndex(of: "/").map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
         let descriptor = unsafe open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { return }
-        // Without it a crash could bring the old name back; file systems that cannot do it say so and lose nothing else.
+        // Without it a crash could bring the old name back; file systems that cannot do it say so and lose nothing
+        // else.
         fsync(descriptor)
         close(descriptor)
     }
 
     /// Reads the file; one that others could read is refused.
-    /// - Throws: `TLSError` with code `file`, which says what to do; `missingHint` is its remedy for a file that is not there.
+    /// - Throws: `TLSError` with code `file`, which says what to do; `missingHint` is its remedy for a file that is not
+    ///   there.
     package static func read(_ path: String, missingHint: String) throws -> [UInt8] {
         try SecretFile.read(path, isSecret: true, missingHint: missingHint)
     }

@@ -10,8 +10,9 @@ package enum TLSRole: Sendable {
 
 /// One end's settings for all its connections: TLS 1.3 only, certificates on both sides, no tickets, no session cache.
 ///
-/// No host name is checked: the identity in the peer's certificate is, by whoever uses the connection. Certificate, key and trusted
-/// authorities can be exchanged while connections are open (`use`): those that are made later have the new ones.
+/// No host name is checked: the identity in the peer's certificate is, by whoever uses the connection. Certificate, key
+/// and trusted authorities can be exchanged while connections are open (`use`): those that are made later have the new
+/// ones.
 package final class TLSContext: Sendable {
     package let role: TLSRole
     /// Who we are; stays the same when the certificate is exchanged.
@@ -31,7 +32,8 @@ package final class TLSContext: Sendable {
         settings = Mutex(try LibSSLContext(role, bundle, authorities, revocations))
     }
 
-    /// Shows another certificate of the same identity, and trusts these authorities only, in connections that are made from now on.
+    /// Shows another certificate of the same identity, and trusts these authorities only, in connections that are made
+    /// from now on.
     ///
     /// - Throws: `TLSError`; the context is as it was then.
     package func use(_ bundle: IdentityBundle, trusting authorities: [Certificate] = []) throws {

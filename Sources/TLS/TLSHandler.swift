@@ -14,13 +14,14 @@ package struct TLSHandshakeCompletion: Sendable {
 
 /// TLS 1.3 on libssl for one NIO channel.
 ///
-/// Writes are gathered until the flush and sealed together, so that many small messages become one record: with 64 requests in
-/// flight that is worth a factor of two over one record per message. libssl reads and writes the channel's own buffers through a
-/// window (see `c.h`) instead of copying through a BIO of its own.
+/// Writes are gathered until the flush and sealed together, so that many small messages become one record: with 64
+/// requests in flight that is worth a factor of two over one record per message. libssl reads and writes the channel's
+/// own buffers through a window (see `c.h`) instead of copying through a BIO of its own.
 ///
-/// The handler answers a closing message with its own. A connection that ends without one is reported as `TLSError.truncated`. When
-/// the peer's certificate is refused, the alert that says why is sent, and the line is kept open for reading until the peer has closed
-/// it or `lingerTime` is over: closing at once would make the kernel send a reset that can overtake the alert.
+/// The handler answers a closing message with its own. A connection that ends without one is reported as
+/// `TLSError.truncated`. When the peer's certificate is refused, the alert that says why is sent, and the line is kept
+/// open for reading until the peer has closed it or `lingerTime` is over: closing at once would make the kernel send a
+/// reset that can overtake the alert.
 @safe
 package final class TLSHandler: ChannelDuplexHandler {
     package typealias InboundIn = ByteBuffer
@@ -161,7 +162,8 @@ package final class TLSHandler: ChannelDuplexHandler {
     private func readRecords(_ context: ChannelHandlerContext) -> ByteBuffer? {
         var ciphertextLeft: Int { unsafe window.pointee.in_count - window.pointee.in_used }
         guard ciphertextLeft > 0 else { return nil }
-        // Plaintext is never longer than its ciphertext; a record of which the beginning came earlier may still need more room.
+        // Plaintext is never longer than its ciphertext; a record of which the beginning came earlier may still need
+        // more room.
         var plaintext = context.channel.allocator.buffer(capacity: ciphertextLeft)
         var result: Int32 = 1
         repeat {

@@ -3,8 +3,9 @@ import Synchronization
 
 /// Keeps every metric in memory and renders them as Prometheus text (exposition format 0.0.4).
 ///
-/// The registry is the swift-metrics backend of the agent, so libraries that emit through swift-metrics appear beside the
-/// agent's own. A metric keeps at most `seriesLimit` label sets; further ones are counted in `godwit_metrics_dropped_total`.
+/// The registry is the swift-metrics backend of the agent, so libraries that emit through swift-metrics appear beside
+/// the agent's own. A metric keeps at most `seriesLimit` label sets; further ones are counted in
+/// `godwit_metrics_dropped_total`.
 package final class MetricsRegistry: MetricsFactory, Sendable {
     /// The most label sets over all metrics.
     let seriesLimit: Int

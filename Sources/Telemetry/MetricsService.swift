@@ -5,7 +5,8 @@ import ServiceLifecycle
 
 /// Serves `/metrics` (Prometheus text) and `/health` over plain HTTP on a loopback address.
 ///
-/// The port carries no secrets and no commands; still it is refused on any other address unless the configuration says so.
+/// The port carries no secrets and no commands; still it is refused on any other address unless the configuration says
+/// so.
 package struct MetricsService: Service {
     private let host: String
     private let port: Int
@@ -75,7 +76,8 @@ private struct MetricsAnswer: Sendable {
     }
 }
 
-/// Answers the requests of one connection; those before it in the pipeline hold the next one back until this one is answered.
+/// Answers the requests of one connection; those before it in the pipeline hold the next one back until this one is
+/// answered.
 private final class MetricsConnection: ChannelInboundHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias OutboundOut = HTTPServerResponsePart

@@ -1,7 +1,7 @@
 /// Bounds notices, warnings and errors that repeat: a disk that is full fails the same way hundreds of times a second.
 ///
-/// Lines that differ in numbers only are of one kind. Of each kind `limit` lines pass in `period`; the next one that passes says how many were
-/// left out. What a line says once is never left out.
+/// Lines that differ in numbers only are of one kind. Of each kind `limit` lines pass in `period`; the next one that
+/// passes says how many were left out. What a line says once is never left out.
 struct RepeatedLines: Sendable {
     /// Lines of one kind that pass in a period.
     static let limit = 10

@@ -5,9 +5,9 @@ import Synchronization
 
 /// Writes one line per log message to standard error, as text for people or as JSON for collectors.
 ///
-/// Text: `2026-01-31T12:00:00.250Z warning job.start: the image is missing job=solver node=n1`. JSON: one object per line with
-/// `time`, `level`, `message`, `source` and the metadata under `metadata`. Each line is a single `write(2)`, so lines of several
-/// threads do not mix. Notices, warnings and errors that repeat are bounded by ``RepeatedLines``.
+/// Text: `2026-01-31T12:00:00.250Z warning job.start: the image is missing job=solver node=n1`. JSON: one object per
+/// line with `time`, `level`, `message`, `source` and the metadata under `metadata`. Each line is a single `write(2)`,
+/// so lines of several threads do not mix. Notices, warnings and errors that repeat are bounded by ``RepeatedLines``.
 package struct StructuredLogHandler: LogHandler {
     /// How a line looks.
     package enum Format: String, Sendable, CaseIterable {

@@ -3,8 +3,8 @@ import Synchronization
 
 /// Carries requests from tasks to a connection's event loop, many in one hop.
 ///
-/// All state of a connection lives on its loop, so that it needs no locks; only this queue has one. The first element pushed wakes the
-/// loop, those that follow ride along.
+/// All state of a connection lives on its loop, so that it needs no locks; only this queue has one. The first element
+/// pushed wakes the loop, those that follow ride along.
 final class LoopQueue<Element: Sendable>: Sendable {
     private struct State {
         var elements: [Element] = []

@@ -15,7 +15,8 @@ package struct RPCClientConfiguration: Sendable {
     package var versions: ClosedRange<ProtocolVersion>
     /// Time for the TCP connection.
     package var connectTimeout: TimeAmount
-    /// While calls are open, an agent that is silent for so long is asked whether it is there; after as long again it is given up.
+    /// While calls are open, an agent that is silent for so long is asked whether it is there; after as long again it
+    /// is given up.
     package var lifeCheckInterval: TimeAmount
 
     package init(
@@ -73,8 +74,8 @@ package final class RPCClient: Sendable {
 
     /// Connects, shakes hands and exchanges hellos.
     ///
-    /// - Throws: `RPCFailure`: `unavailable` when another agent may do, `forbidden` when the certificates do not fit, `unimplemented`
-    ///   when the versions do not.
+    /// - Throws: `RPCFailure`: `unavailable` when another agent may do, `forbidden` when the certificates do not fit,
+    ///   `unimplemented` when the versions do not.
     package static func connect(
         host: String,
         port: Int,
@@ -146,8 +147,8 @@ package final class RPCClient: Sendable {
 
     /// Calls a method that answers once.
     ///
-    /// After `timeout`, rounded up to milliseconds, both sides give up; nil waits as long as it takes. Throws `RPCFailure`; also for a
-    /// cancelled task, with code `cancelled`.
+    /// After `timeout`, rounded up to milliseconds, both sides give up; nil waits as long as it takes. Throws
+    /// `RPCFailure`; also for a cancelled task, with code `cancelled`.
     package func call<Reply: Message>(
         _ method: WireMethod,
         _ request: some Message,
@@ -188,7 +189,8 @@ package final class RPCClient: Sendable {
         }
     }
 
-    /// Calls a method that answers once, from any thread and without a task; `complete` is called on `eventLoop`, later.
+    /// Calls a method that answers once, from any thread and without a task; `complete` is called on `eventLoop`,
+    /// later.
     ///
     /// Calls made from one thread reach the agent in their order.
     package func call(
@@ -276,7 +278,8 @@ package final class RPCClient: Sendable {
 
     /// Calls a method from code that runs on `eventLoop`, without a task; `complete` is called there.
     ///
-    /// This is the way for a proxy that forwards messages it need not read. Calls made while an answer is handed over go out together.
+    /// This is the way for a proxy that forwards messages it need not read. Calls made while an answer is handed over
+    /// go out together.
     package func callOnLoop(
         _ method: WireMethod,
         payload: ByteBuffer,

@@ -8,13 +8,14 @@ package import TLS
 package protocol RPCHandler: Sendable {
     /// Answers a call: `reply` once, or `send` many times; returning ends the stream.
     ///
-    /// Runs in a task of its own, which is cancelled when the caller cancels, its time limit is over or it is gone. A thrown
-    /// `RPCFailure` reaches the caller as it is; any other error reaches it as `internal`.
+    /// Runs in a task of its own, which is cancelled when the caller cancels, its time limit is over or it is gone. A
+    /// thrown `RPCFailure` reaches the caller as it is; any other error reaches it as `internal`.
     func handle(_ call: RPCCall) async throws
 
     /// Answers a cheap call on the event loop, without a task; nil hands it to `handle`.
     ///
-    /// - Returns: the reply message's bytes. It must take microseconds and never wait: all connections of the loop wait with it.
+    /// - Returns: the reply message's bytes. It must take microseconds and never wait: all connections of the loop wait
+    ///   with it.
     func answerAtOnce(_ request: RPCRequest) -> ByteBuffer?
 
     /// Whether what `answerAtOnce` gave may wait a tenth of a second for others that leave with it.
@@ -159,8 +160,8 @@ struct ConnectionSink: RPCSink {
 
     func send(_ bytes: ByteBuffer) async throws {
         try Task.checkCancellation()
-        // A cancelled task is not resumed by itself here: whatever cancels it on the loop (cancel frame, time limit, end of the
-        // connection) also answers the waiting send.
+        // A cancelled task is not resumed by itself here: whatever cancels it on the loop (cancel frame, time limit,
+        // end of the connection) also answers the waiting send.
         try await withTaskCancellationHandler {
             try await withCheckedThrowingContinuation { continuation in
                 queue.push(.send(stream: stream, bytes, continuation))

@@ -12,7 +12,8 @@ package struct RPCLimits: Sendable {
     package var maximumStreamsPerConnection: Int
     /// Credit that this side gives each stream that it reads, in bytes.
     package var receiveWindowBytes: Int
-    /// Request payloads that one connection may have in progress, in bytes; further requests are refused as `exhausted`.
+    /// Request payloads that one connection may have in progress, in bytes; further requests are refused as
+    /// `exhausted`.
     package var maximumRequestBytesInProgress: Int
     /// Answers that wait for one slow reader, in bytes; beyond, the connection is closed.
     package var maximumHeldBytes: Int
@@ -84,7 +85,8 @@ let helloPayloadLimit = 4096
 let creditLimit = 64 << 20
 /// How long a refused peer may take to read why.
 let lingerTime = TimeAmount.seconds(1)
-/// How long an answer that nobody waits for waits for others to leave with, and how many do: fewer than callers let be unanswered.
+/// How long an answer that nobody waits for waits for others to leave with, and how many do: fewer than callers let be
+/// unanswered.
 let patience = TimeAmount.milliseconds(100)
 let patientAnswerLimit = 8
 /// Frames gathered beyond this are handed to TLS without waiting for the end of the burst, in bytes.

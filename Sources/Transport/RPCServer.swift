@@ -198,8 +198,8 @@ package final class RPCServer: Sendable {
 
     /// Ends the connections of peers whose certificates fulfil the condition: cancels their calls and tells them why.
     ///
-    /// For what a handshake cannot know: a certificate that was revoked, or expires, while the connection is open. Returns how many it
-    /// ended, at once; the last bytes are sent after that.
+    /// For what a handshake cannot know: a certificate that was revoked, or expires, while the connection is open.
+    /// Returns how many it ended, at once; the last bytes are sent after that.
     @discardableResult
     package func disconnect(
         because failure: RPCFailure = noLongerTrusted,

@@ -30,8 +30,8 @@ final class RPCServerConnection: ChannelDuplexHandler {
         var request: RPCRequest
         var requestByteCount: Int
         var waiting: [(bytes: ByteBuffer, sent: CheckedContinuation<Void, any Error>?)] = []
-        /// The last frame was sent, or the caller wants none; the entry stays until the handler has returned, so that the bound on
-        /// streams bounds the work as well.
+        /// The last frame was sent, or the caller wants none; the entry stays until the handler has returned, so that
+        /// the bound on streams bounds the work as well.
         var isSilent = false
         /// What the handler ended with while messages were still waiting.
         var ending: RPCFailure??
@@ -467,7 +467,8 @@ final class RPCServerConnection: ChannelDuplexHandler {
             } else {
                 entry.credit -= bytes.readableBytes
             }
-            // A flush can make the connection writable once more, which sends what waits: it must not find this message again.
+            // A flush can make the connection writable once more, which sends what waits: it must not find this message
+            // again.
             streams[stream] = entry
             sent?.resume()
             guard outbound.readableBytes > gatherLimit else { continue }

@@ -4,8 +4,8 @@ import Synchronization
 
 /// The messages of a streamed answer, as they arrive.
 ///
-/// The callee may send as much as it has credit for, and gets new credit as messages are taken out here: a reader that is slow makes the
-/// callee wait and never fills memory. Leaving the loop, or cancelling its task, cancels the call.
+/// The callee may send as much as it has credit for, and gets new credit as messages are taken out here: a reader that
+/// is slow makes the callee wait and never fills memory. Leaving the loop, or cancelling its task, cancels the call.
 ///
 /// There is one reader; a second one shares the messages with the first.
 package struct RPCStream<Reply: Message>: AsyncSequence, Sendable {

@@ -1,6 +1,7 @@
 /// Why bytes are not what they should be.
 ///
-/// Every decoder of the cluster throws this and nothing else, so that a caller can count and refuse without looking further.
+/// Every decoder of the cluster throws this and nothing else, so that a caller can count and refuse without looking
+/// further.
 package enum DecodeError: Error, Sendable, Equatable, CustomStringConvertible {
     /// `wanted` more bytes were needed at `offset`; only `available` were left.
     case truncated(offset: Int, wanted: Int, available: Int)

@@ -4,9 +4,10 @@ internal import Synchronization
 
 /// Tells when the node may not run this container any more, because its agent has not extended the lease.
 ///
-/// The agent may be stopped, killed or stuck at that moment, so everything is known from a file that it wrote before. A thread of its own
-/// looks at that file: the other one writes the log, and may be held up by a disk that hangs. What the lease is measured with goes on while the machine is
-/// suspended, and so does the timer: a machine that slept too long wakes up here.
+/// The agent may be stopped, killed or stuck at that moment, so everything is known from a file that it wrote before. A
+/// thread of its own looks at that file: the other one writes the log, and may be held up by a disk that hangs. What
+/// the lease is measured with goes on while the machine is suspended, and so does the timer: a machine that slept too
+/// long wakes up here.
 final class Fence: Sendable {
     /// How long the shim has to end the container in good order, in seconds; then this does it.
     ///

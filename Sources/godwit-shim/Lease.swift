@@ -11,7 +11,8 @@ struct Lease {
 
     init(boot: String) { self.boot = boot }
 
-    /// Whether the lease has ended; `file` reads the file, only when it is time to, and returns nil where that cannot be done.
+    /// Whether the lease has ended; `file` reads the file, only when it is time to, and returns nil where that cannot
+    /// be done.
     mutating func isOver(at now: Int64, file: () -> [UInt8]?) -> Bool {
         if now < nextLook { return false }
         if let text = file() { take(text) }

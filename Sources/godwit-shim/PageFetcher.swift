@@ -3,9 +3,10 @@ internal import Glibc
 
 /// The program that fetches a restored container's memory while the container runs: `criu lazy-pages`.
 ///
-/// A page that it has not fetched reads as zeros from the moment on at which it is gone, so its end is the end of the container unless all pages have
-/// arrived. It is traced for that: the kernel holds it in its exit, whatever ends it, with its userfaultfds still open; whoever touches a missing page
-/// waits. It is let go when no process of the container is left.
+/// A page that it has not fetched reads as zeros from the moment on at which it is gone, so its end is the end of the
+/// container unless all pages have arrived. It is traced for that: the kernel holds it in its exit, whatever ends it,
+/// with its userfaultfds still open; whoever touches a missing page waits. It is let go when no process of the
+/// container is left.
 struct PageFetcher {
     /// Where it gets its pages from; what the agent handed over.
     private static let source: Int32 = 4

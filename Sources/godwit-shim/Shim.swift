@@ -66,7 +66,8 @@ struct Shim {
         _ = fcntl(Self.reportDescriptor, F_SETFD, FD_CLOEXEC)
     }
 
-    /// Starts runc with the pipes as output; runc's own log goes to a file, so only its last words meet the container's.
+    /// Starts runc with the pipes as output; runc's own log goes to a file, so only its last words meet the
+    /// container's.
     private mutating func startRuntime() -> pid_t {
         var writing: [Int32] = []
         for name in ["stdout", "stderr"] {
@@ -101,10 +102,11 @@ struct Shim {
         replaceFile("shim", from: "shim.new", with: Array(record.utf8), durably: false)
     }
 
-    /// Tells the agent who the first process is: at once through the pipe, and in a file for an agent that starts later.
+    /// Tells the agent who the first process is: at once through the pipe, and in a file for an agent that starts
+    /// later.
     ///
-    /// No fsync: a process number means nothing after a crash of the machine, and page cache survives one of the agent. The first
-    /// process may have ended already, but is not reaped yet, so its start time is there to read.
+    /// No fsync: a process number means nothing after a crash of the machine, and page cache survives one of the agent.
+    /// The first process may have ended already, but is not reaped yet, so its start time is there to read.
     private func announce(_ first: pid_t) {
         let start = startTime(of: first)
         let record = "process \(first) \(start)\nat \(wallClockNanoseconds())\n"
@@ -126,7 +128,8 @@ struct Shim {
 
     /// Ends what runc has begun, and leaves word that the node had no right to it.
     ///
-    /// All of it are children of this process by then: it takes the orphans, be they runc's, CRIU's or the container's own.
+    /// All of it are children of this process by then: it takes the orphans, be they runc's, CRIU's or the container's
+    /// own.
     private mutating func finishFencedStart() {
         var status: Int32 = 0
         while fetcher != nil, !killContainer() { usleep(5000) }
@@ -171,8 +174,9 @@ struct Shim {
             fetcher?.look()
             let isLost = fetcher?.hasFailed == true
             if isClosing || isLost {
-                // The first process before all others: it must not see them die and end by itself. The kernel ends them with it, but only after a thaw
-                // if they are frozen by the first cgroup hierarchy, and they would run until then.
+                // The first process before all others: it must not see them die and end by itself. The kernel ends them
+                // with it, but only after a thaw if they are frozen by the first cgroup hierarchy, and they would run
+                // until then.
                 if watch < 0 || godwit_pidfd_send_signal(watch, SIGKILL) != 0 { kill(child, SIGKILL) }
                 _ = killContainer()
             }
@@ -201,7 +205,8 @@ struct Shim {
     /// Kills what the container has of processes now; true when there was none.
     private func killContainer() -> Bool { specification.processes.map { killProcesses(listedIn: $0) } ?? true }
 
-    /// How the program below godwit-init ended, which can only exit itself: with 128 and the signal, having taken the name `signal N`.
+    /// How the program below godwit-init ended, which can only exit itself: with 128 and the signal, having taken the
+    /// name `signal N`.
     private static func programStatus(_ status: Int32, name: [UInt8]) -> Int32 {
         let signal = ((status >> 8) & 0xff) - 128
         return status & 0x7f == 0 && signal > 0 && name == Array("signal \(signal)\n".utf8) ? signal : status

@@ -14,7 +14,8 @@ struct ShimSpecification {
     var memoryEvents: String?
     /// The file that says how long the container may run; nil means that there is no limit.
     var lease: String?
-    /// The program that fetches memory after the container runs, and its arguments; empty when all of it is there from the beginning.
+    /// The program that fetches memory after the container runs, and its arguments; empty when all of it is there from
+    /// the beginning.
     ///
     /// It gets the stream to whoever has the pages as descriptor 4, and says on descriptor 5 that it is ready.
     var pagesCommand: [String] = []

@@ -1,6 +1,7 @@
 // godwit-shim FOLDER: the parent of one container, which outlives the agent that started it.
 //
-// No Foundation, and no thread but for the fence's: there is one of these per container, so start-up time and memory count.
+// No Foundation, and no thread but for the fence's: there is one of these per container, so start-up time and memory
+// count.
 
 internal import CLinux
 internal import Glibc
@@ -24,8 +25,8 @@ guard unsafe chdir(folder) == 0 else { fail("cannot enter \(folder): error \(err
 guard let text = readFile("shim.spec", limit: 1 << 20), let spec = ShimSpecification(parsing: text) else {
     fail("\(folder)/shim.spec cannot be read or is damaged")
 }
-// runc makes the mount points that an image lacks under this umask, and the container's users must be able to enter them. The
-// container's folder is closed to all but root, so nothing of the shim's own is opened by it.
+// runc makes the mount points that an image lacks under this umask, and the container's users must be able to enter
+// them. The container's folder is closed to all but root, so nothing of the shim's own is opened by it.
 umask(0o022)
 var shim = Shim(spec)
 shim.run()

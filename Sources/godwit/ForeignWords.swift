@@ -39,7 +39,8 @@ enum ForeignWords {
         "cluster": ["ls": "members", "nodes": "members", "info": "status", "log": "events"],
     ]
 
-    /// One sentence on the first word that is no command, with the command that is probably meant; nil when there is no such word or no guess.
+    /// One sentence on the first word that is no command, with the command that is probably meant; nil when there is no
+    /// such word or no guess.
     static func correction(_ arguments: [String]) -> String? {
         var group: any ParsableCommand.Type = Godwit.self
         var path: [String] = []

@@ -6,7 +6,7 @@ import ClusterModel
 //     Program        turns arguments into one command, its result into an exit status and at most one line of error
 //     Commands/      one file per noun; a command asks the agent for one thing and hands the answer to a renderer
 //     Rendering/     pure functions from messages of proto/control.proto to tables, JSON, stories and figures
-//     Surroundings   everything a command takes from outside (terminal, clock, files, connection), so that tests can replace it
+//     Surroundings   everything a command takes from outside (terminal, clock, files, connection); tests replace it
 //
 // The program is thin: the agent parses documents, checks rights and decides. It does not use Foundation beyond what
 // ArgumentParser and SwiftProtobuf need of FoundationEssentials, because people wait for it to start.

@@ -1,7 +1,8 @@
 import Glibc
 import Synchronization
 
-/// What Ctrl-C and SIGTERM do: they end the process at once with status 128 + number, after a last word on standard error.
+/// What Ctrl-C and SIGTERM do: they end the process at once with status 128 + number, after a last word on standard
+/// error.
 enum Interruption {
     /// The last word: what restores the terminal, and what goes on without the command.
     static let note = Note()

@@ -42,10 +42,11 @@ enum Program {
         }
     }
 
-    /// The command that the first words name, parsed by itself, without the groups above it; nil when anything is wrong or help is wanted.
+    /// The command that the first words name, parsed by itself, without the groups above it; nil when anything is wrong
+    /// or help is wanted.
     ///
-    /// People wait for every start, and the tree of all commands takes its time. Whatever does not succeed here goes through the
-    /// tree, which knows how to say it.
+    /// People wait for every start, and the tree of all commands takes its time. Whatever does not succeed here goes
+    /// through the tree, which knows how to say it.
     private static func direct(_ arguments: [String]) -> (any GodwitCommand)? {
         var found: any ParsableCommand.Type = Godwit.self
         var rest = arguments[...]
@@ -74,7 +75,8 @@ enum Program {
         return .usage
     }
 
-    /// The command that explains the one that was used wrongly, as ArgumentParser names it: `See 'godwit job --help' for ...`.
+    /// The command that explains the one that was used wrongly, as ArgumentParser names it:
+    /// `See 'godwit job --help' for ...`.
     private static func helpCommand(in text: String) -> String? {
         let marker = "See '"
         guard let start = text.firstRange(of: marker) else { return nil }
@@ -84,7 +86,8 @@ enum Program {
 
     /// Moves options that stand before the first command word behind the last one.
     ///
-    /// ArgumentParser gives a command only the options that follow its name; people also write `godwit -o json job list`.
+    /// ArgumentParser gives a command only the options that follow its name; people also write
+    /// `godwit -o json job list`.
     static func hoistingGlobalOptions(_ arguments: [String]) -> [String] {
         guard arguments.first?.hasPrefix("-") == true else { return arguments }
         let valued = ["--agent", "--identity", "--timeout", "--color", "--output", "-o"]

@@ -90,6 +90,6 @@ struct OutputChannel: Sendable {
 /// Nobody reads standard output any more.
 struct OutputClosed: Error {}
 
-/// Ends the process with the status, skipping exit handlers: threads of a connection may still run in libraries that exit
-/// handlers tear down.
+/// Ends the process with the status, skipping exit handlers: threads of a connection may still run in libraries that
+/// exit handlers tear down.
 func endProcess(_ status: ExitStatus) -> Never { _exit(status.rawValue) }

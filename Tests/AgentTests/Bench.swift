@@ -13,8 +13,8 @@ import Testing
 
 /// One node under test: the real controller and replica between twins of disk, containers and checkpoints.
 ///
-/// Nothing happens by itself but what follows from changes: time stands still until `advance`, and a pass over samples, the policy
-/// and what is due runs when the test calls it.
+/// Nothing happens by itself but what follows from changes: time stands still until `advance`, and a pass over samples,
+/// the policy and what is due runs when the test calls it.
 final class Bench: Sendable {
     static let node = NodeID(rawValue: "knot")
     static let user = UserID(rawValue: "ada")
@@ -84,8 +84,8 @@ final class Bench: Sendable {
         return Logger(label: "test") { _ in log }
     }
 
-    /// Starts an agent on what store and host hold, as a restart does; `meanwhile` is what others change before its controller runs, `link`
-    /// brings what the sources of moves have.
+    /// Starts an agent on what store and host hold, as a restart does; `meanwhile` is what others change before its
+    /// controller runs, `link` brings what the sources of moves have.
     func start(meanwhile: [Command] = [], link: any MigrationLink = NoMigrations()) async throws {
         let replica = try await Replica(store: disk, metrics: metrics, logger: logger)
         let hub = ChangeHub()

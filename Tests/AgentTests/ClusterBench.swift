@@ -31,7 +31,8 @@ import Transport
 
 /// A cluster of agents under test: everything of an agent but containers, disks and sockets, which are twins.
 ///
-/// Promises between them are kept by a clock that waits for them; what an agent does every so often it does in real time.
+/// Promises between them are kept by a clock that waits for them; what an agent does every so often it does in real
+/// time.
 final class ClusterBench: Sendable {
     let network = PeersInMemoryNetwork()
     let clock = PatientClock()

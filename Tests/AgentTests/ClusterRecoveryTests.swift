@@ -16,7 +16,8 @@ import Transport
 @testable import Peers
 @testable import Replication
 
-/// After a majority of voters was lost for good, one log becomes a new cluster, and nothing of the old one is mistaken for it.
+/// After a majority of voters was lost for good, one log becomes a new cluster, and nothing of the old one is mistaken
+/// for it.
 @Suite(.timeLimit(.minutes(5)))
 struct ClusterRecoveryTests {
     private static func withFolder(_ body: (String) async throws -> Void) async throws {

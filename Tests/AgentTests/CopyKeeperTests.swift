@@ -82,7 +82,8 @@ struct CopyKeeperTests {
             }
             let record = try #require(await rest[0].replica.state.job(job))
             let place = try #require(rest.first { $0.node == record.node })
-            // More than once where the processors were away for as long as a lease: then it was lost there, too, and went wherever there was room.
+            // More than once where the processors were away for as long as a lease: then it was lost there, too, and
+            // went wherever there was room.
             #expect(record.incarnation > Incarnation(rawValue: 1))
             if record.incarnation == Incarnation(rawValue: 2) {
                 #expect(record.node == other.node, "it goes where a copy is")

@@ -97,7 +97,8 @@ struct CopySenderTests {
         }
     }
 
-    /// Sends two copies, the second begun when the first is under way; which of them each piece of data was of, in order.
+    /// Sends two copies, the second begun when the first is under way; which of them each piece of data was of, in
+    /// order.
     private func order(
         _ first: CopyRequest,
         _ second: CopyRequest,

@@ -634,7 +634,8 @@ struct NodeControllerCheckpointTests {
         await bench.stop()
     }
 
-    /// The loop in which an agent tries by itself, while some node does not know jobs that wait in the queue for a cause to pass.
+    /// The loop in which an agent tries by itself, while some node does not know jobs that wait in the queue for a
+    /// cause to pass.
     @Test func noWorkIsThrownAwayWhileTheClusterIsBeingUpgraded() async throws {
         let bench = try await Bench.started()
         let id = try await suspended(bench)

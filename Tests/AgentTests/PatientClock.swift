@@ -2,8 +2,8 @@ import Synchronization
 
 /// Steady time for members under test, which goes on only while their tasks get their turn.
 ///
-/// A machine that is busy with other things, or stands still, holds up all of them alike, so nobody misses a heartbeat or loses a right to
-/// run for it. It is never ahead of real time.
+/// A machine that is busy with other things, or stands still, holds up all of them alike, so nobody misses a heartbeat
+/// or loses a right to run for it. It is never ahead of real time.
 final class PatientClock: Sendable {
     private let moment = Mutex(ContinuousClock.now)
 

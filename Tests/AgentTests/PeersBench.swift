@@ -214,7 +214,8 @@ final class PeersAgent: Sendable {
 /// A port of the loopback that nobody else gets while its agent does not listen.
 private final class KeptPort: Sendable {
     let number: Int
-    /// Bound, so that the kernel gives the port to no other socket, and never listening, so that it refuses whoever connects.
+    /// Bound, so that the kernel gives the port to no other socket, and never listening, so that it refuses whoever
+    /// connects.
     private let socket: OwnedDescriptor
 
     init() throws {

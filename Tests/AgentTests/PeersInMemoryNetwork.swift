@@ -14,8 +14,9 @@ import Transport
 
 /// Agents that talk to each other without sockets: the twin of `PeerConnections`.
 ///
-/// It checks who speaks and passes calls on as the real one does, because the same `RouteTable` and `RoutingHandler` answer. Raft messages
-/// arrive at once and in order unless the way is cut; cut ways lose them and refuse calls as not begun.
+/// It checks who speaks and passes calls on as the real one does, because the same `RouteTable` and `RoutingHandler`
+/// answer. Raft messages arrive at once and in order unless the way is cut; cut ways lose them and refuse calls as not
+/// begun.
 final class PeersInMemoryNetwork: Sendable {
     private struct Agent {
         let identity: PeerIdentity
@@ -108,7 +109,8 @@ final class PeersInMemoryNetwork: Sendable {
 
         /// Has the other agent handle a call.
         ///
-        /// As over a connection, who asks goes on when its time is over or when it is cancelled; the handler is cancelled then.
+        /// As over a connection, who asks goes on when its time is over or when it is cancelled; the handler is
+        /// cancelled then.
         private func perform(
             _ request: RPCRequest,
             _ node: NodeID,

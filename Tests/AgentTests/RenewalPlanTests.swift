@@ -4,7 +4,8 @@ import Testing
 
 @testable import Certificates
 
-/// A certificate is replaced half-way through its life, without a crowd at the issuer, and what fails is tried again in time.
+/// A certificate is replaced half-way through its life, without a crowd at the issuer, and what fails is tried again in
+/// time.
 struct RenewalPlanTests {
     private static let day = Duration.seconds(86_400)
     private static let start = Timestamp(seconds: 1_790_000_000)

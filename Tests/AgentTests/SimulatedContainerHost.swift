@@ -9,9 +9,11 @@ import Synchronization
 @testable import Copies
 @testable import Jobs
 
-/// The containers of a node without a kernel: they exist, stand still, use CPU by the test's clock and end when the test says so.
+/// The containers of a node without a kernel: they exist, stand still, use CPU by the test's clock and end when the
+/// test says so.
 ///
-/// Every step can be made to fail, once or always, or be held until the test lets it go on; what was done is kept in order.
+/// Every step can be made to fail, once or always, or be held until the test lets it go on; what was done is kept in
+/// order.
 final class SimulatedContainerHost: ContainerHost {
     /// What can be done with a container.
     enum Step: String, Sendable, CaseIterable {
@@ -140,7 +142,8 @@ final class SimulatedContainerHost: ContainerHost {
         }
     }
 
-    /// Puts there what is left of a restore that was cut short; `mayHaveRun` when that was so late that its processes may have run.
+    /// Puts there what is left of a restore that was cut short; `mayHaveRun` when that was so late that its processes
+    /// may have run.
     func plantCutShort(_ plan: ContainerPlan, mayHaveRun: Bool) {
         plant(plan, exit: .lost)
         if !mayHaveRun { state.withLock { _ = $0.unborn.insert(plan.key) } }

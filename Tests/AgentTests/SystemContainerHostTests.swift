@@ -105,7 +105,8 @@ struct SystemContainerHostTests {
         }
     }
 
-    /// Runs what needs a host of its own, in a folder and a slice that are gone afterwards; its shim is none, so no start comes further than the image.
+    /// Runs what needs a host of its own, in a folder and a slice that are gone afterwards; its shim is none, so no
+    /// start comes further than the image.
     private func withConfiguration(_ body: (AgentConfiguration, _ folder: String) async throws -> Void) async throws {
         let name = "godwit-host-test-\(getpid())-\(UInt32.random(in: 0...UInt32.max))"
         let folder = "/tmp/\(name)"
@@ -186,7 +187,8 @@ struct SystemContainerHostTests {
         #expect(asked() == 2)
         #expect(try FileSystem.list(images).filter { $0.hasPrefix("sha256-") }.count == 2)
 
-        // A checkpoint of the old image, which is lost: nothing is held against the checkpoint, and nothing else is taken.
+        // A checkpoint of the old image, which is lost: nothing is held against the checkpoint, and nothing else is
+        // taken.
         try FileSystem.removeAll("\(images)/\(old)")
         let dump = "\(folder)/dump/images"
         try FileSystem.createFolder(dump, mode: 0o700)

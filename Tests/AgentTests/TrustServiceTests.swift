@@ -13,7 +13,8 @@ import Transport
 @testable import Replication
 @testable import Telemetry
 
-/// What the cluster decides about authorities is in force on the next look: for new connections and for those that are open.
+/// What the cluster decides about authorities is in force on the next look: for new connections and for those that are
+/// open.
 @Suite(.timeLimit(.minutes(5)))
 struct TrustServiceTests {
     private static let now = Timestamp(seconds: Double(Int(Date().timeIntervalSince1970)))

@@ -160,7 +160,8 @@ struct CheckpointOperationTests {
         #expect(checkpoint.phase == .recorded)
     }
 
-    /// A container and an agent that fail in every way: whatever happens, nothing stays frozen and no quota stays lifted.
+    /// A container and an agent that fail in every way: whatever happens, nothing stays frozen and no quota stays
+    /// lifted.
     @Test(
         "random failures at random moments leave the container running with its quota",
         arguments: 1...300 as ClosedRange<UInt64>

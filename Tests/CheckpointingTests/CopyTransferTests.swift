@@ -127,7 +127,8 @@ struct CopyTransferTests {
         )
     }
 
-    /// Whatever holders do, a transfer ends; what it keeps is good, and with one good holder that answers it gets the copy.
+    /// Whatever holders do, a transfer ends; what it keeps is good, and with one good holder that answers it gets the
+    /// copy.
     @Test("holders that fail, lie and stop, drawn by a seed", arguments: 0..<200 as Range<UInt64>)
     func drawn(seed: UInt64) {
         var generator = SeededGenerator(seed: seed)

@@ -37,7 +37,8 @@ struct MigrationOperationTests {
         )
     }
 
-    /// Each step may fail or never end before the hand-over was proposed: the container is thawed and the state hears of it.
+    /// Each step may fail or never end before the hand-over was proposed: the container is thawed and the state hears
+    /// of it.
     @Test(arguments: 0..<4, [true, false])
     func beforeTheHandOverAFailureThaws(_ step: Int, isSilent: Bool) {
         var operation = MigrationSourceOperation(Self.request, now: Self.start)

@@ -1,7 +1,8 @@
 import ClusterModel
 import Testing
 
-/// A document as a Swift literal; every part stands in line 1 + its depth-first number, so that places can be told apart.
+/// A document as a Swift literal; every part stands in line 1 + its depth-first number, so that places can be told
+/// apart.
 indirect enum Sketch: Sendable, ExpressibleByStringLiteral, ExpressibleByArrayLiteral, ExpressibleByDictionaryLiteral,
     ExpressibleByIntegerLiteral, ExpressibleByFloatLiteral, ExpressibleByBooleanLiteral
 {

@@ -2,7 +2,8 @@ import ClusterSim
 import Foundation
 import Testing
 
-/// Whole clusters under faults; `godwit-sim cluster --seeds SEED` repeats a failure, and `GODWIT_SEEDS` asks for more seeds.
+/// Whole clusters under faults; `godwit-sim cluster --seeds SEED` repeats a failure, and `GODWIT_SEEDS` asks for more
+/// seeds.
 struct ClusterSimulationTests {
     static let origin = ContinuousClock().systemEpoch
     private static let parts = 4

@@ -4,7 +4,8 @@ import Glibc
 import LinuxSystem
 import Testing
 
-/// The promises of the fence to containers whose agent takes no part any more; how a lease is counted is the matter of ``LeaseTests``.
+/// The promises of the fence to containers whose agent takes no part any more; how a lease is counted is the matter of
+/// ``LeaseTests``.
 @Suite(.timeLimit(.minutes(5)))
 struct FenceTests {
     /// Writes a lease of this length from now on and returns its end.

@@ -4,7 +4,8 @@ import Testing
 @testable import Containers
 
 @Suite struct OCILayoutTests {
-    /// A layout with these images, each with its annotations, as `docker save` writes it; its file `blobs/sha256/N` is the manifest of image N.
+    /// A layout with these images, each with its annotations, as `docker save` writes it; its file `blobs/sha256/N` is
+    /// the manifest of image N.
     private static func run(_ images: [[String: String]], _ body: (OCILayout) throws -> Void) throws {
         let folder = "/tmp/godwit-layout-test-\(images.count)-\(UInt32.random(in: 0 ... .max))"
         defer { try? FileSystem.removeAll(folder) }

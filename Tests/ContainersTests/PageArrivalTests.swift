@@ -6,7 +6,8 @@ import LinuxSystem
 import Synchronization
 import Testing
 
-/// The memory of a dump, taken out of its folder and served from a copy; slowly, since a test wants to see what happens before all is there.
+/// The memory of a dump, taken out of its folder and served from a copy; slowly, since a test wants to see what happens
+/// before all is there.
 final class FilePages: PageSource {
     struct Gone: Error {}
 

@@ -4,7 +4,8 @@ import Glibc
 import LinuxSystem
 import Synchronization
 
-/// Two bridges, each in a namespace of its own and joined by a wire, and a namespace beside the first from which clients speak.
+/// Two bridges, each in a namespace of its own and joined by a wire, and a namespace beside the first from which
+/// clients speak.
 struct TestBridges {
     private let name: String
 
@@ -87,7 +88,8 @@ struct TestBridges {
     }
 }
 
-/// One connection from outside to a container that sends back what it gets: a message each millisecond, and each byte that comes back is compared.
+/// One connection from outside to a container that sends back what it gets: a message each millisecond, and each byte
+/// that comes back is compared.
 final class EchoClient: Sendable {
     private let socket: OwnedDescriptor
     private let state = Mutex(State())

@@ -9,7 +9,8 @@ import Testing
 
 /// What messages tell people to do can be done: every command, flag and key that the sources name is tried.
 struct RemedyTests {
-    /// The code of every source file: without comments, with texts that go on in the next line in one, and `x` for what is filled in.
+    /// The code of every source file: without comments, with texts that go on in the next line in one, and `x` for what
+    /// is filled in.
     private static let sources: [(file: String, text: String)] = {
         let folder = "\(repository)/Sources"
         let names = FileManager.default.enumerator(atPath: folder)?.compactMap { $0 as? String } ?? []
@@ -74,7 +75,8 @@ struct RemedyTests {
     private static func problem(with text: String) -> String? {
         var words = text.split(separator: " ").map(String.init)
         let program = words.removeFirst()
-        // "godwitd 1.0.0" is a program and its version; a command that is filled in whole is tried where its words stand.
+        // "godwitd 1.0.0" is a program and its version; a command that is filled in whole is tried where its words
+        // stand.
         if words.first?.first?.isNumber == true || words.first?.allSatisfy({ $0 == "x" }) == true { return nil }
         var command: any ParsableCommand.Type = program == "godwit" ? Godwit.self : Godwitd.self
         if program == "godwit" { words = Program.hoistingGlobalOptions(words) }

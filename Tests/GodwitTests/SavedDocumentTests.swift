@@ -6,7 +6,8 @@ import Testing
 
 @testable import godwit
 
-/// Job files as people save and type them reach agents of every release as plain text with a deadline that says its zone.
+/// Job files as people save and type them reach agents of every release as plain text with a deadline that says its
+/// zone.
 struct SavedDocumentTests {
     private func problem(_ line: UInt32, _ column: UInt32, _ path: String = "objective.deadline") -> WireDocumentProblem
     {

@@ -7,8 +7,8 @@ import Testing
 
 /// What is on the disk at each step, taken as the state that a crash at that moment leaves.
 ///
-/// A killed process leaves the files as they are. A machine that loses its power may also lose, in part or wholly, whatever was not yet synchronized; the
-/// steps say what was.
+/// A killed process leaves the files as they are. A machine that loses its power may also lose, in part or wholly,
+/// whatever was not yet synchronized; the steps say what was.
 struct CrashTests {
     /// What a power failure does to files that were not synchronized.
     enum Loss: CaseIterable { case nothing, half, all }

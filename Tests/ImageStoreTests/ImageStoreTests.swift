@@ -6,7 +6,8 @@ import Synchronization
 import Testing
 
 struct ImageStoreTests {
-    /// Every kind of file that has an edge: lengths around pages and regions, zeros, noise, folders, odd names and modes.
+    /// Every kind of file that has an edge: lengths around pages and regions, zeros, noise, folders, odd names and
+    /// modes.
     static func awkward(_ scratch: Scratch) throws -> String {
         let region = ImageIndex.regionBytes
         var mixed = noise(3 * region, seed: 1)

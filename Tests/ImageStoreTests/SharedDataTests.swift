@@ -264,7 +264,8 @@ struct SharedDataTests {
         #expect(next.storedBytes.rawValue * 50 < next.rawBytes.rawValue, "\(next.storedBytes)")
         try await store.remove(job, generation(2))
         try await expectGood(3, store, try Tree(scratch("images")))
-        // A map that fits no file, as of a release of CRIU that is not known: all is stored, and restored, all the same.
+        // A map that fits no file, as of a release of CRIU that is not known: all is stored, and restored, all the
+        // same.
         try writeMap([(995, 7)])
         _ = try await take(4, in: store)
         try await expectGood(4, store, try Tree(scratch("images")))

@@ -65,8 +65,9 @@ import Testing
         )
         let orphan = try #require(Int32(result.outputText))
         var exits: [ProcessExit] = []
-        // The kernel shows one ended child at a time. Other tests of this process have children of their own, which are not to be taken from them;
-        // what nobody takes for seconds is an orphan as well, and would hide this one for ever.
+        // The kernel shows one ended child at a time. Other tests of this process have children of their own, which are
+        // not to be taken from them; what nobody takes for seconds is an orphan as well, and would hide this one for
+        // ever.
         var shown = (pid: Int32(0), since: MonotonicClock.nanoseconds())
         let isReaped = try await eventually {
             let reaped = try ProcessControl.reapOrphans { pid in

@@ -26,7 +26,8 @@ func fixture(_ name: String) throws -> String {
     return try FileSystem.readText("\(tests)/ResourceSamplesTests/Fixtures/\(name)")
 }
 
-/// Runs the body in a slice of its own on this machine's real hierarchies, and removes all of it afterwards, whatever happens.
+/// Runs the body in a slice of its own on this machine's real hierarchies, and removes all of it afterwards, whatever
+/// happens.
 func withSlice(_ body: (CgroupSlice) async throws -> Void) async throws {
     let slice = try CgroupSlice(
         in: .detect(),

@@ -309,7 +309,8 @@ struct PlanTests {
         #expect(compared > 10)
     }
 
-    /// Whatever happens, no node is promised more memory or devices than it has, every assignment is allowed, and plans come to rest.
+    /// Whatever happens, no node is promised more memory or devices than it has, every assignment is allowed, and plans
+    /// come to rest.
     @Test(arguments: UInt64(1)...30)
     func randomClustersComeToRest(seed: UInt64) throws {
         var source = Source(generator: SeededGenerator(seed: 1000 + seed))

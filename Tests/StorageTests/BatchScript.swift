@@ -14,8 +14,8 @@ enum LogWork: Sendable {
     }
 }
 
-/// What a follower with changing leaders writes: appends, overwritten ends, a leader's snapshots, compactions; the same for the
-/// same seed and beginning.
+/// What a follower with changing leaders writes: appends, overwritten ends, a leader's snapshots, compactions; the same
+/// for the same seed and beginning.
 ///
 /// The hard state of each batch names its generation, so that what is stored says how far the script has come.
 struct BatchScript: Sendable {

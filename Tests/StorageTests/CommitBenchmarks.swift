@@ -5,7 +5,8 @@ import Glibc
 import Storage
 import Testing
 
-/// Commits per second beside their peers: a bare append with `fdatasync`, and SQLite with one transaction for each commit.
+/// Commits per second beside their peers: a bare append with `fdatasync`, and SQLite with one transaction for each
+/// commit.
 ///
 /// Runs with `GODWIT_BENCHMARKS=1`, best in release.
 @Suite(.serialized, .enabled(if: ProcessInfo.processInfo.environment["GODWIT_BENCHMARKS"] == "1"))

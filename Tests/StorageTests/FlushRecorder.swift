@@ -3,10 +3,11 @@ import GRDBSQLite
 import Glibc
 import Synchronization
 
-/// Stands between SQLite and the files of watched folders: knows what a power cut now would leave, and breaks flushes on demand.
+/// Stands between SQLite and the files of watched folders: knows what a power cut now would leave, and breaks flushes
+/// on demand.
 ///
-/// A file system of SQLite's (`sqlite3_vfs`) that does everything as the usual one does, and is the default one of this process from its
-/// first use on; files of folders that nobody watches are left alone.
+/// A file system of SQLite's (`sqlite3_vfs`) that does everything as the usual one does, and is the default one of this
+/// process from its first use on; files of folders that nobody watches are left alone.
 enum FlushRecorder {
     private struct Watched {
         /// Files as they were when they were last flushed, by name.
@@ -59,7 +60,8 @@ enum FlushRecorder {
         recorder.withLock { $0.folders[folder]?.isBroken = isBroken }
     }
 
-    /// Makes a folder that holds what would be left of another after a power cut: of each file, what was flushed, and nothing more.
+    /// Makes a folder that holds what would be left of another after a power cut: of each file, what was flushed, and
+    /// nothing more.
     static func cutPower(of folder: String, into copy: String) throws {
         let files = recorder.withLock { $0.folders[folder]?.flushed ?? [:] }
         try FileManager.default.createDirectory(atPath: copy, withIntermediateDirectories: true)

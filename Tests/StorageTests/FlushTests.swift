@@ -3,7 +3,8 @@ import Foundation
 import Storage
 import Testing
 
-/// A power cut takes whatever was not flushed, which `kill -9` leaves: acknowledged batches must be in what was flushed.
+/// A power cut takes whatever was not flushed, which `kill -9` leaves: acknowledged batches must be in what was
+/// flushed.
 @Suite struct FlushTests {
     let scratch = Scratch()
 

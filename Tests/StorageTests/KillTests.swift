@@ -36,8 +36,8 @@ import Testing
         print("kills: \(rounds), acknowledged entries: \(acknowledged), lost: 0")
     }
 
-    /// The process writes what a follower under changing leaders writes: what it leaves is what the first so many batches leave,
-    /// all that were acknowledged among them, each of them whole.
+    /// The process writes what a follower under changing leaders writes: what it leaves is what the first so many
+    /// batches leave, all that were acknowledged among them, each of them whole.
     @Test(.timeLimit(.minutes(10)))
     func noBatchIsHalfThereAfterAKill() async throws {
         let rounds = ProcessInfo.processInfo.environment["GODWIT_KILLS"].flatMap(Int.init) ?? 25
@@ -85,8 +85,8 @@ import Testing
 
 /// The process that is killed: this program again, told by its environment what to do.
 ///
-/// Not an exit test: the library's thread for those waits for any child, and spins for ever on one that another test has
-/// not reaped yet.
+/// Not an exit test: the library's thread for those waits for any child, and spins for ever on one that another test
+/// has not reaped yet.
 enum Victim {
     private static let key = "GODWIT_STATE_VICTIM"
 

@@ -245,7 +245,8 @@ struct CertificateAuthorityTests {
             for _ in 0..<Int.random(in: 1...4, using: &generator) {
                 bytes[Int.random(in: 0..<bytes.count, using: &generator)] = UInt8.random(in: 0...255, using: &generator)
             }
-            // Damage to a part that says nothing (a line end, the authority's signature) may pass; a crash or another error may not.
+            // Damage to a part that says nothing (a line end, the authority's signature) may pass; a crash or another
+            // error may not.
             do { _ = try IdentityBundle(pem: bytes, place: "test") } catch { #expect(error is TLSError) }
         }
     }

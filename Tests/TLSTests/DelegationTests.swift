@@ -44,7 +44,8 @@ struct DelegationTests {
         #expect(cluster.authority.delegation == nil)
     }
 
-    /// What a thief with the delegate's key would make: the delegate's signature under an identity that is not its to give.
+    /// What a thief with the delegate's key would make: the delegate's signature under an identity that is not its to
+    /// give.
     private func stolen(_ make: (CertificateAuthority) throws -> IdentityBundle) throws -> IdentityBundle {
         // Held for an authority of its own, it asks itself nothing.
         let thief = CertificateAuthority(

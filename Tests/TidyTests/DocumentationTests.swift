@@ -4,7 +4,8 @@ import Testing
 ///
 /// swift-format holds the same rule for `public` only; ours are mostly `package`.
 struct DocumentationTests {
-    /// Members whose promise is a protocol's, not ours, by protocol; "" are those of the standard library that everybody knows.
+    /// Members whose promise is a protocol's, not ours, by protocol; "" are those of the standard library that
+    /// everybody knows.
     static let ofOthers: [String: Set<String>] = [
         "": [
             "description", "debugDescription", "hash", "encode", "rawValue", "id", "allCases", "hashValue", "next",
@@ -74,8 +75,9 @@ struct DocumentationTests {
 
     /// Declarations of a text that other targets can use and that have no comment.
     ///
-    /// Left out: operators and `witnesses`; overrides; initialisers that neither throw nor fail, because they fill in what the
-    /// properties explain; stored properties whose type is a word of ours (`deadline: Timestamp?`), because the type explains them.
+    /// Left out: operators and `witnesses`; overrides; initialisers that neither throw nor fail, because they fill in
+    /// what the properties explain; stored properties whose type is a word of ours (`deadline: Timestamp?`), because
+    /// the type explains them.
     static func problems(inFile path: String, text: String, protocols: [String: Set<String>] = [:]) -> [String] {
         let source = text.split(separator: "\n", omittingEmptySubsequences: false)
         let code = SwiftText(text).lines
@@ -112,7 +114,8 @@ struct DocumentationTests {
         }
     }
 
-    /// Whether this is the rest of a stored property of one of our own types: `deadline: Timestamp?`, `taken = Timestamp.epoch`.
+    /// Whether this is the rest of a stored property of one of our own types: `deadline: Timestamp?`,
+    /// `taken = Timestamp.epoch`.
     private static func isExplainedByItsType(_ rest: Substring) -> Bool {
         let type =
             rest.wholeMatch(of: /\s+\w+:\s*\[?([A-Z]\w*)(?:\.\w+)*\]?\??(?:\s*=.*)?/)?.1
@@ -120,7 +123,8 @@ struct DocumentationTests {
         return type.map { !bare.contains(String($0)) } ?? false
     }
 
-    /// A declaration from its line to the brace that opens its body; initialisers may break their parameters over lines.
+    /// A declaration from its line to the brace that opens its body; initialisers may break their parameters over
+    /// lines.
     private static func signature(from line: Int, in code: [Substring]) -> String {
         var text = ""
         for next in code[line..<min(line + 30, code.count)] {

@@ -41,6 +41,27 @@ struct HabitTests {
         }
     }
 
+    // MARK: Comments are no wider than code
+
+    /// Lines of comment beyond the formatter's 120 columns, which it leaves alone.
+    static func problems(ofWidthIn path: String, text: String) -> [String] {
+        text.split(separator: "\n", omittingEmptySubsequences: false).enumerated()
+            .filter {
+                $0.element.utf8.count > 120 && $0.element.count > 120 && $0.element.drop { $0 == " " }.hasPrefix("//")
+            }
+            .map { "\(path):\($0.offset + 1): a comment of \($0.element.count) columns; break it at 120" }
+    }
+
+    @Test func commentsAreNoWiderThanCode() throws {
+        let widest = "  // " + String(repeating: "a", count: 115)
+        #expect(Self.problems(ofWidthIn: "x", text: "\(widest)\n\(widest)a").count == 1)
+        for folder in ["Sources", "Tests", "integration"] {
+            for file in try Repository.files(below: folder, suffix: ".swift") where !file.isGenerated {
+                expectNone(Self.problems(ofWidthIn: file.path, text: file.text))
+            }
+        }
+    }
+
     // MARK: Scripts stop at the first error
 
     /// What is wrong with a script; a file that is none has no problems.
@@ -121,7 +142,8 @@ struct HabitTests {
 
     /// Uses of exit tests.
     ///
-    /// The library's thread for them waits for any child and spins for ever on one that another test has not reaped yet.
+    /// The library's thread for them waits for any child and spins for ever on one that another test has not reaped
+    /// yet.
     static func problems(ofExitTestsIn path: String, text: String) -> [String] {
         SwiftText(text).lines.enumerated().filter { $0.element.contains("processExitsWith") }.map {
             "\(path):\($0.offset + 1): an exit test hangs beside tests with children: start this program again instead, as KillTests does"

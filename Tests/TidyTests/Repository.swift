@@ -30,7 +30,8 @@ enum Repository {
             .filter { !ignored.covers($0) }.sorted()
     }
 
-    /// Paths from the root of every file below a folder that git does not ignore, sorted; a folder that is absent has none.
+    /// Paths from the root of every file below a folder that git does not ignore, sorted; a folder that is absent has
+    /// none.
     static func paths(below folder: String) -> [String] {
         let start = root.appending(path: folder)
         guard let walk = FileManager.default.enumerator(atPath: start.path) else { return [] }

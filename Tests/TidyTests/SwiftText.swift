@@ -1,7 +1,8 @@
 /// Swift source with everything blanked out that is not code, so that a word search finds code only.
 ///
-/// Comments and the contents of string literals become spaces; code inside interpolations stays; lines keep their numbers.
-/// Regex literals are not told from division: a quote inside one would confuse this, and none of ours has one unescaped.
+/// Comments and the contents of string literals become spaces; code inside interpolations stays; lines keep their
+/// numbers. Regex literals are not told from division: a quote inside one would confuse this, and none of ours has one
+/// unescaped.
 struct SwiftText {
     let code: String
 

@@ -76,7 +76,8 @@ struct GossipSocketTests {
         let (one, _) = try await Self.open(Self.loopback()) { sentence, _ in complaints.withLock { $0.append(sentence) }
         }
         let (two, received) = try await Self.open(Self.loopback())
-        // Longer than any datagram, a family that the socket does not have, an address that no UDP socket may send to, nobody there.
+        // Longer than any datagram, a family that the socket does not have, an address that no UDP socket may send to,
+        // nobody there.
         one.send(Array(repeating: 0, count: 70_000), to: two.address)
         one.send([1], to: try #require(DatagramAddress(numeric: "::1", port: two.address.port)))
         one.send([1], to: try #require(DatagramAddress(numeric: "255.255.255.255", port: 9)))

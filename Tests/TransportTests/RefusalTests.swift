@@ -268,7 +268,8 @@ struct RefusalTests {
             raw.channel.writeAndFlush(ByteBuffer(bytes: requests), promise: nil)
             let reason = try await refused.wait()
             #expect(reason.contains("reads too slowly"))
-            // 200 MB were asked for. The socket's buffers, the water mark and one burst of requests bound what was made.
+            // 200 MB were asked for. The socket's buffers, the water mark and one burst of requests bound what was
+            // made.
             #expect(answered.withLock { $0 } < 700)
             try? await raw.channel.close()
         }

@@ -25,7 +25,8 @@ struct StreamTests {
         }
     }
 
-    /// Messages that fill the connection one by one: each flush can make it writable again, and send what waits, while it is being sent.
+    /// Messages that fill the connection one by one: each flush can make it writable again, and send what waits, while
+    /// it is being sent.
     @Test func `Large messages on several streams are sent once each`() async throws {
         let cluster = try TestCluster()
         try await withServer(cluster) { call in

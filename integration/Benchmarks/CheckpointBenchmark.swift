@@ -4,7 +4,8 @@ import LinuxSystem
 
 /// Checkpoints and restores by an agent, beside plain runc with the same CRIU into memory.
 ///
-/// How long a container stands still is told by its own program, for both sides alike: the longest time in which it could not run.
+/// How long a container stands still is told by its own program, for both sides alike: the longest time in which it
+/// could not run.
 struct CheckpointBenchmark: Benchmark {
     static let name = "checkpoint"
     static let summary =
@@ -74,8 +75,8 @@ struct CheckpointBenchmark: Benchmark {
                 try await Gap.longest("the peer's checkpoint", after: began, context) { plain.output.lines }.length
             )
             sizes.peer = Self.bytes(in: images)
-            // The agent has let go of its images by now, too: on a virtual machine, memory that was just freed is several times cheaper to
-            // fill again than memory that the host must supply first.
+            // The agent has let go of its images by now, too: on a virtual machine, memory that was just freed is
+            // several times cheaper to fill again than memory that the host must supply first.
             try FileSystem.removeAll(images)
         }
         for _ in 0..<context.rounds {

@@ -6,10 +6,12 @@ import LinuxSystem
 import Methods
 import Transport
 
-/// Checkpoints that two other agents keep copies of, over generations, beside plain runc and CRIU with two full copies of the images.
+/// Checkpoints that two other agents keep copies of, over generations, beside plain runc and CRIU with two full copies
+/// of the images.
 ///
-/// How long a container stood still, and when it ran again, is told by its own program, for both sides alike. The three agents are on this machine: the way
-/// between them is the loopback, with TLS, and they share its processors; the peer copies from memory to memory.
+/// How long a container stood still, and when it ran again, is told by its own program, for both sides alike. The three
+/// agents are on this machine: the way between them is the loopback, with TLS, and they share its processors; the peer
+/// copies from memory to memory.
 struct CopiesBenchmark: Benchmark {
     static let name = "checkpoints"
     static let summary =

@@ -7,7 +7,8 @@ import ResourceSamples
 
 /// A random feasible mix of ten jobs on two cores, run for real under each policy.
 ///
-/// Jobs have a tenth of the usual length, so the published policy evaluates ten times as often as published (12 s instead of 120 s).
+/// Jobs have a tenth of the usual length, so the published policy evaluates ten times as often as published (12 s
+/// instead of 120 s).
 struct DeadlineBenchmark: Benchmark {
     static let name = "deadlines"
     static let summary = "one random feasible mix of ten, run by real agents on two cores; peer: the published policy"

@@ -5,10 +5,12 @@ import LinuxSystem
 import Methods
 import Transport
 
-/// A running container that moves from one agent to another and back, beside plain runc and CRIU with a full copy of the images.
+/// A running container that moves from one agent to another and back, beside plain runc and CRIU with a full copy of
+/// the images.
 ///
-/// How long it stood still is told by its own program, for both sides alike: the longest time in which it could not run. Both agents are on
-/// this machine, so the way between them is the loopback, with TLS; the peer copies from memory to memory, without.
+/// How long it stood still is told by its own program, for both sides alike: the longest time in which it could not
+/// run. Both agents are on this machine, so the way between them is the loopback, with TLS; the peer copies from memory
+/// to memory, without.
 struct MigrationBenchmark: Benchmark {
     static let name = "migration"
     static let summary =

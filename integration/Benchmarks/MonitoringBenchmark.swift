@@ -43,7 +43,8 @@ struct MonitoringBenchmark: Benchmark {
         ]
     }
 
-    /// The part of a core that the agent's readings take: every counter of every container each second, the node's memory every five.
+    /// The part of a core that the agent's readings take: every counter of every container each second, the node's
+    /// memory every five.
     private static func readings(of cgroups: [Cgroup], for time: Duration) async throws -> Double {
         let samplers = try cgroups.map { try $0.makeSampler() }
         let seconds = max(5, Int(time.inSeconds))

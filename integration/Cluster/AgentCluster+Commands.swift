@@ -5,7 +5,8 @@ import TLS
 /// What a program said, and how it ended.
 struct ProgramAnswer: Sendable {
     var status: Int32
-    /// Its output and then its complaints, each run of white space as one space: how they are wrapped does not matter here.
+    /// Its output and then its complaints, each run of white space as one space: how they are wrapped does not matter
+    /// here.
     var text: String
 }
 

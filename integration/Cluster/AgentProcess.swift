@@ -29,7 +29,8 @@ struct AgentMembership: Sendable {
     var settings: [String] = []
 }
 
-/// An agent with folders, ports, certificates and a cgroup of its own: a private cluster of one unless it is told otherwise.
+/// An agent with folders, ports, certificates and a cgroup of its own: a private cluster of one unless it is told
+/// otherwise.
 actor AgentProcess {
     /// Its folder's name; with a membership its node's name, too.
     nonisolated let name: String
@@ -248,7 +249,8 @@ actor AgentProcess {
 
     /// A port that nothing uses, for TCP and UDP.
     ///
-    /// Below the range from which the kernel takes ports of outgoing connections, so that an agent that starts again finds its own free.
+    /// Below the range from which the kernel takes ports of outgoing connections, so that an agent that starts again
+    /// finds its own free.
     private static func freePort() throws -> Int {
         for _ in 0..<1000 {
             let port = UInt16.random(in: 20_000..<32_000)
@@ -259,7 +261,8 @@ actor AgentProcess {
         throw Broken("there is no free port from 20000 to 31999")
     }
 
-    /// Keeps other agents of scenarios off a port until this process ends: who is to use it binds it later, and lets it go while it is dead.
+    /// Keeps other agents of scenarios off a port until this process ends: who is to use it binds it later, and lets it
+    /// go while it is dead.
     private static func reserve(_ port: UInt16) -> Bool {
         let file = unsafe open("/tmp/godwit-scenario-ports", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         var range = flock(l_type: Int16(F_WRLCK), l_whence: Int16(SEEK_SET), l_start: Int(port), l_len: 1, l_pid: 0)
@@ -283,7 +286,8 @@ actor AgentProcess {
         }
     }
 
-    /// Ends every process, mount and cgroup that belongs to agents below a folder which this process made, or another that is gone.
+    /// Ends every process, mount and cgroup that belongs to agents below a folder which this process made, or another
+    /// that is gone.
     static func endAll(below folder: String, of maker: Int32 = getpid()) async {
         for name in (try? FileSystem.list("/proc")) ?? [] {
             guard let pid = Int32(name), pid != getpid(),

@@ -2,7 +2,8 @@ import Glibc
 import LinuxSystem
 import Synchronization
 
-/// One connection to `workloads/echo.c` from this process: a message of 4,000 bytes every two milliseconds, and each byte that comes back is compared.
+/// One connection to `workloads/echo.c` from this process: a message of 4,000 bytes every two milliseconds, and each
+/// byte that comes back is compared.
 final class EchoStream: Sendable {
     private let socket: OwnedDescriptor
     private let state = Mutex(State())

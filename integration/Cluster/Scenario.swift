@@ -88,7 +88,8 @@ final class ScenarioRun: Sendable {
         }
     }
 
-    /// What no machine is too busy for: a job of which two ran at once, or an agent that crashed; nil when there is neither.
+    /// What no machine is too busy for: a job of which two ran at once, or an agent that crashed; nil when there is
+    /// neither.
     private func whatIsWrong() -> String? {
         for job in (try? FileSystem.list(folder + "/jobs")) ?? [] {
             let record = try? WitnessRecord(file: "\(folder)/jobs/\(job)/lives")
@@ -152,8 +153,8 @@ final class ScenarioRun: Sendable {
 
     /// Asks until the answer is there; every wait has an end.
     ///
-    /// A broken promise ends it at once; with any other error it asks again, and the last one is told when the time is over. What was there before
-    /// and is not known any more then was lost.
+    /// A broken promise ends it at once; with any other error it asks again, and the last one is told when the time is
+    /// over. What was there before and is not known any more then was lost.
     func eventually<Value>(
         _ what: String,
         within limit: Duration = .seconds(30),

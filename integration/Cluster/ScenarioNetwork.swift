@@ -9,11 +9,12 @@ struct AgentPlace: Sendable {
     var address: String
 }
 
-/// A network of this scenario's own: a namespace for each agent, all on one switch, on which the scenario has an address, too.
+/// A network of this scenario's own: a namespace for each agent, all on one switch, on which the scenario has an
+/// address, too.
 ///
-/// The switch is a bridge in a namespace of its own, so that nothing of the machine's network is changed but for one interface, and no packet
-/// filter of the machine sees what the agents say. What the agents cannot hear of each other is dropped where it arrives, without a word,
-/// as a broken line would; what the scenario asks them always passes.
+/// The switch is a bridge in a namespace of its own, so that nothing of the machine's network is changed but for one
+/// interface, and no packet filter of the machine sees what the agents say. What the agents cannot hear of each other
+/// is dropped where it arrives, without a word, as a broken line would; what the scenario asks them always passes.
 struct ScenarioNetwork: Sendable {
     /// Packets from one agent that do not reach another; the numbers are the agents', from 1.
     struct Loss: Hashable, Sendable {
@@ -79,7 +80,8 @@ struct ScenarioNetwork: Sendable {
 
     private func byte(_ number: Int) -> String { (number < 16 ? "0" : "") + String(number, radix: 16) }
 
-    /// Gives each agent a bridge `br0` in the place of its interface, which joins it, as an administrator would for containers.
+    /// Gives each agent a bridge `br0` in the place of its interface, which joins it, as an administrator would for
+    /// containers.
     func makeBridges() async throws {
         for number in 1...count {
             let place = place(number)
@@ -130,7 +132,8 @@ struct ScenarioNetwork: Sendable {
         _ = try? await ip("link delete gws\(pid)")
     }
 
-    /// Removes the network of a container that its agent cannot remove any more; the kernel removes the interfaces that lead into it.
+    /// Removes the network of a container that its agent cannot remove any more; the kernel removes the interfaces that
+    /// lead into it.
     static func removeNamespace(ofContainer container: String) async {
         for name in namespaces() where name.hasPrefix("godwit-") && name.hasSuffix("-\(container)") {
             _ = try? await ip("netns delete \(name)")

@@ -3,14 +3,16 @@ import LinuxSystem
 
 /// Runs scenarios in processes of their own, several at a time: most of what a cluster's scenario does is to wait.
 ///
-/// All that a scenario makes on the machine has the number of its process in its name, so none is in the way of another.
+/// All that a scenario makes on the machine has the number of its process in its name, so none is in the way of
+/// another.
 struct SideBySide {
     /// What each process is told beside its scenario.
     let words: [String]
     /// How many may run at a time.
     let width: Int
 
-    /// Runs them all, those alone that need the whole machine, and those alone once more that ran out of time; prints what each said when it is over.
+    /// Runs them all, those alone that need the whole machine, and those alone once more that ran out of time; prints
+    /// what each said when it is over.
     func run(_ scenarios: [any Scenario.Type]) async -> Tally {
         var tally = Tally()
         func note(_ run: Finished) { tally.add(run.name, run.verdict, output: run.output) }

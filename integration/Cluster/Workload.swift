@@ -4,9 +4,11 @@ import ControlMessages
 import LinuxSystem
 import Transport
 
-/// Many small jobs, submitted through all agents whatever happens to them, each again and again until it is acknowledged.
+/// Many small jobs, submitted through all agents whatever happens to them, each again and again until it is
+/// acknowledged.
 ///
-/// A job's program is `workloads/witness.c`, so that what is left of it on the disk tells when it lived, whatever the agents believe.
+/// A job's program is `workloads/witness.c`, so that what is left of it on the disk tells when it lived, whatever the
+/// agents believe.
 actor Workload {
     /// A job whose submission was acknowledged.
     struct Acknowledged: Sendable {
@@ -161,9 +163,11 @@ actor Workload {
 
     // MARK: The end
 
-    /// Cancels what does not end by itself and waits for the end of every job; then holds all that was acknowledged against what is there.
+    /// Cancels what does not end by itself and waits for the end of every job; then holds all that was acknowledged
+    /// against what is there.
     ///
-    /// An agent that was shut out for good has nobody to tell that its containers ended, so it keeps what is left of them, without a process.
+    /// An agent that was shut out for good has nobody to tell that its containers ended, so it keeps what is left of
+    /// them, without a process.
     func settle(within limit: Duration = .seconds(120), without shutOut: AgentProcess? = nil) async throws {
         let began = ContinuousClock.now
         for job in acknowledged where !job.ends {
@@ -212,7 +216,8 @@ actor Workload {
         cluster.agents[Int.random(in: 0..<cluster.agents.count, using: &generator)]
     }
 
-    /// Looks at what the jobs' own processes wrote: never two of one job at once, and none that completed without having lived.
+    /// Looks at what the jobs' own processes wrote: never two of one job at once, and none that completed without
+    /// having lived.
     ///
     /// - Returns: how many jobs began more than once.
     @discardableResult

@@ -53,8 +53,8 @@ struct ClusterLife: Scenario {
 
 /// The chapters of ``ClusterLife``, in order.
 ///
-/// East are n1, which founds the cluster, is the gateway and has the issuer, and n3; west are n2, the gateway, n4 and n5, and n6 with a
-/// certificate of the west's own authority.
+/// East are n1, which founds the cluster, is the gateway and has the issuer, and n3; west are n2, the gateway, n4 and
+/// n5, and n6 with a certificate of the west's own authority.
 private struct Administration {
     static let east = SiteID(rawValue: "east")
     static let west = SiteID(rawValue: "west")

@@ -7,7 +7,8 @@ import LinuxSystem
 import Methods
 import Transport
 
-/// A checkpoint outlives the node that took it: no file system is shared, and no work but that since the checkpoint is lost.
+/// A checkpoint outlives the node that took it: no file system is shared, and no work but that since the checkpoint is
+/// lost.
 struct CheckpointOutlivesNode: Scenario {
     static let name = "CheckpointOutlivesNode"
     static let promise =
@@ -102,7 +103,8 @@ private struct CopyStory {
 
     /// Waits until the damage is told of and the job runs on from another copy.
     ///
-    /// Memory follows a restored job, so that the wrong bit may be found while it runs already; it then goes back to the checkpoint.
+    /// Memory follows a restored job, so that the wrong bit may be found while it runs already; it then goes back to
+    /// the checkpoint.
     private func expectGoodCopy(of job: String, on node: AgentProcess) async throws {
         _ = try await run.eventually("word of the damaged copy", within: .seconds(30), every: .milliseconds(100)) {
             let story = try await node.ask { try await $0.decisions(job) }

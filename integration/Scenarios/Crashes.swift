@@ -178,7 +178,8 @@ struct KillNine: Scenario {
         var decisions: UInt64 = 0
         let began = ContinuousClock.now
         for kill in 1...run.options.killCount {
-            // What is under way when the agent dies: submissions, cancellations, checkpoints, and whatever it does by itself.
+            // What is under way when the agent dies: submissions, cancellations, checkpoints, and whatever it does by
+            // itself.
             let load = Task { [steady, kill] in
                 await Self.load(agent, root: root, steady: steady.keys.sorted(), kill: kill)
             }

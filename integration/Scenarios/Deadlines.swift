@@ -26,7 +26,8 @@ struct DeadlineBesideNeighbours: Scenario {
                 folder: "/"
             )
         }
-        // Alone it would take half of its frame; beside the neighbours, with equal shares, half as much again as the frame.
+        // Alone it would take half of its frame; beside the neighbours, with equal shares, half as much again as the
+        // frame.
         let processors = Double(min(2, Machine.processorCount))
         let amount = 10.0 * processors
         let job = try await client.submit(

@@ -264,7 +264,8 @@ private struct ClusterStory {
         var attempts: Int
     }
 
-    /// One small job after the other through some agents in turn, each until it is acknowledged; repeated attempts have the same key.
+    /// One small job after the other through some agents in turn, each until it is acknowledged; repeated attempts have
+    /// the same key.
     private func submitThroughout(_ agents: [AgentProcess]) async throws -> [Submission] {
         var done: [Submission] = []
         for number in 0..<10 {

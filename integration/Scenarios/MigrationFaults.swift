@@ -66,7 +66,8 @@ private struct FaultyMoves {
 
     // MARK: Chapters
 
-    /// A destination whose disk is full takes nothing, whether it has said so or only finds out; the job runs on meanwhile.
+    /// A destination whose disk is full takes nothing, whether it has said so or only finds out; the job runs on
+    /// meanwhile.
     private func fillTheDisk(_ job: String) async throws {
         let small = cluster.agents[3]
         let from = try await home(of: job)
@@ -134,7 +135,8 @@ private struct FaultyMoves {
 
     /// Kills agents at drawn moments of moves between drawn nodes, two at a time now and then, while several vote.
     ///
-    /// Returns the job that is left: every few moves there is a new one, since one that is lost again and again waits longer and longer.
+    /// Returns the job that is left: every few moves there is a new one, since one that is lost again and again waits
+    /// longer and longer.
     private func killAtRandom(_ first: String) async throws -> String {
         try await cluster.expectVoters(3, within: .seconds(120))
         var generator = run.generator()
@@ -162,7 +164,8 @@ private struct FaultyMoves {
             }
             let (from, to, leader, asked) = (ordered.from, ordered.to, ordered.leader, ordered.asked)
             // The first is the leader, which is the point of having several voters.
-            // Few moves kill sources only: a destination that is killed after the hand-over is not always done in the time that this waits.
+            // Few moves kill sources only: a destination that is killed after the hand-over is not always done in the
+            // time that this waits.
             let draw = number == 1 ? 0 : run.options.moveCount > 4 ? Int.random(in: 0..<6, using: &generator) : 1
             let victims: [AgentProcess] =
                 switch draw {
@@ -179,7 +182,8 @@ private struct FaultyMoves {
             for victim in victims { try await victim.start(within: .seconds(40)) }
             let (place, outcome) = try await end(of: moved, asking: asked, after: ordered.before)
             try await expectOne(moved, on: place)
-            // Who was killed with everything that it held may have cost work; then the story says so, and counting began anew from a checkpoint or 0.
+            // Who was killed with everything that it held may have cost work; then the story says so, and counting
+            // began anew from a checkpoint or 0.
             try await expectCounting(name, restarts: true)
             let told = try await asked.ask { try await $0.decisions(moved) }.count { $0.kind == "restarted" }
             let seen = try restartCount(name)
@@ -265,7 +269,8 @@ private struct FaultyMoves {
         }
     }
 
-    /// Where the job is when its move is over, and the last sentence about that; `before` is what ``order(_:to:asking:)`` returned, nil without an order.
+    /// Where the job is when its move is over, and the last sentence about that; `before` is what
+    /// ``order(_:to:asking:)`` returned, nil without an order.
     private func end(
         of job: String,
         asking agent: AgentProcess,

@@ -5,7 +5,8 @@ import Glibc
 import LinuxSystem
 import Methods
 
-/// A job moves from node to node while it runs, and whatever is killed on the way, never two of it run and nothing of it is lost.
+/// A job moves from node to node while it runs, and whatever is killed on the way, never two of it run and nothing of
+/// it is lost.
 struct Migration: Scenario {
     static let name = "Migration"
     static let promise =
@@ -171,8 +172,9 @@ private struct MigrationStory {
         }
     }
 
-    /// Kills an agent, or the CRIU that holds the memory, when the job runs at its destination already and most of its memory is still with the source: what it
-    /// lacks is lost with any of them, so it goes on from its checkpoint; never from the source, which stands still.
+    /// Kills an agent, or the CRIU that holds the memory, when the job runs at its destination already and most of its
+    /// memory is still with the source: what it lacks is lost with any of them, so it goes on from its checkpoint;
+    /// never from the source, which stands still.
     private func killWhileMemoryArrives(_ job: String) async throws {
         for victim in ["the source's agent", "the destination's agent", "the source's CRIU"] {
             try await stopInBetween(job)
@@ -223,7 +225,8 @@ private struct MigrationStory {
         }
     }
 
-    /// The same for a job that has been lost often: each loss in a row has it wait longer, until somebody stops it with a checkpoint.
+    /// The same for a job that has been lost often: each loss in a row has it wait longer, until somebody stops it with
+    /// a checkpoint.
     private func stopInBetween(_ job: String) async throws {
         _ = try await run.eventually("its last checkpoint", every: .milliseconds(100)) {
             try? await cluster.agents[0].ask { try await $0.checkpoint(job, stop: true) }
@@ -288,8 +291,8 @@ private struct MigrationStory {
         }
     }
 
-    /// Waits for further counts and looks at all that was counted: each number once and in order, whoever counted it, except that it goes back to an earlier
-    /// one as often as the job went on from a checkpoint.
+    /// Waits for further counts and looks at all that was counted: each number once and in order, whoever counted it,
+    /// except that it goes back to an earlier one as often as the job went on from a checkpoint.
     private func expectCounting(_ job: String) async throws {
         let before = try numbers().last ?? -1
         _ = try await run.eventually("further counts after \(before)", within: .seconds(20)) {

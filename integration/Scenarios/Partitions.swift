@@ -303,7 +303,8 @@ private struct PartitionStory {
         let problem = text[begin.lowerBound...]
         run.note("  godwit status there: \(problem.prefix(100))...")
         guard let side else { return }
-        // By now gossip has noticed who is silent; where somebody answered late it has one too many, which the second run does not forgive.
+        // By now gossip has noticed who is silent; where somebody answered late it has one too many, which the second
+        // run does not forgive.
         let silent = cluster.agents.map(\.name).filter { name in !side.contains { $0.name == name } }
         let wanted = "\(side.count) of 5 voters"
         try expectInTime(
@@ -330,7 +331,8 @@ private struct PartitionStory {
 
     /// Containers go on as long as their nodes get a leader's word in time.
     ///
-    /// A machine that is overwhelmed may make the longest silence so long that they rightly end; then nothing is proved, and that is said.
+    /// A machine that is overwhelmed may make the longest silence so long that they rightly end; then nothing is
+    /// proved, and that is said.
     private func expectUndisturbed(_ before: [String: Begun], longest silence: Duration) async throws {
         guard silence < rightToRun * 0.75 else {
             return run.note(

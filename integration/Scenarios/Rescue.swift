@@ -5,7 +5,8 @@ import Glibc
 import LinuxSystem
 import ResourceSamples
 
-/// What a node cannot keep, the cluster does: a job moves away in time, and one without a deadline makes room and comes back.
+/// What a node cannot keep, the cluster does: a job moves away in time, and one without a deadline makes room and comes
+/// back.
 struct DeadlinesAreSaved: Scenario {
     static let name = "DeadlinesAreSaved"
     static let promise =
@@ -110,7 +111,8 @@ struct DeadlinesAreSaved: Scenario {
         }
     }
 
-    /// The patient job ends with a checkpoint, the urgent one runs in its place, and the patient one goes on where it was.
+    /// The patient job ends with a checkpoint, the urgent one runs in its place, and the patient one goes on where it
+    /// was.
     private func expectReturn(
         _ run: ScenarioRun,
         _ cluster: AgentCluster,
@@ -188,7 +190,8 @@ struct DeadlinesAreSaved: Scenario {
         "\(Int64(Double(try Machine.memory().total.rawValue) * part) >> 20)MiB"
     }
 
-    /// Lets the kernel give an agent's containers no more than the agent believes to have, and that whatever else the machine does.
+    /// Lets the kernel give an agent's containers no more than the agent believes to have, and that whatever else the
+    /// machine does.
     private func shrink(_ agent: AgentProcess) throws {
         guard let controller = try CgroupHierarchy.detect().controller("cpu") else {
             throw Broken("there is no cpu controller")

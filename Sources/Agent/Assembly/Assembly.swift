@@ -28,7 +28,8 @@ struct Assembly: Sendable {
 
     /// Makes the parts; none of their services runs yet.
     ///
-    /// An agent that is alone takes over its containers here and lets users in. One among others has to find them first.
+    /// An agent that is alone takes over its containers here and lets users in. One among others has to find them
+    /// first.
     init(_ base: AgentBase, _ boundaries: Boundaries) async throws {
         let (parts, settings) = (Parts(base, boundaries), base.settings)
         let desk = MigrationDesk(bytesPerSecond: settings.rates.migrations.rawValue, facts: boundaries.migrationFacts)

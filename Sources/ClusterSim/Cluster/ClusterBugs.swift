@@ -1,4 +1,5 @@
-/// Mistakes that people make around a correct Raft, to be planted one by one by tests, which prove that the simulation finds each.
+/// Mistakes that people make around a correct Raft, to be planted one by one by tests, which prove that the simulation
+/// finds each.
 package struct ClusterBugs: OptionSet, Sendable {
     package let rawValue: UInt64
     /// Takes the bits as they are.

@@ -25,7 +25,8 @@ struct ClusterCheckers {
         let container: UInt64
     }
     private var running: [JobID: Running] = [:]
-    /// Whether two incarnations at once are a violation: where clocks are worse than fencing bears, nothing is promised.
+    /// Whether two incarnations at once are a violation: where clocks are worse than fencing bears, nothing is
+    /// promised.
     var forbidsTwoAtOnce = true
     /// By idempotency key, in the order in which clients asked.
     var histories: [String: [RegisterOperation]] = [:]
@@ -152,7 +153,8 @@ struct ClusterCheckers {
         if states[position] != state { report("equal states: agent \(agent) has another state after \(index)") }
     }
 
-    /// An agent's own history: each decision once, in order, and as everybody has it; what a snapshot skipped is missing.
+    /// An agent's own history: each decision once, in order, and as everybody has it; what a snapshot skipped is
+    /// missing.
     mutating func noteStored(_ decision: NumberedDecision, after last: UInt64, by agent: Int) {
         if decision.sequence <= last {
             report("decisions: agent \(agent) stores number \(decision.sequence) after \(last)")

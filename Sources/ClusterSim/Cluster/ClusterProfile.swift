@@ -66,7 +66,8 @@ package struct ClusterProfile: Sendable {
         case pauseAndMute
         /// A machine loses its power when its agent has just begun a container.
         case crashAtCreation
-        /// A busy node is cut off until it is declared lost; then the leader that does so is, and the node is there again.
+        /// A busy node is cut off until it is declared lost; then the leader that does so is, and the node is there
+        /// again.
         case deposeAtLoss
     }
 

@@ -110,8 +110,8 @@ extension ClusterSimulation {
         revoked = draw(0..<3) == 0 ? someLeader() ?? someBusy() : someBusy()
     }
 
-    /// What an administrator does who shuts a node out: waits until the voters can do without it, asks the leader, and asks again until it
-    /// is done.
+    /// What an administrator does who shuts a node out: waits until the voters can do without it, asks the leader, and
+    /// asks again until it is done.
     func shutOut(at agent: SimulatedAgent) {
         guard let revoked, let raft = agent.raft, raft.isLeader, let liveness = agent.liveness,
             liveness.term == raft.term, !agent.machine.state.isRevoked(agents[revoked].identity)
@@ -214,7 +214,8 @@ extension ClusterSimulation {
         }
     }
 
-    /// Whether every job has ended, no container is left, all agents are where the one leader is, and as many vote as should.
+    /// Whether every job has ended, no container is left, all agents are where the one leader is, and as many vote as
+    /// should.
     var isSettled: Bool {
         let leaders = agents.filter { $0.raft?.isLeader == true && $0.number != revoked }
         guard leaders.count == 1, let leader = leaders.first, let commit = leader.raft?.commitIndex,

@@ -5,8 +5,8 @@ package import Raft
 
 /// A whole cluster in virtual time: everything that happens follows from the seed.
 ///
-/// First there are faults, then everything is repaired, and the run goes on until every job has ended and all agents agree, or
-/// fails to.
+/// First there are faults, then everything is repaired, and the run goes on until every job has ended and all agents
+/// agree, or fails to.
 package final class ClusterSimulation {
     /// What a run is told beside its seed.
     package struct Options: Sendable {
@@ -313,8 +313,8 @@ package final class ClusterSimulation {
         }
     }
 
-    /// What is lost is sent again: first when the receiver has told of what came after it, about a heartbeat later, then after 200 ms, doubled
-    /// each time; and what follows waits.
+    /// What is lost is sent again: first when the receiver has told of what came after it, about a heartbeat later,
+    /// then after 200 ms, doubled each time; and what follows waits.
     private func sendOnStream(_ packet: Packet, from: Int, to: Int) {
         var delay = Int64.random(in: profile.delay, using: &generator)
         var pause = 60_000_000 as Int64

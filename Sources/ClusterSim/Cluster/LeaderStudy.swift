@@ -4,7 +4,8 @@ import Raft
 
 /// How long a cluster with the shipped times is without a leader, and how often for no reason.
 ///
-/// Each run is one cluster in virtual time, whose clients write ten times a second. All promises are checked as in ``ClusterSimulation``.
+/// Each run is one cluster in virtual time, whose clients write ten times a second. All promises are checked as in
+/// ``ClusterSimulation``.
 package struct LeaderStudy: Sendable, Encodable {
     /// What is done to the leader.
     package enum Measure: String, Sendable, CaseIterable, Encodable {
@@ -14,10 +15,11 @@ package struct LeaderStudy: Sendable, Encodable {
         case diskStall
         /// It hands over: seconds until the next leader has committed its first entry.
         case handOver
-        /// Its process ends: seconds from the next leader's election until that has answered every node, and so knows of all of them and
-        /// has renewed the right of each to run containers.
+        /// Its process ends: seconds from the next leader's election until that has answered every node, and so knows
+        /// of all of them and has renewed the right of each to run containers.
         case rebuild
-        /// Nothing is done: elections in an hour while a twentieth of all messages is lost and a twentieth of all syncs takes 200 ms.
+        /// Nothing is done: elections in an hour while a twentieth of all messages is lost and a twentieth of all syncs
+        /// takes 200 ms.
         case spurious
         /// The same on streams, on which loss is delay.
         case spuriousOnStreams
@@ -76,7 +78,8 @@ extension ClusterSimulation {
 
     fileprivate func measure(_ measure: LeaderStudy.Measure, minutes: Int) -> Double? {
         for agent in agents { agent.start() }
-        // Time enough for a leader, and for each node to be registered; at a moment that has nothing to do with anybody's period.
+        // Time enough for a leader, and for each node to be registered; at a moment that has nothing to do with
+        // anybody's period.
         let settled = 5 * second + Int64(draw(0..<1000)) * 1_000_000
         _ = write(until: settled) { false }
         guard let leader = agents.first(where: { $0.raft?.isLeader == true }), let term = leader.raft?.term else {

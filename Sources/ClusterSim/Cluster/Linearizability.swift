@@ -1,4 +1,5 @@
-/// One thing that a client asked for, when, and what it was told, with the rule by which it changes what it was asked of.
+/// One thing that a client asked for, when, and what it was told, with the rule by which it changes what it was asked
+/// of.
 protocol RecordedOperation {
     associatedtype State: Hashable
 
@@ -10,7 +11,8 @@ protocol RecordedOperation {
     /// Whether it need not be explained: it changes nothing, and nobody was told anything.
     var isVoid: Bool { get }
 
-    /// The states that the operation may leave when it was answered as it was; none when the answer contradicts the state.
+    /// The states that the operation may leave when it was answered as it was; none when the answer contradicts the
+    /// state.
     func successors(of state: State) -> [State]
 }
 
@@ -92,8 +94,8 @@ struct LinearizabilityChecker<Operation: RecordedOperation> {
 
 /// What a client asked about one job, and what it was told.
 ///
-/// For clients a job is a register: a submission makes it, a resize writes the value, a read returns it. Its end comes at a moment
-/// of the cluster's own choice.
+/// For clients a job is a register: a submission makes it, a resize writes the value, a read returns it. Its end comes
+/// at a moment of the cluster's own choice.
 struct RegisterOperation: RecordedOperation, Sendable, Equatable {
     enum Kind: Sendable, Equatable {
         case submit

@@ -5,7 +5,8 @@ import WireFormat
 
 /// What the agents replicate: the cluster's state itself.
 ///
-/// Log and snapshots carry numbers that stand for the values, because how values are written as bytes is the concern of other tests.
+/// Log and snapshots carry numbers that stand for the values, because how values are written as bytes is the concern of
+/// other tests.
 struct ReplicatedMachine {
     var applied: LogIndex = 0
     var state = ClusterState()

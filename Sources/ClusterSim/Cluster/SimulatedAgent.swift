@@ -446,7 +446,8 @@ final class SimulatedAgent {
             serveReaders()
         case .node(let other, let sent):
             guard case .index = reply, let raft else { return }
-            // Nothing was decided about the node after this entry, nor will be for a while: `liveness` has heard from it.
+            // Nothing was decided about the node after this entry, nor will be for a while: `liveness` has heard from
+            // it.
             let index = raft.lastIndex
             if other == number {
                 granted(index: index, sent: sent)

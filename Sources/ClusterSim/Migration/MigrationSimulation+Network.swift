@@ -4,7 +4,8 @@ import ClusterState
 
 // Frames for the job's address: where they go, and who gets what was held.
 extension MigrationSimulation {
-    /// Somebody sends a frame to the job's address: it goes to where the address was said to be, or to whoever is reached when it is not taken there.
+    /// Somebody sends a frame to the job's address: it goes to where the address was said to be, or to whoever is
+    /// reached when it is not taken there.
     mutating func sendFrame() {
         let order = [way] + machines.indices.filter { $0 != way }
         guard machines.contains(where: { !$0.containers.isEmpty }) else { return }

@@ -3,9 +3,10 @@ import ClusterState
 
 /// One job that is moved about among three machines while agents, machines, leaders and lines fail, drawn from a seed.
 ///
-/// Real are the replicated state and both sides' cores; simulated are the log (what is proposed is applied, lost, or applied long after its
-/// proposer has stopped waiting for it), the freezer, CRIU, the disk's marks, the fence, and the shells between all of these. After each step no
-/// two of the job's containers may run; in the end, when all faults are over, exactly one does.
+/// Real are the replicated state and both sides' cores; simulated are the log (what is proposed is applied, lost, or
+/// applied long after its proposer has stopped waiting for it), the freezer, CRIU, the disk's marks, the fence, and the
+/// shells between all of these. After each step no two of the job's containers may run; in the end, when all faults are
+/// over, exactly one does.
 package struct MigrationSimulation {
     /// Mistakes that a shell could make; the simulation must find each.
     package enum Mistake: String, Sendable, CaseIterable {

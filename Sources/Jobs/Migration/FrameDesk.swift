@@ -8,7 +8,8 @@ import Transport
 
 /// Gives the destinations of moves what arrived here for the addresses of containers that leave.
 ///
-/// What is given is kept until the move is over: a destination whose line broke may ask again, and if the job stays here after all, its container gets it.
+/// What is given is kept until the move is over: a destination whose line broke may ask again, and if the job stays
+/// here after all, its container gets it.
 final class FrameDesk: Sendable {
     /// Ends this node's part in a container's address, and returns what was held for it.
     typealias Giver = @Sendable () async throws -> HeldFrames

@@ -10,7 +10,8 @@ import Transport
 
 /// Brings here what another node has of a job that moves here.
 package protocol MigrationLink: Sendable {
-    /// Fetches it part by part; the next part comes when `receive` has returned. What is thrown by the link is an `RPCFailure`.
+    /// Fetches it part by part; the next part comes when `receive` has returned. What is thrown by the link is an
+    /// `RPCFailure`.
     func fetchMigration(
         _ request: MigrationRequest,
         from node: NodeID,
@@ -66,20 +67,24 @@ package struct MigrationFacts: Sendable, Equatable {
         (self.image, self.memory, self.isLazy, self.width) = (image, memory, isLazy, width)
     }
 
-    /// Below this all memory goes across while the container stands still, which is as quick, and the source can go at once.
+    /// Below this all memory goes across while the container stands still, which is as quick, and the source can go at
+    /// once.
     private static let lazyMinimum = ByteCount.mebibytes(32)
 
-    /// Whether so much memory stays where it is until the destination runs the job, where this node has no obstacle to that.
+    /// Whether so much memory stays where it is until the destination runs the job, where this node has no obstacle to
+    /// that.
     static func isLazy(_ memory: ByteCount, obstacle: String?) -> Bool { memory >= lazyMinimum && obstacle == nil }
 
-    /// What the dump may take in the destination's memory; of a lazy one that is not known, and seldom much: shared memory, files and pages of files.
+    /// What the dump may take in the destination's memory; of a lazy one that is not known, and seldom much: shared
+    /// memory, files and pages of files.
     var room: ByteCount { (isLazy ? min(memory, Self.lazyMinimum) : memory) + .mebibytes(16) }
 }
 
 /// Gives the destinations of moves what this node has of jobs that leave it, so fast as it may.
 ///
-/// The controller tells it of every move from here as soon as the state names one; who asks before that, or before there is a dump, waits. Only the destination
-/// that the state names gets anything: what is given is the job's memory as it is.
+/// The controller tells it of every move from here as soon as the state names one; who asks before that, or before
+/// there is a dump, waits. Only the destination that the state names gets anything: what is given is the job's memory
+/// as it is.
 package final class MigrationDesk: Sendable {
     /// A move that this node is the source of.
     struct Key: Hashable, Sendable {
@@ -120,9 +125,11 @@ package final class MigrationDesk: Sendable {
     /// Regions of one message, which must fit a frame.
     private static let regionCount = 3
 
-    /// `bytesPerSecond` bounds what is given in all, 0 means no bound; `facts` says what a destination asks before there is a dump.
+    /// `bytesPerSecond` bounds what is given in all, 0 means no bound; `facts` says what a destination asks before
+    /// there is a dump.
     ///
-    /// `patience` bounds the wait for a dump; `knownWithin` is how far this node's state may be behind that of a destination.
+    /// `patience` bounds the wait for a dump; `knownWithin` is how far this node's state may be behind that of a
+    /// destination.
     package init(
         bytesPerSecond: Int64,
         patience: Duration = .seconds(30),
@@ -138,7 +145,8 @@ package final class MigrationDesk: Sendable {
     /// How many wait now.
     var waitingCount: Int { waiting.count }
 
-    /// Takes note of what the state says of a job: its move from here, or nil when it does not leave; `width` is for its destination.
+    /// Takes note of what the state says of a job: its move from here, or nil when it does not leave; `width` is for
+    /// its destination.
     func learn(_ migration: Migration?, of job: JobID, width: VCPUCount? = nil) {
         let (earlier, isNew) = departures.withLock { departures -> (UInt64?, Bool) in
             let known = departures[job]
@@ -184,8 +192,8 @@ package final class MigrationDesk: Sendable {
 
     /// Sends a dump part by part.
     ///
-    /// - Throws: `RPCFailure`; `notFound` when this node does not hold the job for that move, `unavailable` when its dump takes longer than who asks
-    ///   waits.
+    /// - Throws: `RPCFailure`; `notFound` when this node does not hold the job for that move, `unavailable` when its
+    ///   dump takes longer than who asks waits.
     func send(_ request: MigrationRequest, to node: NodeID, _ sink: (MigrationPart) async throws -> Void) async throws {
         let key = Key(job: request.job, number: request.number)
         try await waiting.wait(for: key, within: knownWithin) { mayBecomeKnown(key) }

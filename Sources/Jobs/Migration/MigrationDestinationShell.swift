@@ -8,13 +8,15 @@ import Transport
 
 /// Carries out the effects of the destination's side of one move, in order, and answers its core.
 actor MigrationDestinationShell {
-    /// What the destination says to the replicated state; each returns when the answer is known, however long that takes.
+    /// What the destination says to the replicated state; each returns when the answer is known, however long that
+    /// takes.
     struct Voice: Sendable {
         /// Says that the container runs; false when it has no right to.
         var announce: @Sendable () async -> Bool
         /// Says that nothing is missing, and how much went across.
         var conclude: @Sendable (ByteCount) async -> Void
-        /// Says that nothing of the job is here, and why; and whether it may have run for a moment, so that nobody else may go on where it was.
+        /// Says that nothing of the job is here, and why; and whether it may have run for a moment, so that nobody else
+        /// may go on where it was.
         var tell: @Sendable (_ reason: String, _ hasRun: Bool) async -> Void
     }
 
@@ -47,7 +49,8 @@ actor MigrationDestinationShell {
 
     /// Takes what the effects need.
     ///
-    /// `isLazy` asks the state whether the dump lacks the memory; `onRunning` hears of the container as soon as it runs, and of what is still to come.
+    /// `isLazy` asks the state whether the dump lacks the memory; `onRunning` hears of the container as soon as it
+    /// runs, and of what is still to come.
     init(
         _ core: MigrationDestinationOperation,
         plan: ContainerPlan,

@@ -4,7 +4,8 @@ package import Copies
 
 /// What moving a container needs of its host.
 package protocol MigrationHost: Sendable {
-    /// As `prepareCheckpoint`, for a dump that goes to another node and outlives this agent once it is marked; `isLazy`: without the memory.
+    /// As `prepareCheckpoint`, for a dump that goes to another node and outlives this agent once it is marked;
+    /// `isLazy`: without the memory.
     func prepareMigration(
         _ key: ContainerKey,
         specification: JobSpecification,
@@ -12,7 +13,8 @@ package protocol MigrationHost: Sendable {
     ) async throws -> CheckpointFolders
     /// As `dump`, without the memory, which is read from the container as long as that stands still.
     ///
-    /// The folders say that they have no memory; see ``lacksMemory(_:)``. When this agent ends, whoever reads gets no more, and the container is as it was.
+    /// The folders say that they have no memory; see ``lacksMemory(_:)``. When this agent ends, whoever reads gets no
+    /// more, and the container is as it was.
     func dumpLazily(
         _ key: ContainerKey,
         into folders: CheckpointFolders,

@@ -18,7 +18,8 @@ actor MigrationSourceShell {
         var destination: NodeID?
     }
 
-    /// What the source says to the replicated state; each returns what is true when the answer to a proposal is known, however long that takes.
+    /// What the source says to the replicated state; each returns what is true when the answer to a proposal is known,
+    /// however long that takes.
     struct Voice: Sendable {
         var handOver: @Sendable (Migration.Handover) async -> MigrationVerdict
         /// Ends what an agent before this one may have proposed.

@@ -33,8 +33,9 @@ package struct PagesRequest: Sendable, Equatable {
 
 /// The memory of a container that runs here and still lies, in part, with the node that it came from.
 ///
-/// Knows from the page maps what there is, asks for the next stretches before CRIU does, several at once, and at once for what a process waits for. A line
-/// that is cut is tried again until nothing has come for `patience`; what is thrown then ends the container.
+/// Knows from the page maps what there is, asks for the next stretches before CRIU does, several at once, and at once
+/// for what a process waits for. A line that is cut is tried again until nothing has come for `patience`; what is
+/// thrown then ends the container.
 final class RemoteMemory: PageSource {
     /// Pages that are fetched together.
     private struct Batch: Sendable {

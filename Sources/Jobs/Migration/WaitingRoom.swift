@@ -3,8 +3,8 @@ import Transport
 
 /// Lets callers of this node wait a while for what is to come, each for its key.
 ///
-/// Who makes it come changes its own state first and then wakes the key; who waits takes a place and then looks again whether it is to come. So nobody
-/// sleeps through it, and neither holds the other's lock.
+/// Who makes it come changes its own state first and then wakes the key; who waits takes a place and then looks again
+/// whether it is to come. So nobody sleeps through it, and neither holds the other's lock.
 final class WaitingRoom<Key: Hashable & Sendable>: Sendable {
     private struct Places {
         var wakers: [Key: [UInt64: AsyncStream<Void>.Continuation]] = [:]
@@ -22,7 +22,8 @@ final class WaitingRoom<Key: Hashable & Sendable>: Sendable {
     /// How many wait now.
     var count: Int { places.withLock { $0.count } }
 
-    /// Waits until the key is woken, the patience, a shorter limit or the task has ended; not at all when nothing is to come.
+    /// Waits until the key is woken, the patience, a shorter limit or the task has ended; not at all when nothing is to
+    /// come.
     ///
     /// - Throws: `RPCFailure` with code `exhausted` when too many wait already.
     func wait(for key: Key, within limit: Duration? = nil, while isToCome: () -> Bool) async throws(RPCFailure) {

@@ -3,9 +3,9 @@ package import WireFormat
 
 /// The keys that seal the gossip of a cluster: one to send with, all to receive with.
 ///
-/// A key is changed without a gap in three steps, each of which reaches every agent before the next begins: `addRandomKey` (all can
-/// read what nobody sends yet), `use` (all send with it, some a moment before others), `remove` the old one. Never printed: neither
-/// descriptions nor mirrors show a key.
+/// A key is changed without a gap in three steps, each of which reaches every agent before the next begins:
+/// `addRandomKey` (all can read what nobody sends yet), `use` (all send with it, some a moment before others), `remove`
+/// the old one. Never printed: neither descriptions nor mirrors show a key.
 package struct GossipKeyring: Sendable, Equatable {
     /// The most keys at once.
     package static let keyLimit = 8
@@ -47,8 +47,8 @@ package struct GossipKeyring: Sendable, Equatable {
     /// The key with this number, for those who seal and open.
     func key(_ number: UInt16) -> [UInt8]? { keys[number] }
 
-    /// Eight hexadecimal digits by which two keys can be told apart, and which say nothing about the key; nil for a number that is
-    /// not there.
+    /// Eight hexadecimal digits by which two keys can be told apart, and which say nothing about the key; nil for a
+    /// number that is not there.
     package func fingerprint(of number: UInt16) -> String? {
         guard let key = keys[number],
             let derived = try? KeyDerivation.expand(key, info: Array("godwit gossip fingerprint".utf8))
@@ -68,7 +68,8 @@ package struct GossipKeyring: Sendable, Equatable {
     @discardableResult
     package mutating func addNext(_ key: [UInt8]) throws(GossipKeyringError) -> UInt16 {
         let highest = keyNumbers.last ?? 0
-        // The last number of all is followed by the lowest free one; 65,535 rotations later nobody remembers what it meant.
+        // The last number of all is followed by the lowest free one; 65,535 rotations later nobody remembers what it
+        // meant.
         let number = highest < .max ? highest + 1 : (1...UInt16.max).first { keys[$0] == nil } ?? 1
         try add(key, number: number)
         return number

@@ -4,8 +4,9 @@ import WireFormat
 
 /// Seals what a node says in one pool and opens what the others say: AES-256-GCM, the layout in `proto/gossip.md`.
 ///
-/// The first nine bytes of a datagram, its version and its sender, travel in the clear, so that a seal costs 30 bytes. Each sender has
-/// a key of its own, derived from the keyring's: nonces of different nodes never meet. Not for two threads at once.
+/// The first nine bytes of a datagram, its version and its sender, travel in the clear, so that a seal costs 30 bytes.
+/// Each sender has a key of its own, derived from the keyring's: nonces of different nodes never meet. Not for two
+/// threads at once.
 package final class GossipSeal {
     /// Bytes of a datagram that travel in the clear.
     package static let clearByteCount = 9
@@ -15,14 +16,16 @@ package final class GossipSeal {
     package static let poolTagByteCount = 4
     /// The largest sealed datagram.
     package static let sealedByteLimit = 8_192 + overheadByteCount
-    /// How long a sender must have been silent before another life of it may begin with lower counters than the last one had.
+    /// How long a sender must have been silent before another life of it may begin with lower counters than the last
+    /// one had.
     package static let lifeTimeout: Duration = .seconds(300)
 
     private static let version: UInt8 = 1
     /// Of a datagram of a pool that has a name.
     private static let namedVersion: UInt8 = 2
 
-    /// Which pool a sealed datagram says it belongs to: 0 for that of all agents; nil when it is no datagram of a version that is known.
+    /// Which pool a sealed datagram says it belongs to: 0 for that of all agents; nil when it is no datagram of a
+    /// version that is known.
     package static func poolTag(of sealed: [UInt8]) -> UInt32? {
         guard let version = sealed.first else { return nil }
         if version == Self.version { return 0 }
@@ -42,8 +45,8 @@ package final class GossipSeal {
 
         /// A new life that begins now, with microseconds of wall time as its first counter.
         ///
-        /// Nobody sends a million datagrams a second for long, so lives do not overlap; should a clock be set back, they still differ
-        /// by their salts.
+        /// Nobody sends a million datagrams a second for long, so lives do not overlap; should a clock be set back,
+        /// they still differ by their salts.
         /// - Throws: `TLSError` when there is no randomness.
         package static func random(now: Timestamp) throws(TLSError) -> Life {
             let salt = try SecureRandom.bytes(4).reduce(UInt32(0)) { $0 << 8 | UInt32($1) }
@@ -74,14 +77,15 @@ package final class GossipSeal {
     private let senderLimit: Int
     package private(set) var keyring: GossipKeyring
     private var sending: AuthenticatedCipher
-    /// Senders heard since the last turn, and those before: when the first half is full the second is forgotten, so that what is heard
-    /// stays and what a table of any size costs is bounded.
+    /// Senders heard since the last turn, and those before: when the first half is full the second is forgotten, so
+    /// that what is heard stays and what a table of any size costs is bounded.
     private var recent: [UInt64: Sender] = [:]
     private var older: [UInt64: Sender] = [:]
 
     /// Seals for `sender`, the key of this node in the pool, from the life's first counter on.
     ///
-    /// `pool` is empty for the pool of all agents of a cluster; else `tag` says in clear text which pool it is, and is not 0. `senderLimit` bounds what is remembered of others, 16 or more.
+    /// `pool` is empty for the pool of all agents of a cluster; else `tag` says in clear text which pool it is, and is
+    /// not 0. `senderLimit` bounds what is remembered of others, 16 or more.
     /// - Throws: `TLSError` when libcrypto has no memory.
     package init(
         cluster: ClusterID,
@@ -152,7 +156,8 @@ package final class GossipSeal {
 
     /// Opens what arrived.
     ///
-    /// - Returns: the datagram, sealed by the sender that it names, of this cluster and pool, and never returned before.
+    /// - Returns: the datagram, sealed by the sender that it names, of this cluster and pool, and never returned
+    ///   before.
     /// - Throws: why it is dropped; nothing is remembered of it.
     package func open(_ sealed: [UInt8], now: ContinuousClock.Instant) throws(GossipRefusal) -> [UInt8] {
         guard sealed.count >= headerByteCount + AuthenticatedCipher.tagByteCount else { throw .tooShort }
@@ -194,8 +199,8 @@ package final class GossipSeal {
 
     /// Whether a sealed datagram can be one that was not seen before.
     ///
-    /// A life that is unknown must begin above the last one: otherwise whoever kept the datagrams of an earlier life could send them
-    /// again. The exception is for a node whose clock was set back before it started anew.
+    /// A life that is unknown must begin above the last one: otherwise whoever kept the datagrams of an earlier life
+    /// could send them again. The exception is for a node whose clock was set back before it started anew.
     private static func isNew(
         _ salt: UInt32,
         _ counter: UInt64,

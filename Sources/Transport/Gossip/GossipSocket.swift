@@ -4,9 +4,10 @@ import Synchronization
 
 /// Sends and receives the datagrams of gossip on one UDP port.
 ///
-/// Sending never waits: what the kernel's queue does not take is dropped and counted, as the network would do, and so is what cannot be
-/// sent at all. NIO receives, up to sixteen datagrams with one system call. NIO does not send, because it ends a channel when one
-/// destination is forbidden or unreachable, which must not cut a node off from all others.
+/// Sending never waits: what the kernel's queue does not take is dropped and counted, as the network would do, and so
+/// is what cannot be sent at all. NIO receives, up to sixteen datagrams with one system call. NIO does not send,
+/// because it ends a channel when one destination is forbidden or unreachable, which must not cut a node off from all
+/// others.
 package final class GossipSocket: Sendable {
     /// What went through since the socket was opened.
     package struct Statistics: Sendable, Equatable {
@@ -18,14 +19,15 @@ package final class GossipSocket: Sendable {
         package var packetsOut: UInt64 = 0
         /// Their bytes, without the headers of UDP and IP.
         package var bytesOut: UInt64 = 0
-        /// Datagrams that were not sent, and errors while receiving, by the number of the error (`EAGAIN`: a full queue).
+        /// Datagrams that were not sent, and errors while receiving, by the number of the error (`EAGAIN`: a full
+        /// queue).
         package var failures: [Int32: UInt64] = [:]
     }
 
     /// Called on the event loop with each datagram that arrives.
     package typealias Receive = @Sendable (_ bytes: [UInt8], _ source: DatagramAddress) -> Void
-    /// Called at most once a second, for errors of all kinds together: the last one as a sentence, and how many there were since the
-    /// last call.
+    /// Called at most once a second, for errors of all kinds together: the last one as a sentence, and how many there
+    /// were since the last call.
     package typealias Complain = @Sendable (_ sentence: String, _ count: Int) -> Void
 
     /// Datagrams taken with one system call.
@@ -44,7 +46,8 @@ package final class GossipSocket: Sendable {
 
     /// Opens the port and begins to receive.
     ///
-    /// Port 0 takes a free one. `datagramByteLimit` is the largest datagram that is expected; of a larger one the end is missing.
+    /// Port 0 takes a free one. `datagramByteLimit` is the largest datagram that is expected; of a larger one the end
+    /// is missing.
     /// - Throws: `GossipSocketError` when the address cannot be had.
     package static func open(
         _ address: DatagramAddress,

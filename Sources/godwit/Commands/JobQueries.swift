@@ -440,7 +440,8 @@ struct LogPlace {
     /// Whether anything was read.
     var isKnown: Bool { time > -.infinity }
 
-    /// The same lines come again from here on, or the last of them; `isTail`: those that were read first had others of their time before them.
+    /// The same lines come again from here on, or the last of them; `isTail`: those that were read first had others of
+    /// their time before them.
     mutating func begin(isTail: Bool = false) {
         known = isTail && time == firstTime ? .max : count
         isBeginning = true

@@ -19,8 +19,8 @@ struct DocumentArgument: ParsableArguments {
 
     /// Asks an agent about the document and shows its problems in their places; `outcome` says what became of it then.
     ///
-    /// The agent cannot know the time zone of a deadline that does not name one. It says where that deadline stands, and is asked once
-    /// more with the user's zone written there, which agents of every release understand.
+    /// The agent cannot know the time zone of a deadline that does not name one. It says where that deadline stands,
+    /// and is asked once more with the user's zone written there, which agents of every release understand.
     func ask<Reply>(
         outcome: String,
         options: OutputOptions,
@@ -72,8 +72,8 @@ struct DocumentArgument: ParsableArguments {
     }
 }
 
-/// The document with the calendar's zone behind its deadline, and what is odd about that moment, if anything is; nil when that is not what
-/// the agent complains about.
+/// The document with the calendar's zone behind its deadline, and what is odd about that moment, if anything is; nil
+/// when that is not what the agent complains about.
 func withTimeZone(
     _ content: [UInt8],
     _ problems: [WireDocumentProblem],

@@ -45,8 +45,8 @@ extension ClusterOptions {
         }
     }
 
-    /// Asks once, or again every `interval` until interrupted, and prints each answer: in place on a terminal, else when it differs
-    /// from the one before.
+    /// Asks once, or again every `interval` until interrupted, and prints each answer: in place on a terminal, else
+    /// when it differs from the one before.
     func printRepeatedly<Answer: Message & Equatable>(
         every interval: Duration?,
         in surroundings: Surroundings,
@@ -82,7 +82,8 @@ extension ClusterOptions {
         }
     }
 
-    /// Waits for something that a job is asked for, and says what holds that up when it takes longer than one would expect.
+    /// Waits for something that a job is asked for, and says what holds that up when it takes longer than one would
+    /// expect.
     func withProgress<Result: Sendable>(
         _ verb: String,
         _ job: JobArgument,

@@ -3,8 +3,8 @@ import ControlMessages
 
 /// A job's story as a drawing: CPU time against the plan above, allocation and usage below, decisions between them.
 ///
-/// The result is one SVG 1.1 document without references to anything else. It has its own background, so that it can be read on any
-/// page, and turns dark where the reader prefers that.
+/// The result is one SVG 1.1 document without references to anything else. It has its own background, so that it can be
+/// read on any page, and turns dark where the reader prefers that.
 struct Figure {
     /// The job, its samples and its decisions.
     var reply: WireJobExplainReply

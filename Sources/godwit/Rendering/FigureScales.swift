@@ -104,8 +104,8 @@ struct MarkLayout {
 
     private static let laneLimit = 5
 
-    /// Each mark takes the first lane in which it does not touch the one before; with all lanes taken it moves right in the lane that
-    /// has room first.
+    /// Each mark takes the first lane in which it does not touch the one before; with all lanes taken it moves right in
+    /// the lane that has room first.
     init(times: [Double], scale: TimeScale, spacing: Double) {
         var ends: [Double] = []
         for time in times {

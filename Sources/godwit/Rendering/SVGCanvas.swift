@@ -12,7 +12,8 @@ struct SVGCanvas {
         (self.width, self.height, self.title, self.summary) = (width, height, title, summary)
     }
 
-    /// Colours are chosen to be told apart by colour-blind readers (Okabe and Ito) and to hold a contrast of 4.5 to 1 as text.
+    /// Colours are chosen to be told apart by colour-blind readers (Okabe and Ito) and to hold a contrast of 4.5 to 1
+    /// as text.
     private static let styleSheet = """
         text { font-family: system-ui, "DejaVu Sans", "Helvetica Neue", Arial, sans-serif; font-size: 12px; fill: #24292f; }
         .background { fill: #ffffff; }

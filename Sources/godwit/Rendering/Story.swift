@@ -77,8 +77,9 @@ extension WireDecision {
 
     /// Whether a reader of this job's story wants to know.
     ///
-    /// How much CPU a job gets changes all the time, and the story ends with what it came to. How its memory came after a restore is told by
-    /// decisions without a generation. A job without a deadline was promised nothing at its admission.
+    /// How much CPU a job gets changes all the time, and the story ends with what it came to. How its memory came after
+    /// a restore is told by decisions without a generation. A job without a deadline was promised nothing at its
+    /// admission.
     func matters(to job: WireJobSummary) -> Bool {
         switch Decision.Kind(rawValue: kind) {
         case .resized: !isPolicyResize

@@ -180,7 +180,8 @@ final class ProcessSet {
     }
 }
 
-/// Ports below the range from which the kernel takes those of outgoing connections, so that who starts again finds its own free.
+/// Ports below the range from which the kernel takes those of outgoing connections, so that who starts again finds its
+/// own free.
 func freePorts(_ count: Int) throws -> [Int] {
     var ports: Set<Int> = []
     for _ in 0..<10_000 where ports.count < count {
@@ -204,8 +205,8 @@ extension BenchmarkContext {
 
     /// Waits a while for other work to end, and says whether a round that begins now is worth counting.
     ///
-    /// A round is not when other work uses more than half of all processors. `own` is the part of them that the benchmark's own
-    /// processes may use while nothing is asked of them.
+    /// A round is not when other work uses more than half of all processors. `own` is the part of them that the
+    /// benchmark's own processes may use while nothing is asked of them.
     func isQuietEnough(for what: String, own: Double = 0) async throws -> Bool {
         var busy = 1.0
         for _ in 0..<(anyLoad ? 1 : 20) {

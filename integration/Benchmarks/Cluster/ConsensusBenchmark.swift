@@ -1,6 +1,7 @@
 import Glibc
 
-/// Three agents that agree, beside a three-member etcd with its defaults, on the same disk and asked by the same number of clients.
+/// Three agents that agree, beside a three-member etcd with its defaults, on the same disk and asked by the same number
+/// of clients.
 ///
 /// Both clusters stand at the same time and take turns. Every part begins with new ones, because what is written stays.
 struct ConsensusBenchmark: Benchmark {

@@ -92,7 +92,8 @@ final class ConsensusTrials {
         var longestGap: Double
     }
 
-    /// Ends the leader while writes are sent to the other two without waiting for each other; starts it again and reads everything back.
+    /// Ends the leader while writes are sent to the other two without waiting for each other; starts it again and reads
+    /// everything back.
     ///
     /// - Parameters:
     ///   - signal: SIGKILL, or SIGTERM for an orderly end.
@@ -189,7 +190,8 @@ final class ConsensusTrials {
 
     // MARK: Writes per second
 
-    /// Writes by clients that each wait for their last write, on connections spread over the members; one client asks the leader.
+    /// Writes by clients that each wait for their last write, on connections spread over the members; one client asks
+    /// the leader.
     func throughput(clients: Int, writesEach: Int) async throws -> Double {
         let leader = try await leader()
         trial += 1

@@ -1,9 +1,11 @@
 import NIO
 
-/// gRPC calls with one message each way over one HTTP/2 connection without TLS: as little as etcd's own clients do, and less.
+/// gRPC calls with one message each way over one HTTP/2 connection without TLS: as little as etcd's own clients do, and
+/// less.
 ///
-/// What a peer's client costs is taken from the peer on a machine that runs both, so it had better be small. Windows are opened wide
-/// once; answers' headers are not looked at, since a call that failed is one that ends without a message.
+/// What a peer's client costs is taken from the peer on a machine that runs both, so it had better be small. Windows
+/// are opened wide once; answers' headers are not looked at, since a call that failed is one that ends without a
+/// message.
 final class GRPCCalls: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer

@@ -183,7 +183,8 @@ final class GossipRound {
         try await watch(for: .seconds(1)) { false }
     }
 
-    /// Takes the processors away: endless loops on all of them, and one agent in six has the least claim on what is left.
+    /// Takes the processors away: endless loops on all of them, and one agent in six has the least claim on what is
+    /// left.
     private func starve(for time: Duration) async throws -> Starvation {
         let (heard, judged) = (suspicions.count, verdicts.count)
         let living = processes.pids.keys.sorted().dropFirst()

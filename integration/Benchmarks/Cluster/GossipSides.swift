@@ -20,7 +20,8 @@ protocol GossipSide {
     func remove()
 }
 
-/// Whole agents as they are shipped: each a member of the Raft group too, and looking after containers that it does not have.
+/// Whole agents as they are shipped: each a member of the Raft group too, and looking after containers that it does not
+/// have.
 struct GodwitSide: GossipSide {
     private let agents: BenchmarkAgents
 

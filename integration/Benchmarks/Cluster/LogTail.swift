@@ -1,7 +1,8 @@
 import Glibc
 import LinuxSystem
 
-/// New lines of many growing files, looked at often: how both sides' agents are listened to, so that both are heard equally late.
+/// New lines of many growing files, looked at often: how both sides' agents are listened to, so that both are heard
+/// equally late.
 final class LogTail {
     private struct File {
         var number: Int

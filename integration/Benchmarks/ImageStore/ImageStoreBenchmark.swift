@@ -5,11 +5,13 @@ import Glibc
 import ImageStore
 import LinuxSystem
 
-/// The stages of storing a checkpoint beside the lz4 library alone, on the same pages, on one core, and the whole store and extraction on all cores.
+/// The stages of storing a checkpoint beside the lz4 library alone, on the same pages, on one core, and the whole store
+/// and extraction on all cores.
 ///
-/// "Mixed pages" are what goals and design speak of: of each region a quarter zero pages, half memory-like pages (pointers with common high halves,
-/// small integers, text), a quarter noise. "Matrix" is a LINPACK matrix of random doubles, which no byte compressor makes much smaller; "heap" is what
-/// this process itself has in memory after building tables of strings.
+/// "Mixed pages" are what goals and design speak of: of each region a quarter zero pages, half memory-like pages
+/// (pointers with common high halves, small integers, text), a quarter noise. "Matrix" is a LINPACK matrix of random
+/// doubles, which no byte compressor makes much smaller; "heap" is what this process itself has in memory after
+/// building tables of strings.
 struct ImageStoreBenchmark: Benchmark {
     static let name = "image-store"
     static let summary = "compression, checksums and size of stored checkpoints; peer: the lz4 library alone"

@@ -62,7 +62,8 @@ extension JobClient {
         return try await client.call(.jobCheckpoint, request).checkpoint
     }
 
-    /// Stops a job at a checkpoint and restarts it from the store; returns the seconds from the request to restore it until it ran.
+    /// Stops a job at a checkpoint and restarts it from the store; returns the seconds from the request to restore it
+    /// until it ran.
     func restart(_ job: String) async throws -> Double {
         var stop = WireJobCheckpointRequest()
         stop.job.nameOrID = job

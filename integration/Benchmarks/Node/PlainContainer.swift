@@ -5,8 +5,8 @@ import Synchronization
 
 /// The peer: one container at a time, by plain runc, from the very bundle that Godwit made for its own.
 ///
-/// Configuration, root file system and overlay options are the same; only paths and the cgroup's name differ. Mounting the overlay is
-/// done once and counts for nobody but Godwit.
+/// Configuration, root file system and overlay options are the same; only paths and the cgroup's name differ. Mounting
+/// the overlay is done once and counts for nobody but Godwit.
 struct PlainContainer: Sendable {
     static let id = "plain"
 

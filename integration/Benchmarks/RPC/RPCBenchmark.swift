@@ -8,8 +8,8 @@ import Transport
 
 /// Round trips over mutual TLS beside swift-nio-ssl: the same frames, certificates, machine and run.
 ///
-/// Both ends share one event loop, so the figures are round trips per second of one core, client and server together. The two
-/// sides take turns.
+/// Both ends share one event loop, so the figures are round trips per second of one core, client and server together.
+/// The two sides take turns.
 struct RPCBenchmark: Benchmark {
     static let name = "rpc"
     static let summary = "round trips per second over mutual TLS, one at a time and 64 in flight; peer: swift-nio-ssl"
