@@ -48,11 +48,12 @@ let package = Package(
         .target(name: "Checkpointing", dependencies: ["ClusterModel"]),
         .target(name: "StateCore", dependencies: ["ClusterModel"]),
         .target(name: "TrustRules", dependencies: ["ClusterModel", "StateCore"]),
+        .target(name: "AccessRules", dependencies: ["ClusterModel", "StateCore"]),
         .target(name: "NodeRules", dependencies: ["ClusterModel", "StateCore"]),
         .target(name: "JobRules", dependencies: ["ClusterModel", "StateCore", "NodeRules"]),
         .target(
             name: "ClusterState",
-            dependencies: ["ClusterModel", "StateCore", "TrustRules", "NodeRules", "JobRules"]
+            dependencies: ["ClusterModel", "StateCore", "TrustRules", "AccessRules", "NodeRules", "JobRules"]
         ),
         .target(name: "Placement", dependencies: ["ClusterModel", "QoS", "ClusterState"]),
         .target(name: "SWIM", dependencies: ["ClusterModel", "WireFormat"]),

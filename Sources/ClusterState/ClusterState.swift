@@ -20,6 +20,8 @@ package struct ClusterState: Sendable, Equatable {
     var jobTable = JobTable()
     var nodeTable = NodeTable()
     var trustRecords = TrustRecords()
+    /// What administrators allow.
+    package internal(set) var access = AccessPolicy()
     var keys = CheckpointKeys()
     var auditLog = AuditLog()
     /// The last time that the cluster began again from one log; nil when it never did.
@@ -50,6 +52,7 @@ package struct ClusterState: Sendable, Equatable {
         case .copy(let command): try jobTable.apply(command, in: surroundings)
         case .migration(let command): try jobTable.apply(command, in: surroundings)
         case .node(let command): try accept(command)
+        case .access(let command): try access.apply(command, audit: &auditLog)
         case .trust(let command):
             try trustRecords.apply(
                 command,
@@ -80,6 +83,8 @@ extension ClusterState: Codable {
         case nodes, lastMember, trust, audit
         // From version 4.
         case checkpointKeys
+        // From version 8.
+        case access
         // Only after a recovery; a program that does not know it is not heard by the others then.
         case recovery
     }
@@ -107,6 +112,7 @@ extension ClusterState: Codable {
             lastMember: try container.decodeIfPresent(UInt64.self, forKey: .lastMember) ?? 0
         )
         trustRecords = try container.decodeIfPresent(TrustRecords.self, forKey: .trust) ?? TrustRecords()
+        access = try container.decodeIfPresent(AccessPolicy.self, forKey: .access) ?? AccessPolicy()
         auditLog = try container.decodeIfPresent(AuditLog.self, forKey: .audit) ?? AuditLog()
         keys = CheckpointKeys(try container.decodeIfPresent([CheckpointKey].self, forKey: .checkpointKeys) ?? [])
         recovery = try container.decodeIfPresent(Recovery.self, forKey: .recovery)
@@ -122,6 +128,7 @@ extension ClusterState: Codable {
         try container.encode(nodes, forKey: .nodes)
         try container.encode(nodeTable.lastMember, forKey: .lastMember)
         try container.encode(trustRecords, forKey: .trust)
+        if access != AccessPolicy() { try container.encode(access, forKey: .access) }
         try container.encode(auditLog, forKey: .audit)
         if !keys.all.isEmpty { try container.encode(keys.all, forKey: .checkpointKeys) }
         try container.encodeIfPresent(recovery, forKey: .recovery)

@@ -11,6 +11,7 @@ package enum Command: Sendable, Equatable {
     case migration(MigrationCommand)
     case node(NodeCommand)
     case trust(TrustCommand)
+    case access(AccessCommand)
 
     /// What the capability's own rules are given.
     package var content: any CapabilityCommand {
@@ -21,6 +22,7 @@ package enum Command: Sendable, Equatable {
         case .migration(let command): command
         case .node(let command): command
         case .trust(let command): command
+        case .access(let command): command
         }
     }
 
@@ -28,7 +30,7 @@ package enum Command: Sendable, Equatable {
     private static let readers = Dictionary(
         uniqueKeysWithValues: [
             reading(Self.job), reading(Self.checkpoint), reading(Self.copy), reading(Self.migration),
-            reading(Self.node), reading(Self.trust),
+            reading(Self.node), reading(Self.trust), reading(Self.access),
         ].joined()
     )
 
