@@ -14,8 +14,11 @@ extension ClusterState {
     /// What is revoked, oldest first.
     package var revocations: [Revocation] { trustRecords.revocations.all }
 
-    /// The newest entries of the audit, oldest first, at most `AuditLog.limit`.
-    package var audit: [AuditEntry] { auditLog.entries }
+    /// The entries of the audit that are kept, oldest first.
+    package var audit: [AuditEntry] { audit(after: 0) }
+
+    /// Those behind a sequence number.
+    package func audit(after sequence: UInt64) -> [AuditEntry] { auditLog.entries(after: sequence) }
 
     /// The revocation of a subject; nil when it is not revoked.
     package func revocation(of subject: Revocation.Subject) -> Revocation? { trustRecords.revocations[subject] }

@@ -17,6 +17,7 @@ package struct ClusterState: Sendable, Equatable {
     ///
     /// The least that the live nodes know; it never falls. See `Command.requiredVersion`.
     package internal(set) var version = oldestVersion
+    var spentStamps = SpentStamps()
     var jobTable = JobTable()
     var nodeTable = NodeTable()
     var trustRecords = TrustRecords()
@@ -47,6 +48,7 @@ package struct ClusterState: Sendable, Equatable {
 
     private mutating func accept(_ command: Command) throws(Refusal) -> Acceptance {
         switch command {
+        case .attributed(let command): try accept(command)
         case .job(let command): try accept(command)
         case .checkpoint(let command): try jobTable.apply(command, in: surroundings)
         case .copy(let command): try jobTable.apply(command, in: surroundings)
@@ -67,6 +69,7 @@ package struct ClusterState: Sendable, Equatable {
         var acceptance = try jobTable.apply(command, in: surroundings)
         // What else is over is forgotten together with the jobs.
         if case .prune(let time) = command {
+            spentStamps.prune(at: time)
             nodeTable.prune(after: limits.endedRetention, at: time, into: &acceptance)
             trustRecords.pruneRevocations(at: time, into: &acceptance)
         }
@@ -84,7 +87,7 @@ extension ClusterState: Codable {
         // From version 4.
         case checkpointKeys
         // From version 8.
-        case access
+        case access, spentStamps
         // Only after a recovery; a program that does not know it is not heard by the others then.
         case recovery
     }
@@ -111,6 +114,7 @@ extension ClusterState: Codable {
             try container.decodeIfPresent([NodeRecord].self, forKey: .nodes) ?? [],
             lastMember: try container.decodeIfPresent(UInt64.self, forKey: .lastMember) ?? 0
         )
+        spentStamps = try container.decodeIfPresent(SpentStamps.self, forKey: .spentStamps) ?? SpentStamps()
         trustRecords = try container.decodeIfPresent(TrustRecords.self, forKey: .trust) ?? TrustRecords()
         access = try container.decodeIfPresent(AccessPolicy.self, forKey: .access) ?? AccessPolicy()
         auditLog = try container.decodeIfPresent(AuditLog.self, forKey: .audit) ?? AuditLog()
@@ -127,6 +131,7 @@ extension ClusterState: Codable {
         try container.encode(jobs, forKey: .jobs)
         try container.encode(nodes, forKey: .nodes)
         try container.encode(nodeTable.lastMember, forKey: .lastMember)
+        if spentStamps != SpentStamps() { try container.encode(spentStamps, forKey: .spentStamps) }
         try container.encode(trustRecords, forKey: .trust)
         if access != AccessPolicy() { try container.encode(access, forKey: .access) }
         try container.encode(auditLog, forKey: .audit)

@@ -5,6 +5,8 @@ package import ClusterModel
 /// Times and identities are inside, so that every replay does the same. A command is made durable before anything that
 /// follows from it is done.
 package enum Command: Sendable, Equatable {
+    /// One of the others, with whose it is.
+    case attributed(AttributedCommand)
     case job(JobCommand)
     case checkpoint(CheckpointCommand)
     case copy(CopyCommand)
@@ -16,6 +18,7 @@ package enum Command: Sendable, Equatable {
     /// What the capability's own rules are given.
     package var content: any CapabilityCommand {
         switch self {
+        case .attributed(let command): command
         case .job(let command): command
         case .checkpoint(let command): command
         case .copy(let command): command
@@ -29,6 +32,7 @@ package enum Command: Sendable, Equatable {
     /// How a command is read, by its stored name; two capabilities with the same name trap here.
     private static let readers = Dictionary(
         uniqueKeysWithValues: [
+            reading(Self.attributed),
             reading(Self.job), reading(Self.checkpoint), reading(Self.copy), reading(Self.migration),
             reading(Self.node), reading(Self.trust), reading(Self.access),
         ].joined()

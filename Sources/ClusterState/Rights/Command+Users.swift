@@ -1,0 +1,34 @@
+import ClusterModel
+
+// Which commands users ask for, and how the audit tells them.
+extension Command {
+    /// What a user does with a command; the rules of nodes and of the cluster write their own sentences.
+    enum UserAct {
+        /// With the beginning of a sentence that ends with the job.
+        case onJob(JobID, String)
+        case onNode(NodeID)
+        case onCluster
+    }
+
+    /// Whether users ask for this; the rest is what agents decide or see, also while they serve a user.
+    package var isOfUsers: Bool { userAct != nil }
+
+    var userAct: UserAct? {
+        switch self {
+        case .job(.submit(let submission)): .onJob(submission.id, "Submitted")
+        case .job(.requestCancel(let job, _, _, _)): .onJob(job, "Cancelled")
+        case .checkpoint(.requestCheckpoint(let job, let stops, _, _)):
+            .onJob(job, stops ? "Asked to checkpoint and stop" : "Asked to checkpoint")
+        case .checkpoint(.requestRestore(let job, _, _, _)): .onJob(job, "Asked to restore")
+        case .checkpoint(.importCheckpoint(let imported)): .onJob(imported.job, "Imported a checkpoint of")
+        case .checkpoint(.removeCheckpoint(let removal)):
+            .onJob(removal.job, "Removed checkpoint \(removal.generation) of")
+        case .migration(.beginMigration(let order)): .onJob(order.job, "Asked node \(order.to) to take over")
+        case .node(.cordon(let node, _, _)), .node(.drain(let node, _, _, _)), .node(.undrain(let node, _, _)):
+            .onNode(node)
+        case .node(.nodeLeft(let departure)): .onNode(departure.node)
+        case .trust, .access: .onCluster
+        case .job, .checkpoint, .copy, .migration, .node, .attributed: nil
+        }
+    }
+}

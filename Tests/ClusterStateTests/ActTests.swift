@@ -1,0 +1,80 @@
+import ClusterModel
+import ClusterState
+import Foundation
+import Testing
+
+struct ActTests {
+    private static func act(_ user: String = "ada", signed seconds: Double) -> Act {
+        Act(
+            user: UserID(rawValue: user),
+            time: Bench.at(seconds),
+            origin: ActOrigin(agent: Bench.node, address: "::1", isProved: true),
+            stamp: ActStamp(time: Bench.at(seconds), nonce: 1)
+        )
+    }
+
+    @Test func aSnapshotKeepsSpentSignaturesAndOrigins() throws {
+        var bench = Bench.running()
+        let command = Command.attributed(
+            .handedOn(act: Self.act(signed: 5), subject: ActSubject(bench.job), what: "Asked.")
+        )
+        bench.apply(command)
+        bench.state = try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(bench.state))
+        #expect(bench.state.audit.last?.origin?.address == "::1")
+        #expect(bench.refusal(command)?.message.contains("counts once") == true)
+    }
+
+    @Test func aRefusedActLeavesNothing() {
+        var bench = Bench.running()
+        let cancel = JobCommand.requestCancel(job: Bench.id(2), grace: .zero, by: Bench.user, time: Bench.at(5))
+        #expect(bench.refusal(.attributed(.ofUser(act: Self.act(signed: 5), command: .job(cancel))))?.code == .notFound)
+    }
+
+    @Test func aSignatureThatWasPushedOutIsRefusedAndHindersNobodyElse() throws {
+        var stamps = SpentStamps()
+        for number in 0...SpentStamps.limit { stamps.spend(Self.act(signed: Double(number) / 100)) }
+        #expect(!stamps.contains(Self.act(signed: 0)) && stamps.contains(Self.act(signed: 1)))
+        #expect(throws: Refusal.self) { try stamps.requireRecent(Self.act(signed: 0)) }
+        try stamps.requireRecent(Self.act("bo", signed: 0))
+        stamps.prune(at: Bench.at(3600))
+        #expect(stamps.contains(Self.act(signed: 1)))
+        stamps.prune(at: Bench.at(4000))
+        #expect(stamps == SpentStamps())
+    }
+
+    @Test func neitherJobsNorNodesPushOutWhatAdministratorsDid() {
+        var audit = AuditLog()
+        let (act, job) = (Self.act(signed: 0), ActSubject(Bench.running().job))
+        audit.add("Revoked.", of: act, on: nil)
+        for _ in 0..<AuditLog.limit + 500 {
+            audit.add("Submitted.", of: act, on: job)
+            audit.add("Moved.", by: "node:n1", at: act.time)
+        }
+        let kept = audit.entries(after: 0)
+        #expect(kept.first?.what == "Revoked.")
+        #expect((AuditLog.limit...AuditLog.limit + 100).contains(kept.count { $0.subject == job }))
+        #expect(audit.entries(after: audit.last - 2).map(\.what) == ["Submitted.", "Moved."])
+    }
+
+    /// The golden logs hold every command, so a new one has to be named here before a worker may say it.
+    @Test func whatAWorkerMayEverSay() throws {
+        var open: Set<String> = []
+        for log in ["log-7.jsonl", "log-8.jsonl"] {
+            let file = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Stored/\(log)")
+            for line in try String(contentsOf: file, encoding: .utf8).split(separator: "\n") {
+                let command = try JSONDecoder().decode(Command.self, from: Data(line.utf8))
+                guard (0...9).contains(where: { command.mayCome(from: NodeID(rawValue: "n\($0)")) }) else { continue }
+                open.insert(String(line.dropFirst(2).prefix(while: \.isLetter)))
+            }
+        }
+        let expected: Set = [
+            "registerNode", "nodeLeft", "auditEntry", "waiting", "begin", "started", "adopted", "exited",
+            "requestResize", "ledger", "allocate", "note",
+            "beginCheckpoint", "checkpointRecorded", "checkpointFailed", "checkpointDamaged", "checkpointRetired",
+            "restoreFailed", "releaseCheckpoint",
+            "copyHeld", "copyDeclined", "copyDamaged", "copyGone", "migrationPrepared", "abortMigration", "handOver",
+            "migrationFailed", "migrationDrained",
+        ]
+        #expect(open.subtracting(expected).isEmpty && open.count >= 25)
+    }
+}
