@@ -1366,6 +1366,18 @@ package nonisolated struct WireClusterEventsRequest: Sendable {
   /// only about this node; empty: all
   package var node: String = String()
 
+  /// only what this person did; empty: all
+  package var user: String = String()
+
+  /// only acts on jobs with this name or id; empty: all
+  package var job: String = String()
+
+  /// nothing before this moment; 0: no bound
+  package var sinceUnixSeconds: Double = 0
+
+  /// nothing after it; 0: no bound
+  package var untilUnixSeconds: Double = 0
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -1407,6 +1419,20 @@ package nonisolated struct WireClusterEvent: Sendable {
 
   /// its place in the replicated log; 0 for what is not in it
   package var index: UInt64 = 0
+
+  /// The rest is told of a user's act only.
+  package var job: String = String()
+
+  package var jobID: String = String()
+
+  /// the node whose agent the user asked
+  package var agent: String = String()
+
+  /// the user's IP address, as that agent tells it
+  package var address: String = String()
+
+  /// the leader saw neither the user's connection nor a signature
+  package var onWordOfAgent: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -4939,7 +4965,7 @@ nonisolated extension WireConsensusMember: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension WireClusterEventsRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ClusterEventsRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}limit\0\u{1}follow\0\u{1}node\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}limit\0\u{1}follow\0\u{1}node\0\u{1}user\0\u{1}job\0\u{3}since_unix_seconds\0\u{3}until_unix_seconds\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4950,6 +4976,10 @@ nonisolated extension WireClusterEventsRequest: SwiftProtobuf.Message, SwiftProt
       case 1: try { try decoder.decodeSingularUInt32Field(value: &self.limit) }()
       case 2: try { try decoder.decodeSingularBoolField(value: &self.follow) }()
       case 3: try { try decoder.decodeSingularStringField(value: &self.node) }()
+      case 4: try { try decoder.decodeSingularStringField(value: &self.user) }()
+      case 5: try { try decoder.decodeSingularStringField(value: &self.job) }()
+      case 6: try { try decoder.decodeSingularDoubleField(value: &self.sinceUnixSeconds) }()
+      case 7: try { try decoder.decodeSingularDoubleField(value: &self.untilUnixSeconds) }()
       default: break
       }
     }
@@ -4965,6 +4995,18 @@ nonisolated extension WireClusterEventsRequest: SwiftProtobuf.Message, SwiftProt
     if !self.node.isEmpty {
       try visitor.visitSingularStringField(value: self.node, fieldNumber: 3)
     }
+    if !self.user.isEmpty {
+      try visitor.visitSingularStringField(value: self.user, fieldNumber: 4)
+    }
+    if !self.job.isEmpty {
+      try visitor.visitSingularStringField(value: self.job, fieldNumber: 5)
+    }
+    if self.sinceUnixSeconds.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.sinceUnixSeconds, fieldNumber: 6)
+    }
+    if self.untilUnixSeconds.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.untilUnixSeconds, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -4972,6 +5014,10 @@ nonisolated extension WireClusterEventsRequest: SwiftProtobuf.Message, SwiftProt
     if lhs.limit != rhs.limit {return false}
     if lhs.follow != rhs.follow {return false}
     if lhs.node != rhs.node {return false}
+    if lhs.user != rhs.user {return false}
+    if lhs.job != rhs.job {return false}
+    if lhs.sinceUnixSeconds != rhs.sinceUnixSeconds {return false}
+    if lhs.untilUnixSeconds != rhs.untilUnixSeconds {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -5009,7 +5055,7 @@ nonisolated extension WireClusterEventsReply: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension WireClusterEvent: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ClusterEvent"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}time_unix_seconds\0\u{1}source\0\u{1}kind\0\u{1}node\0\u{1}by\0\u{1}sentence\0\u{1}index\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}time_unix_seconds\0\u{1}source\0\u{1}kind\0\u{1}node\0\u{1}by\0\u{1}sentence\0\u{1}index\0\u{1}job\0\u{3}job_id\0\u{1}agent\0\u{1}address\0\u{3}on_word_of_agent\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -5024,6 +5070,11 @@ nonisolated extension WireClusterEvent: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 5: try { try decoder.decodeSingularStringField(value: &self.by) }()
       case 6: try { try decoder.decodeSingularStringField(value: &self.sentence) }()
       case 7: try { try decoder.decodeSingularUInt64Field(value: &self.index) }()
+      case 8: try { try decoder.decodeSingularStringField(value: &self.job) }()
+      case 9: try { try decoder.decodeSingularStringField(value: &self.jobID) }()
+      case 10: try { try decoder.decodeSingularStringField(value: &self.agent) }()
+      case 11: try { try decoder.decodeSingularStringField(value: &self.address) }()
+      case 12: try { try decoder.decodeSingularBoolField(value: &self.onWordOfAgent) }()
       default: break
       }
     }
@@ -5051,6 +5102,21 @@ nonisolated extension WireClusterEvent: SwiftProtobuf.Message, SwiftProtobuf._Me
     if self.index != 0 {
       try visitor.visitSingularUInt64Field(value: self.index, fieldNumber: 7)
     }
+    if !self.job.isEmpty {
+      try visitor.visitSingularStringField(value: self.job, fieldNumber: 8)
+    }
+    if !self.jobID.isEmpty {
+      try visitor.visitSingularStringField(value: self.jobID, fieldNumber: 9)
+    }
+    if !self.agent.isEmpty {
+      try visitor.visitSingularStringField(value: self.agent, fieldNumber: 10)
+    }
+    if !self.address.isEmpty {
+      try visitor.visitSingularStringField(value: self.address, fieldNumber: 11)
+    }
+    if self.onWordOfAgent != false {
+      try visitor.visitSingularBoolField(value: self.onWordOfAgent, fieldNumber: 12)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -5062,6 +5128,11 @@ nonisolated extension WireClusterEvent: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs.by != rhs.by {return false}
     if lhs.sentence != rhs.sentence {return false}
     if lhs.index != rhs.index {return false}
+    if lhs.job != rhs.job {return false}
+    if lhs.jobID != rhs.jobID {return false}
+    if lhs.agent != rhs.agent {return false}
+    if lhs.address != rhs.address {return false}
+    if lhs.onWordOfAgent != rhs.onWordOfAgent {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -246,6 +246,9 @@ package nonisolated struct WirePeerPong: Sendable {
   /// the caller's member was taken out of the cluster for good: it must end
   package var callerLeft: Bool = false
 
+  /// the members that vote, as far as it knows; absent: it is too old to tell
+  package var voters: [UInt64] = []
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -680,8 +683,8 @@ package nonisolated struct WireMigrationPagesReply: Sendable {
 }
 
 /// A call that an agent passes on for a user who asked it. What comes back are the messages and the failure of the method called, untouched;
-/// credit, cancellation and time limit are those of this call. The receiver believes the identity because a node of its own
-/// cluster tells it, and never passes the call on to a leader again.
+/// credit, cancellation and time limit are those of this call. How far the receiver believes the identity is in
+/// wire.md, "Signed requests". It never passes the call on to a leader again.
 package nonisolated struct WireForwardRequest: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -699,6 +702,9 @@ package nonisolated struct WireForwardRequest: Sendable {
   package var organizationalUnit: String = String()
 
   package var target: WireForwardRequest.Target = .unspecified
+
+  /// IP address of who asked, for the audit; empty: not known
+  package var address: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1132,7 +1138,7 @@ nonisolated extension WirePeerPing: SwiftProtobuf.Message, SwiftProtobuf._Messag
 
 nonisolated extension WirePeerPong: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".PeerPong"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}nonce\0\u{1}member\0\u{1}term\0\u{1}leads\0\u{1}leader\0\u{1}applied\0\u{1}version\0\u{3}time_unix_seconds\0\u{3}caller_left\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}nonce\0\u{1}member\0\u{1}term\0\u{1}leads\0\u{1}leader\0\u{1}applied\0\u{1}version\0\u{3}time_unix_seconds\0\u{3}caller_left\0\u{1}voters\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1149,6 +1155,7 @@ nonisolated extension WirePeerPong: SwiftProtobuf.Message, SwiftProtobuf._Messag
       case 7: try { try decoder.decodeSingularStringField(value: &self.version) }()
       case 8: try { try decoder.decodeSingularDoubleField(value: &self.timeUnixSeconds) }()
       case 9: try { try decoder.decodeSingularBoolField(value: &self.callerLeft) }()
+      case 10: try { try decoder.decodeRepeatedFixed64Field(value: &self.voters) }()
       default: break
       }
     }
@@ -1182,6 +1189,9 @@ nonisolated extension WirePeerPong: SwiftProtobuf.Message, SwiftProtobuf._Messag
     if self.callerLeft != false {
       try visitor.visitSingularBoolField(value: self.callerLeft, fieldNumber: 9)
     }
+    if !self.voters.isEmpty {
+      try visitor.visitPackedFixed64Field(value: self.voters, fieldNumber: 10)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1195,6 +1205,7 @@ nonisolated extension WirePeerPong: SwiftProtobuf.Message, SwiftProtobuf._Messag
     if lhs.version != rhs.version {return false}
     if lhs.timeUnixSeconds != rhs.timeUnixSeconds {return false}
     if lhs.callerLeft != rhs.callerLeft {return false}
+    if lhs.voters != rhs.voters {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -2000,7 +2011,7 @@ nonisolated extension WireMigrationPagesReply: SwiftProtobuf.Message, SwiftProto
 
 nonisolated extension WireForwardRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ForwardRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}method\0\u{1}payload\0\u{1}identity\0\u{3}organizational_unit\0\u{1}target\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}method\0\u{1}payload\0\u{1}identity\0\u{3}organizational_unit\0\u{1}target\0\u{1}address\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2013,6 +2024,7 @@ nonisolated extension WireForwardRequest: SwiftProtobuf.Message, SwiftProtobuf._
       case 3: try { try decoder.decodeSingularStringField(value: &self.identity) }()
       case 4: try { try decoder.decodeSingularStringField(value: &self.organizationalUnit) }()
       case 5: try { try decoder.decodeSingularEnumField(value: &self.target) }()
+      case 6: try { try decoder.decodeSingularStringField(value: &self.address) }()
       default: break
       }
     }
@@ -2034,6 +2046,9 @@ nonisolated extension WireForwardRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if self.target != .unspecified {
       try visitor.visitSingularEnumField(value: self.target, fieldNumber: 5)
     }
+    if !self.address.isEmpty {
+      try visitor.visitSingularStringField(value: self.address, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2043,6 +2058,7 @@ nonisolated extension WireForwardRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if lhs.identity != rhs.identity {return false}
     if lhs.organizationalUnit != rhs.organizationalUnit {return false}
     if lhs.target != rhs.target {return false}
+    if lhs.address != rhs.address {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

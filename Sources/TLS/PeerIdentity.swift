@@ -74,10 +74,10 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
 
     /// The right that the identity has on the control plane.
     ///
-    /// Nodes speak for the cluster itself and may do everything.
+    /// A node may look, since it holds the replicated state anyway.
     package var right: UserRight {
         switch self {
-        case .node: .admin
+        case .node: .read
         case .user(_, _, let right): right
         }
     }

@@ -19,7 +19,8 @@ package final class TLSContext: Sendable {
     package let identity: PeerIdentity
     /// Whom no handshake lets in, whatever the authorities say.
     package let revocations: RevocationList
-    private let settings: Mutex<LibSSLContext>
+    let settings: Mutex<LibSSLContext>
+    let signers = KnownSigners()
 
     /// Makes a context that shows the bundle's certificate and trusts the bundle's authorities and the further ones.
     package init(
@@ -60,8 +61,11 @@ package final class TLSContext: Sendable {
 
 /// An `SSL_CTX`; never changed after it was made, so instances may be shared by threads.
 @safe
-private final class LibSSLContext: @unchecked Sendable {
+final class LibSSLContext: @unchecked Sendable {
     let pointer: OpaquePointer
+    let bundle: IdentityBundle
+    /// What goes with a signature: the certificate and those between it and its authority, in PEM.
+    let certificates: [UInt8]
 
     init(
         _ role: TLSRole,
@@ -69,6 +73,8 @@ private final class LibSSLContext: @unchecked Sendable {
         _ authorities: [Certificate],
         _ revocations: RevocationList
     ) throws {
+        self.bundle = bundle
+        certificates = try ([bundle.certificate] + bundle.chain).flatMap { try $0.pem.utf8 }
         LibSSL.enter()
         guard let pointer = unsafe SSL_CTX_new(role == .server ? TLS_server_method() : TLS_client_method()) else {
             throw TLSError.library("making a TLS context")

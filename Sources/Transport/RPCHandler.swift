@@ -41,15 +41,18 @@ package struct RPCRequest: Sendable {
     package let peer: PeerIdentity
     /// What its certificate says besides; nil when somebody else passed the request on.
     package let certificate: CertificateSummary?
+    /// The IP address of who asks, for the audit; empty when it is not known.
+    package let address: String
 
     package init(
         method: WireMethod,
         payload: ByteBuffer,
         peer: PeerIdentity,
-        certificate: CertificateSummary? = nil
+        certificate: CertificateSummary? = nil,
+        address: String = ""
     ) {
         (self.method, self.payload, self.peer) = (method, payload, peer)
-        self.certificate = certificate
+        (self.certificate, self.address) = (certificate, address)
     }
 
     /// Reads the request message.
@@ -69,10 +72,12 @@ package struct RPCRequest: Sendable {
     /// Checks that the caller has the right, and says who could give it.
     package func require(_ right: UserRight) throws {
         guard peer.right >= right else {
+            let whose = peer.node == nil ? "" : ", which no node has"
             throw RPCFailure(
                 .forbidden,
-                "\(peer) may not do this: it takes the right \(right.rawValue);"
-                    + " ask the cluster's administrator for a certificate made with `godwit ca issue --right \(right.rawValue)`"
+                "\(peer) may not do this: it takes the right \(right.rawValue)\(whose);"
+                    + " ask the cluster's administrator for a certificate made with"
+                    + " `godwit ca issue --right \(right.rawValue) --user \(peer.node == nil ? peer.commonName : "NAME")`"
             )
         }
     }

@@ -314,7 +314,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
             outbound.writeFrame(.message, flags: FrameHeader.endFlag, stream: stream, message)
             return
         }
-        let request = RPCRequest(method: method, payload: message, peer: peer, certificate: certificate)
+        let request = RPCRequest(method: method, payload: message, peer: peer, certificate: certificate, address: host)
         if let answer = server.handler.answerAtOnce(request) {
             if server.handler.mayWait(request) { return writePatiently(answer, stream) }
             outbound.writeFrame(.message, flags: FrameHeader.endFlag, stream: stream, answer)
@@ -677,6 +677,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         context.writeAndFlush(wrapOutboundOut(frames), promise: nil)
     }
 
+    private lazy var host = context?.remoteAddress?.ipAddress ?? ""
     private var address: String { context?.remoteAddress?.description ?? "unknown address" }
 
     private func report(_ event: RPCServerEvent) { server.configuration.observe(event) }

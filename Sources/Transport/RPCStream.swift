@@ -12,7 +12,8 @@ package struct RPCStream<Reply: Message>: AsyncSequence, Sendable {
     package typealias Element = Reply
     private let bytes: RPCByteStream
 
-    init(bytes: RPCByteStream) { self.bytes = bytes }
+    /// Reads each message of a stream as a reply.
+    package init(bytes: RPCByteStream) { self.bytes = bytes }
 
     /// Takes the messages out; keeps the call open as long as it lives.
     package struct AsyncIterator: AsyncIteratorProtocol {

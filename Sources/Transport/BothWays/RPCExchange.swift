@@ -65,6 +65,9 @@ package struct RPCByteExchange: Sendable {
 package struct RPCExchange<Further: Message, Reply: Message>: Sendable {
     let bytes: RPCByteExchange
 
+    /// Gives the messages of an exchange their types.
+    package init(bytes: RPCByteExchange) { self.bytes = bytes }
+
     /// What the handler sends, and how the call ends.
     package var replies: RPCStream<Reply> { RPCStream(bytes: bytes.replies) }
 

@@ -1,0 +1,105 @@
+import COpenSSL
+import ClusterModel
+import Synchronization
+
+/// Proof that the holder of a certificate wrote a message, for somebody at whom its connection does not end.
+package struct Signature: Sendable {
+    /// In PEM: the signer's certificate, then those between it and its authority.
+    package var certificates: [UInt8]
+    package var bytes: [UInt8]
+
+    package init(certificates: [UInt8], bytes: [UInt8]) { (self.certificates, self.bytes) = (certificates, bytes) }
+}
+
+/// Makes signatures in one name, and checks those of others.
+package protocol Signatory: Sendable {
+    /// In whose name it signs.
+    var identity: PeerIdentity { get }
+
+    /// Signs a message; throws `TLSError`.
+    func sign(_ message: [UInt8]) throws -> Signature
+
+    /// Who signed a message; throws `TLSError` unless a handshake would let that certificate in at this moment.
+    func signer(of message: [UInt8], _ signature: Signature) throws -> PeerIdentity
+}
+
+extension TLSContext: Signatory {
+    package func sign(_ message: [UInt8]) throws -> Signature {
+        let settings = settings.withLock { $0 }
+        defer { withExtendedLifetime(settings) {} }
+        LibSSL.enter()
+        let (context, key) = unsafe (EVP_MD_CTX_new(), settings.bundle.key.pointer)
+        defer { unsafe EVP_MD_CTX_free(context) }
+        var count = unsafe Int(EVP_PKEY_get_size(key))
+        var bytes = [UInt8](repeating: 0, count: count)
+        // No digest is named: the key's own is SHA-256, and Ed25519 takes none.
+        guard unsafe context != nil, unsafe EVP_DigestSignInit(context, nil, nil, nil, key) == 1,
+            unsafe EVP_DigestSign(context, &bytes, &count, message, message.count) == 1
+        else { throw TLSError.library("signing a request") }
+        return Signature(certificates: settings.certificates, bytes: Array(bytes.prefix(count)))
+    }
+
+    package func signer(of message: [UInt8], _ signature: Signature) throws -> PeerIdentity {
+        let chain = try signers.chain(signature.certificates)
+        defer { withExtendedLifetime(chain) {} }
+        try requireTrusted(chain)
+        let (context, key) = unsafe (EVP_MD_CTX_new(), X509_get0_pubkey(chain[0].pointer))
+        defer { unsafe EVP_MD_CTX_free(context) }
+        guard unsafe context != nil, unsafe EVP_DigestVerifyInit(context, nil, nil, nil, key) == 1,
+            unsafe EVP_DigestVerify(context, signature.bytes, signature.bytes.count, message, message.count) == 1
+        else { throw TLSError(.certificateRefused, "the signature does not fit the request") }
+        let signer = try chain[0].identity
+        guard signer.cluster == identity.cluster else {
+            throw TLSError(.wrongCluster, "it was signed in cluster \(signer.cluster)")
+        }
+        return signer
+    }
+
+    /// Judges a client's chain with the store, the bounds and the callback of a handshake, so the two cannot differ.
+    private func requireTrusted(_ chain: [Certificate]) throws {
+        let connection = try unsafe makeConnection()
+        let (check, others) = unsafe (X509_STORE_CTX_new(), OPENSSL_sk_new_null())
+        defer {
+            unsafe X509_STORE_CTX_free(check)
+            unsafe OPENSSL_sk_free(others)
+            unsafe SSL_free(connection)
+        }
+        let store = unsafe SSL_CTX_get_cert_store(SSL_get_SSL_CTX(connection))
+        guard unsafe check != nil, unsafe others != nil,
+            chain.dropFirst().allSatisfy({ unsafe OPENSSL_sk_push(others, UnsafeRawPointer($0.pointer)) > 0 }),
+            unsafe X509_STORE_CTX_init(check, store, chain[0].pointer, others) == 1,
+            unsafe X509_STORE_CTX_set_ex_data(check, SSL_get_ex_data_X509_STORE_CTX_idx(), .init(connection)) == 1,
+            unsafe X509_STORE_CTX_set_default(check, "ssl_client") == 1,
+            unsafe X509_VERIFY_PARAM_set1(X509_STORE_CTX_get0_param(check), SSL_get0_param(connection)) == 1
+        else { throw TLSError.library("checking a certificate") }
+        unsafe X509_VERIFY_PARAM_set_auth_level(X509_STORE_CTX_get0_param(check), SSL_get_security_level(connection))
+        unsafe X509_STORE_CTX_set_verify_cb(check, SSL_get_verify_callback(connection))
+        guard unsafe X509_verify_cert(check) != 1 else { return }
+        let error = unsafe X509_STORE_CTX_get_error(check)
+        let reason = unsafe String(cString: X509_verify_cert_error_string(Int(error)))
+        throw TLSError(
+            error == X509_V_ERR_CERT_REVOKED ? .certificateRevoked : .certificateRefused,
+            "its certificate is not trusted: \(reason)"
+        )
+    }
+}
+
+/// The certificates of recent signatures, read: that costs libcrypto more than to check them.
+final class KnownSigners: Sendable {
+    private static let limit = 256
+    /// As in a handshake.
+    private static let byteLimit = 16 << 10
+    private let chains = Mutex<[[UInt8]: [Certificate]]>([:])
+
+    /// At least one certificate; whether they are trusted is not known.
+    func chain(_ pem: [UInt8]) throws -> [Certificate] {
+        if let known = chains.withLock({ $0[pem] }) { return known }
+        let chain = (1...Self.byteLimit).contains(pem.count) ? try PEMContents(pem).certificates : []
+        guard !chain.isEmpty else { throw TLSError(.certificateRefused, "its certificate cannot be read") }
+        chains.withLock { chains in
+            if chains.count >= Self.limit { chains = [:] }
+            chains[pem] = chain
+        }
+        return chain
+    }
+}
