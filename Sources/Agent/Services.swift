@@ -62,10 +62,12 @@ struct MaintenanceService: Service {
     /// Forgets jobs whose time is over, with all that is left of them, and thins the history.
     func pass() async {
         do {
-            let outcome = try await replica.propose(.job(.prune(time: now())))
-            for job in outcome.acceptance?.pruned ?? [] { await forget(job) }
-            // Left by an agent that ended between the two steps, or by a deletion that failed. Listed before the state
-            // is read: a job that comes meanwhile is known by then.
+            if await replica.status.isLeader {
+                let outcome = try await replica.propose(.job(.prune(time: now())))
+                for job in outcome.acceptance?.pruned ?? [] { await forget(job) }
+            }
+            // Pruned by another agent, or left by a crash or a deletion that failed. Listed before the state is read:
+            // a job that comes meanwhile is known by then.
             let archived = try await host.archivedJobs()
             let state = await replica.state
             for job in archived where state.job(job) == nil { await forget(job) }

@@ -56,6 +56,7 @@ struct SystemAgent: Sendable {
             output: host,
             images: images,
             link: peers,
+            signatory: tls.server,
             lease: LeaseFile(configuration),
             monitor: monitor,
             group: group,

@@ -31,7 +31,7 @@ extension Capability {
 
 extension Method<WireRenewRequest, WireRenewReply> {
     /// Asks a node that has an issuer for the caller's next certificate.
-    static let renew = Self(.renew, place: .here, right: .node, lane: .cluster)
+    static let renew = Self(.renew, place: .here, right: .node, on: .caller, lane: .cluster)
 }
 
 extension PeerLink {

@@ -22,8 +22,17 @@ extension ClusterNode: PeerDelegate {
 
     package func renewRightToRun(of node: NodeID) async -> LogIndex? { await reign.renew(node) }
 
-    package func propose(_ commands: [[UInt8]]) async -> ProposeAnswer {
-        if let place = try? await replica.take(commands) { return .appended(term: place.term, index: place.lastIndex) }
+    package func propose(_ commands: [[UInt8]], of identity: PeerIdentity) async throws -> ProposeAnswer {
+        guard case .node(_, let site, let node, let role) = identity else {
+            throw RPCFailure(.forbidden, "only a node can propose commands")
+        }
+        do throws(Refusal) {
+            if let place = try await replica.take(commands, of: node, site: site, role: role) {
+                return .appended(term: place.term, index: place.lastIndex)
+            }
+        } catch {
+            throw RPCFailure(.forbidden, error.message, wasNotBegun: true)
+        }
         let leader = await replica.status.leader.flatMap(directory.node(of:))
         return .notLeader(leader: leader, address: leader.flatMap { directory.addresses(of: $0).first })
     }
@@ -33,6 +42,15 @@ extension ClusterNode: PeerDelegate {
             throw RPCFailure(.forbidden, "only a node can join a cluster")
         }
         guard await replica.isUpToDate() else { throw RPCFailure(.unavailable, "this agent does not lead; try again") }
+        // The number of a voter that has just left still has its vote.
+        if await replica.status.membership.contains(request.member),
+            await replica.state.node(node)?.member != request.member.rawValue
+        {
+            throw RPCFailure(
+                .conflict,
+                "member \(request.member) is another node; remove the state folder of node \(node) and join again"
+            )
+        }
         // Until the first other node comes, an agent alone needs no list of nodes.
         if await replica.state.node(facts.node) == nil {
             try await accepted(.node(.registerNode(registration(isReady: true, version: replica.state.version))))

@@ -24,6 +24,7 @@ package final class ClusterNode: CallRouting, Service {
     let peers: any PeerLink
     let gossip: GossipService
     private let offer: NodeOffer
+    private let witnesses: VoterWitnesses
     private let logger: Logger
     let now: @Sendable () -> Timestamp
 
@@ -75,6 +76,7 @@ package final class ClusterNode: CallRouting, Service {
         self.offer = offer
         self.logger = logger
         self.now = now
+        witnesses = VoterWitnesses(replica: replica, directory: directory, peers: peers, logger: logger)
         (inbox, inboxEntry) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(Self.inboxLimit))
     }
 
@@ -99,6 +101,7 @@ package final class ClusterNode: CallRouting, Service {
                 return
             }
             await learn()
+            await tell(replica.status)
         }
         logger.warning(
             "cluster.leader.missing",
@@ -128,6 +131,7 @@ package final class ClusterNode: CallRouting, Service {
                     )
                     let answer = try await peers.join(request, at: seed, timeout: .seconds(15))
                     directory.replace(with: answer.members, from: .joined)
+                    witnesses.joined(answer)
                     directory.lineage = answer.lineage
                     logger.notice(
                         "cluster.joined",
@@ -146,7 +150,12 @@ package final class ClusterNode: CallRouting, Service {
 
     /// Takes in what others send; runs from before the join on.
     package func takeIn() async {
-        for await messages in inbox { await replica.receive(messages) }
+        for await messages in inbox {
+            guard let sender = messages.first?.from else { continue }
+            if await !replica.receive(messages, isVouchedFor: witnesses.vouch(for: sender)) {
+                witnesses.ask(about: sender)
+            }
+        }
     }
 
     package func run() async throws {
@@ -181,7 +190,8 @@ package final class ClusterNode: CallRouting, Service {
         await register()
     }
 
-    func learn() async {
+    /// Tells the directory which member is which node; first before the port opens, or any node could be any member.
+    package func learn() async {
         let voters = await replica.status.membership
         // Until there is a log, what was said at the join counts.
         if let lineage = await replica.lineage { directory.lineage = lineage }
@@ -205,7 +215,7 @@ package final class ClusterNode: CallRouting, Service {
     }
 
     private func tell(_ status: ReplicaStatus) async {
-        let standing = PeerStanding(
+        var standing = PeerStanding(
             member: status.membership.contains(status.member) ? status.member : nil,
             term: status.term.rawValue,
             leads: status.isLeader,
@@ -214,6 +224,7 @@ package final class ClusterNode: CallRouting, Service {
             version: productVersion,
             time: now()
         )
+        standing.voters = status.membership.voters + status.membership.outgoingVoters
         let left = await replica.state.nodes.filter { $0.state == .left }.map {
             ($0.node, RaftMemberID(rawValue: $0.member))
         }

@@ -93,7 +93,9 @@ package final class DepartureService: Service {
                     + "show \(node) --watch` shows when none is left"
             )
         }
-        if !record.isCordoned { try await accepted(.node(.cordon(node: node, by: user, time: now()))) }
+        // No job may come while the lead is handed over; any other node leaves in one step, and may not cordon.
+        let cordons = await replica.status.isLeader && !record.isCordoned
+        if cordons { try await accepted(.node(.cordon(node: node, by: user, time: now()))) }
         do {
             try await handOver(to: others)
             try await accepted(
@@ -105,7 +107,7 @@ package final class DepartureService: Service {
                 throw RPCFailure(.unavailable, "whether node \(node) has left is not known: \(error)")
             }
         } catch {
-            if !record.isCordoned { _ = try? await replica.propose(.node(.undrain(node: node, by: user, time: now()))) }
+            if cordons { _ = try? await replica.propose(.node(.undrain(node: node, by: user, time: now()))) }
             throw error
         }
         logger.notice("node.leaving", metadata: ["by": "\(user)"])

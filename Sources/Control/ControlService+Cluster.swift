@@ -148,41 +148,6 @@ extension ControlService {
         return reply
     }
 
-    func clusterEvents(_ request: WireClusterEventsRequest, _ replies: Replies<WireClusterEventsReply>) async throws {
-        let limit = request.limit == 0 ? 100 : Int(min(request.limit, 10_000))
-        var seen: UInt64 = 0
-        var isFirst = true
-        repeat {
-            let entries = await replica.state.audit.filter { entry in
-                entry.sequence > seen
-                    && (request.node.isEmpty || entry.what.contains("node \(request.node)")
-                        || entry.what.contains("Node \(request.node)") || entry.by == "node:\(request.node)")
-            }
-            if isFirst, entries.isEmpty, !request.node.isEmpty {
-                let state = await replica.state
-                // Of one that was removed long ago there may still be entries.
-                if state.node(NodeID(rawValue: request.node)) == nil { throw RPCFailure.noNode(request.node, state) }
-            }
-            let shown = isFirst ? entries.suffix(limit) : entries[...]
-            if !shown.isEmpty || isFirst {
-                var reply = WireClusterEventsReply()
-                reply.events = shown.map { entry in
-                    var wire = WireClusterEvent()
-                    wire.timeUnixSeconds = entry.time.seconds
-                    wire.source = "audit"
-                    wire.by = entry.by
-                    wire.sentence = entry.what
-                    wire.index = entry.sequence
-                    return wire
-                }
-                try await replies.send(reply)
-            }
-            seen = max(seen, entries.last?.sequence ?? seen)
-            isFirst = false
-            if request.follow { try await Task.sleep(for: .milliseconds(500)) }
-        } while request.follow
-    }
-
     // MARK: Acts of administrators
 
     func cordon(_ request: WireNodeCordonRequest, _ call: RPCCall) async throws -> WireNodeCordonReply {

@@ -69,6 +69,15 @@ extension ControlService {
     ///
     /// What is to be had is sent first; a node that has some for certain and does not answer is told at the end.
     func sendOutput(of record: JobRecord, _ request: WireJobLogsRequest, _ call: RPCCall) async throws {
+        if let asking = call.peer.node, !record.isHeld(by: asking), await replica.state.attributesCommands,
+            await !replica.votes(asking)
+        {
+            throw RPCFailure(
+                .forbidden,
+                "node \(asking) does not hold job '\(record.specification.name)', and its output takes a user's right read; "
+                    + "ask the cluster's administrator for a certificate made with `godwit ca issue --right read --user NAME`"
+            )
+        }
         let places = try await places(of: record)
         guard let others = others(for: call), let last = places.stays.last, places.nodes != [node.node] else {
             return try await sendOwnOutput(of: record, request, call)

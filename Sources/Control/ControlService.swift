@@ -86,12 +86,7 @@ package struct ControlService: Sendable {
     // MARK: Helpers
 
     /// The user that a change is attributed to.
-    func user(_ call: RPCCall) -> UserID {
-        switch call.peer {
-        case .user(_, let user, _): user
-        case .node(_, _, let node, _): UserID(rawValue: node.rawValue)
-        }
-    }
+    func user(_ call: RPCCall) -> UserID { UserID(rawValue: call.peer.commonName) }
 
     /// Finds the job that a request names.
     func job(_ reference: WireJobReference) async throws -> JobRecord {
@@ -101,12 +96,7 @@ package struct ControlService: Sendable {
     /// Finds the job and checks that the caller may act on it.
     func ownJob(_ reference: WireJobReference, _ call: RPCCall) async throws -> JobRecord {
         let record = try await job(reference)
-        guard call.peer.right == .admin || record.submitter == user(call) else {
-            throw RPCFailure(
-                .forbidden,
-                "job '\(record.specification.name)' belongs to \(record.submitter); ask its owner or an administrator"
-            )
-        }
+        try call.request.requireOwner(of: record)
         return record
     }
 

@@ -11,12 +11,13 @@ package import Transport
 package final class ControlClient: Sendable {
     /// The connection that carries the calls.
     package let rpc: RPCClient
+    private let signatory: any Signatory
 
     /// Of all clients in this process that were given no other; made when first used, and never ended: what a
     /// connection leaves may still want to be freed on it.
     private static let sharedLoop: any EventLoopGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
 
-    private init(_ rpc: RPCClient) { self.rpc = rpc }
+    private init(_ rpc: RPCClient, _ signatory: any Signatory) { (self.rpc, self.signatory) = (rpc, signatory) }
 
     /// Connects to the first agent that answers, in the order given.
     ///
@@ -34,7 +35,7 @@ package final class ControlClient: Sendable {
             software: software,
             connectTimeout: .nanoseconds(connectTimeout.nanosecondsClamped)
         )
-        return ControlClient(try await firstAnswer(credentials.agents, tls, configuration, group ?? sharedLoop))
+        return ControlClient(try await firstAnswer(credentials.agents, tls, configuration, group ?? sharedLoop), tls)
     }
 
     private static func firstAnswer(
@@ -77,13 +78,16 @@ package final class ControlClient: Sendable {
         timeout: Duration? = nil
     ) async throws -> Reply {
         assert(method.facts.flow == .once)
-        return try await rpc.call(method.facts.number, request, timeout: timeout ?? method.timeout(request))
+        let payload = try method.payload(request, signedBy: signatory)
+        return try await method.reply(
+            rpc.call(method.facts.number, payload: payload, timeout: timeout ?? method.timeout(request))
+        )
     }
 
     /// Calls a method that answers with a stream; leaving the loop over it ends the call.
     package func stream<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) -> RPCStream<Reply> {
         assert(method.facts.flow == .replies)
-        return rpc.stream(method.facts.number, request)
+        return RPCStream(bytes: rpc.stream(method.facts.number, payload: firstMessage(method, request)))
     }
 
     /// Calls a method that streams both ways, with its first request.
@@ -92,7 +96,12 @@ package final class ControlClient: Sendable {
         _ request: Request
     ) -> RPCExchange<Request, Reply> {
         assert(method.facts.flow == .bothWays)
-        return rpc.exchange(method.facts.number, request)
+        return RPCExchange(bytes: rpc.exchange(method.facts.number, payload: firstMessage(method, request)))
+    }
+
+    /// What cannot be signed goes out as it is, and the agent says so where it needs the proof.
+    private func firstMessage<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) -> ByteBuffer {
+        (try? method.payload(request, signedBy: signatory)) ?? ByteBuffer(message: request)
     }
 }
 

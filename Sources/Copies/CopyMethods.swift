@@ -11,6 +11,7 @@ extension Method<WireCopyFetchRequest, WireCopyFetchReply> {
         .copyFetch,
         place: .here,
         right: .node,
+        on: .sealedCopy,
         flow: .replies,
         lane: .copies,
         lineage: .field(\.lineage)
@@ -19,7 +20,14 @@ extension Method<WireCopyFetchRequest, WireCopyFetchReply> {
 
 extension Method<WireCopyOfferRequest, WireCopyOfferReply> {
     /// Tells a node that a checkpoint is being written here, which it will probably be asked to keep.
-    static let copyOffer = Self(.copyOffer, place: .here, right: .node, lane: .cluster, lineage: .field(\.lineage))
+    static let copyOffer = Self(
+        .copyOffer,
+        place: .here,
+        right: .node,
+        on: .sealedCopy,
+        lane: .cluster,
+        lineage: .field(\.lineage)
+    )
 }
 
 extension Method<WireCopyCheckRequest, WireCopyCheckReply> {
@@ -28,6 +36,7 @@ extension Method<WireCopyCheckRequest, WireCopyCheckReply> {
         .copyCheck,
         place: .here,
         right: .node,
+        on: .sealedCopy,
         flow: .replies,
         lane: .copies,
         lineage: .field(\.lineage)

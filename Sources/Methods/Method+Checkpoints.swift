@@ -7,6 +7,7 @@ extension Method<WireCheckpointListRequest, WireCheckpointListReply> {
         .checkpointList,
         place: .leaderElseHere,
         right: .user(.read),
+        on: .anyJob,
         repeated: { $0 }
     )
 }
@@ -17,13 +18,20 @@ extension Method<WireCheckpointShowRequest, WireCheckpointShowReply> {
         .checkpointShow,
         place: .leaderElseHere,
         right: .user(.read),
+        on: .anyJob,
         repeated: { $0 }
     )
 }
 
 extension Method<WireCheckpointVerifyRequest, WireCheckpointVerifyReply> {
     /// Has every copy of a checkpoint read; the agent that is asked asks the holders.
-    package static let checkpointVerify = Self(.checkpointVerify, place: .here, right: .user(.submit), flow: .replies)
+    package static let checkpointVerify = Self(
+        .checkpointVerify,
+        place: .here,
+        right: .user(.submit),
+        on: .ownJob,
+        flow: .replies
+    )
 }
 
 extension Method<WireCheckpointExportRequest, WireCheckpointExportReply> {
@@ -32,6 +40,7 @@ extension Method<WireCheckpointExportRequest, WireCheckpointExportReply> {
         .checkpointExport,
         place: .checkpointHolder,
         right: .user(.submit),
+        on: .ownJob,
         flow: .replies,
         subject: { MethodSubject($0.job.nameOrID, generation: $0.generation) }
     )
@@ -43,6 +52,7 @@ extension Method<WireCheckpointImportRequest, WireCheckpointImportReply> {
         .checkpointImport,
         place: .here,
         right: .user(.submit),
+        on: .ownJob,
         since: 6,
         timeout: { $0.isLast ? .forMemory : .seconds(30) }
     )
@@ -50,5 +60,11 @@ extension Method<WireCheckpointImportRequest, WireCheckpointImportReply> {
 
 extension Method<WireCheckpointRemoveRequest, WireCheckpointRemoveReply> {
     /// Removes a checkpoint from all nodes.
-    package static let checkpointRemove = Self(.checkpointRemove, place: .leader, right: .user(.submit), since: 6)
+    package static let checkpointRemove = Self(
+        .checkpointRemove,
+        place: .leader,
+        right: .user(.submit),
+        on: .ownJob,
+        since: 6
+    )
 }

@@ -3,17 +3,29 @@ import TLS
 
 extension Method<WireJobSubmitRequest, WireJobSubmitReply> {
     /// Submits a job.
-    package static let jobSubmit = Self(.jobSubmit, place: .leader, right: .user(.submit), repeated: { $0.withKey })
+    package static let jobSubmit = Self(
+        .jobSubmit,
+        place: .leader,
+        right: .user(.submit),
+        on: .ownJob,
+        repeated: { $0.withKey }
+    )
 }
 
 extension Method<WireJobPlanRequest, WireJobPlanReply> {
     /// Says what would become of a job, without submitting it.
-    package static let jobPlan = Self(.jobPlan, place: .leader, right: .user(.read), repeated: { $0 })
+    package static let jobPlan = Self(.jobPlan, place: .leader, right: .user(.read), effect: .view, repeated: { $0 })
 }
 
 extension Method<WireJobListRequest, WireJobListReply> {
     /// Jobs, newest last.
-    package static let jobList = Self(.jobList, place: .leaderElseHere, right: .user(.read), repeated: { $0 })
+    package static let jobList = Self(
+        .jobList,
+        place: .leaderElseHere,
+        right: .user(.read),
+        on: .anyJob,
+        repeated: { $0 }
+    )
 }
 
 extension Method<WireJobShowRequest, WireJobShowReply> {
@@ -22,6 +34,7 @@ extension Method<WireJobShowRequest, WireJobShowReply> {
         .jobShow,
         place: .jobsNode(elseHere: true),
         right: .user(.read),
+        on: .anyJob,
         subject: { MethodSubject($0.job.nameOrID) },
         repeated: { $0 }
     )
@@ -33,6 +46,7 @@ extension Method<WireJobWatchRequest, WireJobWatchReply> {
         .jobWatch,
         place: .jobsNode(elseHere: true),
         right: .user(.read),
+        on: .anyJob,
         flow: .replies,
         subject: { MethodSubject($0.job.nameOrID) },
         isEndless: { _ in true }
@@ -45,6 +59,7 @@ extension Method<WireJobExplainRequest, WireJobExplainReply> {
         .jobExplain,
         place: .jobsNode(elseHere: true),
         right: .user(.read),
+        on: .anyJob,
         subject: { MethodSubject($0.job.nameOrID) },
         repeated: { $0 }
     )
@@ -56,6 +71,7 @@ extension Method<WireJobLogsRequest, WireJobLogsReply> {
         .jobLogs,
         place: .jobsNode(elseHere: true),
         right: .user(.read),
+        on: .output,
         flow: .replies,
         subject: { MethodSubject($0.job.nameOrID) },
         isEndless: { $0.follow }
@@ -68,6 +84,7 @@ extension Method<WireJobCheckpointRequest, WireJobCheckpointReply> {
         .jobCheckpoint,
         place: .leader,
         right: .user(.submit),
+        on: .ownJob,
         timeout: { _ in .forMemory }
     )
 }
@@ -78,6 +95,7 @@ extension Method<WireJobRestoreRequest, WireJobRestoreReply> {
         .jobRestore,
         place: .leader,
         right: .user(.submit),
+        on: .ownJob,
         timeout: { _ in .forMemory }
     )
 }
@@ -88,6 +106,8 @@ extension Method<WireJobResizeRequest, WireJobResizeReply> {
         .jobResize,
         place: .jobsNode(elseHere: false),
         right: .user(.submit),
+        on: .ownJob,
+        effect: .handedOn(verb: "resize"),
         subject: { MethodSubject($0.job.nameOrID) }
     )
 }
@@ -98,6 +118,7 @@ extension Method<WireJobMigrateRequest, WireJobMigrateReply> {
         .jobMigrate,
         place: .leader,
         right: .user(.submit),
+        on: .ownJob,
         since: 6,
         timeout: { _ in .forMemory }
     )
@@ -109,6 +130,7 @@ extension Method<WireJobCancelRequest, WireJobCancelReply> {
         .jobCancel,
         place: .leader,
         right: .user(.submit),
+        on: .ownJob,
         timeout: { .seconds(30) + .seconds($0.graceSeconds > 0 ? min($0.graceSeconds, 86_400) : 10) }
     )
 }

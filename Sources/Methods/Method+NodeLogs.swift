@@ -7,6 +7,7 @@ extension Method<WireNodeLogsRequest, WireNodeLogsReply> {
         .nodeLogs,
         place: .namedNode(elseHere: false),
         right: .user(.admin),
+        on: .node,
         flow: .replies,
         subject: { MethodSubject($0.node) },
         isEndless: { $0.follow }

@@ -12,6 +12,7 @@ extension Method<WireNodeShowRequest, WireNodeShowReply> {
         .nodeShow,
         place: .namedNode(elseHere: true),
         right: .user(.read),
+        on: .node,
         subject: { MethodSubject($0.node) },
         repeated: { $0 }
     )
@@ -19,22 +20,28 @@ extension Method<WireNodeShowRequest, WireNodeShowReply> {
 
 extension Method<WireNodeCordonRequest, WireNodeCordonReply> {
     /// Lets a node take no new jobs; those that it has run on.
-    package static let nodeCordon = Self(.nodeCordon, place: .leader, right: .user(.admin), repeated: { $0 })
+    package static let nodeCordon = Self(.nodeCordon, place: .leader, right: .user(.admin), on: .node, repeated: { $0 })
 }
 
 extension Method<WireNodeDrainRequest, WireNodeDrainReply> {
     /// Lets a node hand over its jobs; answered when that is decided, not when the last job has left.
-    package static let nodeDrain = Self(.nodeDrain, place: .leader, right: .user(.admin), repeated: { $0 })
+    package static let nodeDrain = Self(.nodeDrain, place: .leader, right: .user(.admin), on: .node, repeated: { $0 })
 }
 
 extension Method<WireNodeUndrainRequest, WireNodeUndrainReply> {
     /// Lets a node take jobs again.
-    package static let nodeUndrain = Self(.nodeUndrain, place: .leader, right: .user(.admin), repeated: { $0 })
+    package static let nodeUndrain = Self(
+        .nodeUndrain,
+        place: .leader,
+        right: .user(.admin),
+        on: .node,
+        repeated: { $0 }
+    )
 }
 
 extension Method<WireNodeRemoveRequest, WireNodeRemoveReply> {
     /// Takes a node out for good that does not come back.
-    package static let nodeRemove = Self(.nodeRemove, place: .leader, right: .user(.admin))
+    package static let nodeRemove = Self(.nodeRemove, place: .leader, right: .user(.admin), on: .node)
 }
 
 extension Method<WireNodeLeaveRequest, WireNodeLeaveReply> {
@@ -45,6 +52,8 @@ extension Method<WireNodeLeaveRequest, WireNodeLeaveReply> {
         .nodeLeave,
         place: .namedNode(elseHere: false),
         right: .user(.admin),
+        on: .node,
+        effect: .handedOn(verb: "take out"),
         subject: { MethodSubject($0.node) },
         timeout: { _ in .seconds(60) }
     )

@@ -1,6 +1,7 @@
 package import ControlMessages
-import NIO
+package import NIO
 package import SwiftProtobuf
+package import TLS
 import Transport
 
 /// A method of `proto/`, declared once: clients, the router, the server and the network of the tests all read this.
@@ -19,6 +20,7 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
     package let timeout: @Sendable (Request) -> Duration
     /// Filled in by the link and checked before the route answers; nil when any history may ask.
     package let lineage: LineageField?
+    private let repeated: (@Sendable (Request) -> Request)?
 
     /// Declares a method.
     ///
@@ -26,6 +28,8 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
     ///   - number: its number in `proto/control.proto`.
     ///   - place: where it is answered.
     ///   - right: who may call it.
+    ///   - scope: what it is about.
+    ///   - effect: nil means an act for what users ask only the leader and is answered once, and else a view.
     ///   - flow: how many messages go each way.
     ///   - lane: the connection that carries it between agents.
     ///   - since: the version of the state that all nodes must know before it is answered; nil when only the agent that
@@ -40,6 +44,8 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
         _ number: WireMethod,
         place: MethodPlace,
         right: MethodRight,
+        on scope: MethodScope = .cluster,
+        effect: MethodEffect? = nil,
         flow: MethodFlow = .once,
         lane: MethodLane = .users,
         since: Int? = nil,
@@ -50,22 +56,54 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
         timeout: @escaping @Sendable (Request) -> Duration = { _ in .seconds(30) }
     ) {
         precondition(repeated == nil || flow == .once, "what was handed out of a stream cannot be taken back")
-        (self.timeout, self.lineage) = (timeout, lineage)
+        (self.timeout, self.lineage, self.repeated) = (timeout, lineage, repeated)
         // A request that cannot be read names nothing; its route tells the caller what is wrong.
         facts = MethodFacts(
             number: number,
             place: place,
             right: right,
+            scope: scope,
+            effect: effect ?? (place == .leader && right != .node && flow == .once ? .act : .view),
             flow: flow,
             lane: lane,
             since: since,
             subject: { (try? subject?($0.decode())) ?? MethodSubject("") },
             repeated: { request in
-                guard let again = try? repeated?(request.decode()) else { return nil }
-                return RPCRequest(method: number, payload: ByteBuffer(message: again), peer: request.peer)
+                guard let repeated, let message: Request = try? request.decode() else { return nil }
+                let again = repeated(message)
+                if again.isEqualTo(message: message) { return request }
+                // Any change would break the signature.
+                guard SignedRequest(request) == nil else { return nil }
+                return RPCRequest(
+                    method: number,
+                    payload: ByteBuffer(message: again),
+                    peer: request.peer,
+                    address: request.address
+                )
             },
             isEndless: { (try? isEndless?($0.decode())) ?? false }
         )
+    }
+
+    /// A request as a client sends it: signed if it may be passed on, and before that made safe to repeat.
+    package func payload(_ request: Request, signedBy signatory: any Signatory) throws -> ByteBuffer {
+        guard facts.place != .here else { return ByteBuffer(message: request) }
+        return try SignedRequest.sign(
+            ByteBuffer(message: repeated?(request) ?? request),
+            of: facts.number,
+            by: signatory
+        )
+    }
+
+    /// Reads what an agent has answered; throws `RPCFailure`.
+    package func reply(_ bytes: ByteBuffer) throws -> Reply {
+        guard let reply = try? Reply(serializedBytes: bytes.readableBytesSpan) else {
+            throw RPCFailure(
+                .internal,
+                "the agent's answer is not a \(Reply.protoMessageName) message: the versions do not fit, upgrade the older side"
+            )
+        }
+        return reply
     }
 }
 

@@ -7,6 +7,8 @@ package struct MethodFacts: Sendable {
     package let number: WireMethod
     package let place: MethodPlace
     package let right: MethodRight
+    package let scope: MethodScope
+    package let effect: MethodEffect
     package let flow: MethodFlow
     package let lane: MethodLane
     /// The version of the state that all nodes must know; nil when any will do.
@@ -41,10 +43,39 @@ package enum MethodPlace: Sendable, Equatable {
 
 /// Who may call a method.
 package enum MethodRight: Sendable, Equatable {
-    /// Users with at least this right, and nodes.
+    /// Users with at least this right; a node has `read`.
     case user(UserRight)
     /// Agents only, with the certificate of a node.
     case node
+}
+
+/// What a method is about, and so what it asks of its caller beside the right.
+package enum MethodScope: Sendable, Equatable {
+    case cluster
+    case node
+    case anyJob
+    /// A job of the caller, or any for `admin`.
+    case ownJob
+    /// What a job wrote: it is not in the replicated state, so of the nodes only its holder and voters may ask.
+    case output
+    /// The node that calls.
+    case caller
+    /// A job that the state gives to the node that calls.
+    case heldJob
+    /// The files of a checkpoint, which are of no use without the job's key.
+    case sealedCopy
+    /// What the request carries: Raft messages, commands or another call, each judged by itself.
+    case content
+}
+
+/// What a user's call does to the cluster.
+package enum MethodEffect: Sendable, Equatable {
+    /// Nothing that the audit would tell.
+    case view
+    /// An act that the leader carries out; its commands are recorded as the user's.
+    case act
+    /// An act that the leader records and hands on to the node that must carry it out: "Asked to VERB SUBJECT."
+    case handedOn(verb: String)
 }
 
 /// How many messages a call has.

@@ -36,6 +36,7 @@ extension ForwardedCall {
             forward.payload = Data(request.payload.readableBytesView)
             forward.identity = request.peer.uri
             forward.organizationalUnit = request.peer.organizationalUnit
+            forward.address = request.address
             forward.target = target == .leader ? .leader : .holder
         }
     }
@@ -43,7 +44,7 @@ extension ForwardedCall {
 
 extension Method<WireForwardRequest, Google_Protobuf_Empty> {
     /// Carries a call to the agent that can answer it; the replies are those of the method that it carries.
-    static let forward = Self(.forward, place: .here, right: .node)
+    static let forward = Self(.forward, place: .here, right: .node, on: .content)
 }
 
 extension PeerLink {

@@ -12,22 +12,29 @@ import Transport
 
 extension Method<WireRaftDelivery, WireRaftReceipt> {
     /// Delivers Raft messages.
-    static let raft = Self(.raft, place: .here, right: .node, lane: .cluster, lineage: .field(\.lineage))
+    static let raft = Self(.raft, place: .here, right: .node, on: .content, lane: .cluster, lineage: .field(\.lineage))
 }
 
 extension Method<WireProposeRequest, WireProposeReply> {
     /// Hands commands to the leader, or asks it for the right to run containers.
-    static let propose = Self(.propose, place: .here, right: .node, lane: .cluster, lineage: .field(\.lineage))
+    static let propose = Self(
+        .propose,
+        place: .here,
+        right: .node,
+        on: .content,
+        lane: .cluster,
+        lineage: .field(\.lineage)
+    )
 }
 
 extension Method<WireJoinRequest, WireJoinReply> {
     /// Makes the caller a member.
-    static let join = Self(.join, place: .leader, right: .node, lane: .cluster)
+    static let join = Self(.join, place: .leader, right: .node, on: .caller, lane: .cluster)
 }
 
 extension Method<WirePeerPing, WirePeerPong> {
     /// Asks how an agent stands.
-    static let peerPing = Self(.peerPing, place: .here, right: .node, lane: .cluster)
+    static let peerPing = Self(.peerPing, place: .here, right: .node, on: .caller, lane: .cluster)
 }
 
 extension PeerLink {

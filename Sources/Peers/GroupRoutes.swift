@@ -19,8 +19,8 @@ package protocol PeerDelegate: Sendable {
     /// who reads them.
     func receive(_ messages: [[UInt8]], from member: RaftMemberID)
 
-    /// Puts commands into the replicated log if this agent leads.
-    func propose(_ commands: [[UInt8]]) async -> ProposeAnswer
+    /// Puts a node's commands into the replicated log if this agent leads; throws when they are not that node's to say.
+    func propose(_ commands: [[UInt8]], of identity: PeerIdentity) async throws -> ProposeAnswer
 
     /// Renews a node's right to run containers, once this agent has made sure that it leads; gives the end of its log,
     /// or nil.
@@ -71,7 +71,8 @@ package struct GroupRoutes: Sendable {
             let index = await delegate.renewRightToRun(of: try call.request.callingNode())
             return .with { ($0.notLeader, $0.index) = (index == nil, index ?? 0) }
         }
-        return await delegate.propose(request.commands.map { [UInt8]($0) }).wire(commandCount: request.commands.count)
+        let answer = try await delegate.propose(request.commands.map { [UInt8]($0) }, of: call.peer)
+        return answer.wire(commandCount: request.commands.count)
     }
 
     private func deliver(_ delivery: WireRaftDelivery, _ request: RPCRequest) throws -> WireRaftReceipt {

@@ -232,7 +232,8 @@ package final class PeerConnections: PeerLink {
                     "what answers at \(address.text()) is this agent itself: name another agent of the cluster to join"
                 )
             }
-            let reply = try await client.call(method.number, payload: payload, timeout: deadline.remaining)
+            let signed = try SignedRequest.sign(payload, of: method.number, by: surroundings.tls())
+            let reply = try await client.call(method.number, payload: signed, timeout: deadline.remaining)
             await client.close()
             return reply
         } catch {

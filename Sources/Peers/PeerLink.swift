@@ -35,6 +35,8 @@ package protocol PeerLink: Sendable {
     ) async throws -> ByteBuffer
 
     /// The same with whatever agent of the cluster is at an address, for one who knows no names yet.
+    ///
+    /// The request is signed, since that agent may pass it on.
     func call(
         _ method: MethodFacts,
         payload: ByteBuffer,
@@ -102,18 +104,5 @@ extension PeerLink {
         var request = request
         if let field: WritableKeyPath<Request, UInt64> = method.lineage?.path { request[keyPath: field] = lineage }
         return ByteBuffer(message: request)
-    }
-}
-
-extension Method {
-    /// Reads what another agent has answered.
-    func reply(_ bytes: ByteBuffer) throws -> Reply {
-        guard let reply = try? Reply(serializedBytes: bytes.readableBytesSpan) else {
-            throw RPCFailure(
-                .internal,
-                "the agent's answer is not a \(Reply.protoMessageName) message: the versions do not fit, upgrade the older side"
-            )
-        }
-        return reply
     }
 }

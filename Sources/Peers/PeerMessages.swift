@@ -112,6 +112,8 @@ package struct PeerStanding: Sendable, Equatable {
     package var time: Timestamp
     /// Whether it knows that the one who asked was taken out of the cluster for good.
     package var callerLeft = false
+    /// Who votes, as far as it knows; empty when it is too old to tell.
+    package var voters: [RaftMemberID] = []
 
     package init(
         member: RaftMemberID? = nil,
@@ -277,6 +279,7 @@ extension PeerStanding {
             pong.version = version
             pong.timeUnixSeconds = time.seconds
             pong.callerLeft = callerLeft
+            pong.voters = voters.map(\.rawValue)
         }
     }
 
@@ -293,5 +296,6 @@ extension PeerStanding {
             time: Timestamp(seconds: seconds),
             callerLeft: wire.callerLeft
         )
+        voters = wire.voters.map(RaftMemberID.init(rawValue:))
     }
 }

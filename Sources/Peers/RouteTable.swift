@@ -60,7 +60,8 @@ package struct RouteTable: RPCHandler {
         }
     }
 
-    private func admit(_ request: RPCRequest, to method: MethodFacts) throws {
+    /// Refuses a caller without the right that a method declares.
+    func admit(_ request: RPCRequest, to method: MethodFacts) throws {
         switch method.right {
         case .node: _ = try request.callingNode()
         case .user(let right):

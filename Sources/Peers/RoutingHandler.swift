@@ -50,6 +50,7 @@ package struct RoutingHandler: RPCHandler {
     private let routes: RouteTable
     private let link: any PeerLink
     private let routing: any CallRouting
+    private let doorkeeper: any Doorkeeping
     private let leaderPatience: Duration
 
     /// Calls that this agent answers go to `routes`.
@@ -60,9 +61,10 @@ package struct RoutingHandler: RPCHandler {
         routes: RouteTable,
         link: any PeerLink,
         routing: any CallRouting,
+        doorkeeper: any Doorkeeping,
         leaderPatience: Duration = .seconds(2)
     ) {
-        (self.node, self.routes) = (node, routes)
+        (self.node, self.routes, self.doorkeeper) = (node, routes, doorkeeper)
         (self.link, self.routing, self.leaderPatience) = (link, routing, leaderPatience)
     }
 
@@ -86,7 +88,7 @@ package struct RoutingHandler: RPCHandler {
         let method = try routes.route(of: call.method).method
         // Before a stranger can make this agent ask another one.
         if method.right == .node { _ = try call.request.callingNode() }
-        try await route(DeclaredCall(rpc: call, method: method), .fromCaller)
+        try await route(DeclaredCall(rpc: call, method: method, evidence: .connection), .fromCaller)
     }
 
     /// How a call came here.
@@ -96,6 +98,18 @@ package struct RoutingHandler: RPCHandler {
     }
 
     private func route(_ call: DeclaredCall, _ arrival: Arrival) async throws {
+        guard call.method.effect != .view, call.evidence != .recorded, await doorkeeper.recordsActs else {
+            return try await bringToPlace(call, arrival)
+        }
+        try await askLeader(call, arrival, elseHere: false) { call in
+            try routes.admit(call.rpc.request, to: call.method)
+            try await doorkeeper.record(call.rpc.request, call.method, call.evidence) {
+                try await bringToPlace(call, .passedOn(.leader))
+            }
+        }
+    }
+
+    private func bringToPlace(_ call: DeclaredCall, _ arrival: Arrival) async throws {
         if arrival == .passedOn(.holder) { return try await answer(call) }
         switch call.method.place {
         case .here: try await answer(call)
@@ -142,14 +156,24 @@ package struct RoutingHandler: RPCHandler {
         do {
             try await link.forward(call.forwarded(to: .holder), to: holder, answering: call.rpc.sink)
         } catch let failure as RPCFailure where elseHere && call.mayBeAnsweredElsewhere(after: failure) {
+            // The nodes that had the job before give its output to a voter, and maybe not to this one.
+            if call.method.scope == .output, case .at(let leader) = await routing.leader(), leader != holder {
+                return try await askHolder(call, leader, elseHere: true)
+            }
             try await answer(call)
         }
     }
 
-    private func askLeader(_ call: DeclaredCall, _ arrival: Arrival, elseHere: Bool) async throws {
+    /// `asLeader` is what this agent does with a change when it leads, where that is more than to answer it.
+    private func askLeader(
+        _ call: DeclaredCall,
+        _ arrival: Arrival,
+        elseHere: Bool,
+        asLeader: ((DeclaredCall) async throws -> Void)? = nil
+    ) async throws {
         let patienceEnd = ContinuousClock.now + leaderPatience
         // The same request each time, so that a submission is known again.
-        let repeatable = call.method.repeated(call.rpc.request)
+        lazy var repeatable = call.method.repeated(call.rpc.request)
         while true {
             let refusal: RPCFailure
             switch await routing.leader() {
@@ -163,7 +187,9 @@ package struct RoutingHandler: RPCHandler {
                 )
                 if arrival != .fromCaller { throw refusal }
                 if case .at = await routing.leader() { continue }
-            case .here: return try await answer(call)
+            case .here:
+                guard let asLeader else { return try await answer(call) }
+                return try await asLeader(call)
             case .at(let leader) where arrival == .fromCaller:
                 do {
                     return try await pass(call, repeatable, to: leader)
@@ -258,11 +284,20 @@ package struct RoutingHandler: RPCHandler {
                 "node \(sender) passed on a call of \(identity) of cluster \(identity.cluster)"
             )
         }
-        let request = RPCRequest(method: number, payload: ByteBuffer(bytes: forward.payload), peer: identity)
+        let payload = ByteBuffer(bytes: forward.payload)
+        let (caller, evidence) = try await doorkeeper.caller(
+            of: RPCRequest(method: number, payload: payload, peer: identity),
+            method,
+            from: call.peer,
+            isForHolder: forward.target == .holder
+        )
+        let address = (try? SocketAddress(ipAddress: forward.address, port: 0))?.ipAddress ?? ""
+        let request = RPCRequest(method: number, payload: payload, peer: caller, address: address)
         try await route(
             DeclaredCall(
                 rpc: RPCCall(request: request, deadline: call.deadline, sink: call.sink, incoming: call.incoming),
-                method: method
+                method: method,
+                evidence: evidence
             ),
             .passedOn(forward.target == .holder ? .holder : .leader)
         )
@@ -273,6 +308,7 @@ package struct RoutingHandler: RPCHandler {
 private struct DeclaredCall {
     let rpc: RPCCall
     let method: MethodFacts
+    let evidence: CallEvidence
 
     var subject: MethodSubject { method.subject(rpc.request) }
 

@@ -54,7 +54,8 @@ extension Replica {
         defer { metrics.commit.record(duration: began.duration(to: clock())) }
         let numbers = proposals.takeNumbers(commands.count)
         let encoded = try zip(numbers, commands).map { number, command in
-            try LoggedCommand(proposer: member, number: number, command: command).encoded()
+            let command = RunningAct.current?.attributed(command) ?? command
+            return try LoggedCommand(proposer: member, number: number, command: command).encoded()
         }
         if let longest = encoded.map(\.count).max(), longest > raft.proposalByteLimit {
             let error = ProposalError.tooLong(count: longest, limit: raft.proposalByteLimit)

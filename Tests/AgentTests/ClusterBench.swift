@@ -56,10 +56,11 @@ final class ClusterBench: Sendable {
     static func with(
         _ names: [String],
         fencing: FencingConfiguration = FencingConfiguration(),
+        voterPlan: VoterPlan = VoterPlan(),
         store: (String) async throws -> any StateStoring = { _ in InMemoryStateStore() },
         _ body: (ClusterBench, [ClusterAgent]) async throws -> Void
     ) async throws {
-        let bench = ClusterBench(fencing: fencing)
+        let bench = ClusterBench(fencing: fencing, voterPlan: voterPlan)
         do {
             var agents: [ClusterAgent] = []
             for name in names {
@@ -209,6 +210,7 @@ final class ClusterAgent: Sendable {
             output: output,
             images: images,
             link: network.link(of: node, member: replica.member, directory: base.directory),
+            signatory: PlainSignatory(identity: PeersInMemoryNetwork.identity(node)),
             lease: lease,
             monitor: await ResourceMonitor(inventory: GPUInventory()),
             group: MultiThreadedEventLoopGroup.singleton
@@ -310,7 +312,8 @@ final class ClusterAgent: Sendable {
         as peer: PeerIdentity = user
     ) async throws -> [Reply] {
         let answers = Answers()
-        let request = RPCRequest(method: method.facts.number, payload: ByteBuffer(message: request), peer: peer)
+        let payload = try method.payload(request, signedBy: PlainSignatory(identity: peer))
+        let request = RPCRequest(method: method.facts.number, payload: payload, peer: peer, address: "192.0.2.7")
         try await handler.handle(RPCCall(request: request, deadline: nil, sink: answers))
         return try answers.all.map(method.reply)
     }

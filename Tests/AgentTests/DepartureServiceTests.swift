@@ -74,7 +74,8 @@ struct DepartureServiceTests {
                 node: node,
                 routes: RouteTable(RecordingService(), delegate, PeerDirectory()),
                 link: link,
-                routing: routing
+                routing: routing,
+                doorkeeper: OpenDoor()
             ),
             as: node,
             member: member

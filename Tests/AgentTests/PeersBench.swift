@@ -177,6 +177,7 @@ final class PeersAgent: Sendable {
             routes: RouteTable(local, delegate, directory) { link.heard(from: $0) },
             link: link,
             routing: routing,
+            doorkeeper: OpenDoor(),
             leaderPatience: leaderPatience
         )
     }
@@ -269,7 +270,7 @@ final class RecordingDelegate: PeerDelegate {
 
     func renewRightToRun(of node: NodeID) async -> LogIndex? { node.rawValue == "a" ? 42 : nil }
 
-    func propose(_ commands: [[UInt8]]) async -> ProposeAnswer {
+    func propose(_ commands: [[UInt8]], of identity: PeerIdentity) async -> ProposeAnswer {
         if commands == [[0]] {
             return .notLeader(leader: NodeID(rawValue: "elsewhere"), address: try? PeerAddress("10.0.0.9:7420"))
         }

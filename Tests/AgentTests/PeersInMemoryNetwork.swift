@@ -62,7 +62,7 @@ final class PeersInMemoryNetwork: Sendable {
         }
     }
 
-    private static func identity(_ node: NodeID) -> PeerIdentity {
+    static func identity(_ node: NodeID) -> PeerIdentity {
         .node(cluster: cluster, site: SiteID(rawValue: "coast"), node: node, role: .worker)
     }
 
@@ -172,7 +172,9 @@ final class PeersInMemoryNetwork: Sendable {
             at address: PeerAddress,
             until deadline: ContinuousClock.Instant
         ) async throws -> ByteBuffer {
-            try await call(method, payload: payload, on: NodeID(rawValue: address.host), until: deadline)
+            let signatory = PlainSignatory(identity: PeersInMemoryNetwork.identity(node))
+            let signed = try SignedRequest.sign(payload, of: method.number, by: signatory)
+            return try await call(method, payload: signed, on: NodeID(rawValue: address.host), until: deadline)
         }
 
         func exchange(

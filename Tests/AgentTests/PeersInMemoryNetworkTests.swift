@@ -46,7 +46,8 @@ struct PeersInMemoryNetworkTests {
                 node: agent.node,
                 routes: RouteTable(agent.local, agent.delegate, directory),
                 link: agent.link,
-                routing: agent.routing
+                routing: agent.routing,
+                doorkeeper: OpenDoor()
             )
             network.attach(handler, as: agent.node, member: agent.member)
             return agent

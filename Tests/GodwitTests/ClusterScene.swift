@@ -162,7 +162,12 @@ extension Scene {
             event(2, "membership", "suspect", "ruff", "ruff does not answer.", by: "dunlin"),
             event(3, "audit", "drain", "stint", "ada drained stint.", by: "ada"),
             event(33, "audit", "lost", "ruff", "ruff was not heard for 35 s: its 2 jobs are queued anew.", by: "knot"),
-        ]
+        ].enumerated().map { number, event in
+            var event = event
+            event.index = UInt64(number + 1)
+            if event.by == "ada" { (event.agent, event.address, event.onWordOfAgent) = ("dunlin", "192.0.2.7", true) }
+            return event
+        }
     }
 
     static var keyring: WireKeyringListReply {

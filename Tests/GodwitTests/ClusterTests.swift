@@ -149,12 +149,34 @@ struct ClusterTests {
         }
         let asked = agent()
         let run = await execute("cluster", "events", "--limit", "5", "--node", "ruff", agent: asked)
-        try expectGolden(run.output, "cluster-events.txt")
+        #expect(run.output.split(separator: "\n").count == 2)
+        try expectGolden(await execute("cluster", "events", agent: agent()).output, "cluster-events.txt")
         let request = try #require(asked.requests(WireClusterEventsRequest.self).first)
         #expect(request.limit == 5 && !request.follow && request.node == "ruff")
         let json = await execute("cluster", "events", "-o", "json", agent: agent()).output
         #expect(json.split(separator: "\n").count == Scene.events.count)
         try expectGolden(json, "cluster-events.json")
+    }
+
+    @Test func eventsAreFilteredAlsoWhereTheAgentIsTooOldForIt() async throws {
+        let agent = ScriptedAgent()
+        agent.state.withLock { $0.events = [[.with { $0.events = Scene.events }]] }
+        let run = await execute(
+            "cluster",
+            "events",
+            "--user",
+            "ada",
+            "--since",
+            "1970-01-02",
+            "--until",
+            "2100-01-01T01:00+01:00",
+            agent: agent
+        )
+        #expect(run.output.split(separator: "\n").count == 1 && run.output.contains("on the word of dunlin"))
+        let request = try #require(agent.requests(WireClusterEventsRequest.self).first)
+        #expect(request.sinceUnixSeconds == 86_400 && request.untilUnixSeconds == 4_102_444_800)
+        #expect(await execute("cluster", "events", "--since", "yesterday").status == .usage)
+        #expect(await execute("cluster", "events", "--since", "2d").status == .success)
     }
 
     @Test func watchedEventsOutliveTheirAgentAndAreToldOnce() async throws {

@@ -75,8 +75,15 @@ struct Assembly: Sendable {
             routes: routes,
             link: boundaries.link,
             routing: cluster,
+            doorkeeper: Doorkeeper(
+                node: base.node,
+                replica: base.replica,
+                signatory: boundaries.signatory,
+                now: base.now
+            ),
             leaderPatience: settings.leaderPatience
         )
+        await cluster.learn()
         base.raftLink.connect(
             PeerRaftLink(peers: boundaries.link) { [directory = base.directory] in directory.node(of: $0) }
         )

@@ -14,6 +14,7 @@ struct Boundaries: Sendable {
     var output: any LogSource
     var images: any CheckpointStore
     var link: any PeerLink
+    var signatory: any Signatory
     var lease: LeaseFile
     var monitor: ResourceMonitor
     var group: any EventLoopGroup

@@ -12,6 +12,7 @@ extension Method<WireMigrationFetchRequest, WireMigrationFetchReply> {
         .migrationFetch,
         place: .here,
         right: .node,
+        on: .heldJob,
         flow: .replies,
         lane: .migrations,
         lineage: .field(\.lineage)
@@ -24,6 +25,7 @@ extension Method<WireMigrationFramesRequest, WireMigrationFramesReply> {
         .migrationFrames,
         place: .here,
         right: .node,
+        on: .heldJob,
         flow: .replies,
         lane: .migrations,
         lineage: .field(\.lineage)
@@ -38,6 +40,7 @@ extension Method<WireMigrationPagesRequest, WireMigrationPagesReply> {
         .migrationPages,
         place: .here,
         right: .node,
+        on: .heldJob,
         lane: .migrations,
         lineage: .field(\.lineage),
         timeout: { _ in .seconds(120) }

@@ -124,6 +124,21 @@ struct ClusterEvents: GodwitCommand {
     @Option(help: ArgumentHelp("Only what is about this node.", valueName: "name"), completion: nodeCompletion)
     var node: String?
 
+    @Option(help: ArgumentHelp("Only what this person did.", valueName: "name"))
+    var user: String?
+
+    @Option(help: ArgumentHelp("Only acts on jobs with this name or id.", valueName: "job"))
+    var job: String?
+
+    @Option(
+        help: ArgumentHelp("Nothing before this: 2h (ago), 2026-11-21, or 2026-11-21T09:00.", valueName: "time"),
+        transform: PastMoment.init
+    )
+    var since: PastMoment?
+
+    @Option(help: ArgumentHelp("Nothing after this.", valueName: "time"), transform: PastMoment.init)
+    var until: PastMoment?
+
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
@@ -133,23 +148,23 @@ struct ClusterEvents: GodwitCommand {
     func run(in surroundings: Surroundings) async throws -> ExitStatus {
         var request = WireClusterEventsRequest()
         (request.limit, request.follow, request.node) = (max(1, limit), watch, node ?? "")
+        (request.user, request.job) = (user ?? "", job ?? "")
+        request.sinceUnixSeconds = since?.seconds(in: surroundings) ?? 0
+        request.untilUnixSeconds = until?.seconds(in: surroundings) ?? 0
         if watch { surroundings.onInterrupt("") }
         let style = options.outputOptions.presentation(on: surroundings.output, in: surroundings)
-        // What was told last: an agent that is asked again begins before that.
-        var last: (time: Double, sentences: Set<String>) = (0, [])
+        // An agent that is asked again begins before what was told last; by number, since times are of many clocks.
+        var last: UInt64 = 0
+        var wasAnswered = false
         var attempts = 0
         while true {
             do {
                 let question = request
                 try await options.withConnection(in: surroundings) { connection in
                     try await connection.stream(.clusterEvents, question) { reply in
-                        attempts = 0
-                        for event in reply.events {
-                            let isKnown =
-                                event.timeUnixSeconds == last.time && last.sentences.contains(event.sentence)
-                            guard event.timeUnixSeconds >= last.time, !isKnown else { continue }
-                            if event.timeUnixSeconds > last.time { last = (event.timeUnixSeconds, []) }
-                            last.sentences.insert(event.sentence)
+                        (attempts, wasAnswered) = (0, true)
+                        for event in reply.events where question.matches(event) && event.index > last {
+                            last = event.index
                             if options.outputOptions.output == .json {
                                 try surroundings.output.send(jsonText(event, isIndented: false))
                             } else {
@@ -159,7 +174,7 @@ struct ClusterEvents: GodwitCommand {
                     }
                 }
                 return .success
-            } catch let failure as CommandFailure where watch && failure.status == .unreachable && last.time > 0 {
+            } catch let failure as CommandFailure where watch && failure.status == .unreachable && wasAnswered {
                 if attempts == 0 {
                     surroundings.diagnostics.write("godwit: \(oneLine(failure.message)); looking for it again\n")
                 }

@@ -115,7 +115,11 @@ extension Presentation {
         if sentence.isEmpty { sentence = printable(event.node) }
         let by = printable(event.by)
         let isUser = event.source == "audit" && by != "leader" && !by.hasPrefix("node:") && !sentence.contains(by)
-        let seen = by.isEmpty ? "" : event.source == "membership" ? " (seen by \(by))" : isUser ? " (\(by))" : ""
+        var seen = by.isEmpty ? "" : event.source == "membership" ? " (seen by \(by))" : isUser ? " (\(by))" : ""
+        if !event.agent.isEmpty {
+            let place = event.address.isEmpty ? "" : " at \(printable(event.address))"
+            seen = " (\(by)\(place), \(event.onWordOfAgent ? "on the word of" : "through") \(printable(event.agent)))"
+        }
         return "\(clock(event.timeUnixSeconds))  \(paint(padded(source, 10), .faint))  "
             + "\(paint(padded(kind, 9), tone))  \(sentence)\(seen)"
     }

@@ -1,0 +1,91 @@
+import ClusterModel
+import ClusterState
+import Logging
+import Peers
+import Raft
+import Replication
+import Synchronization
+
+/// Finds out whether a member votes that acts as a leader or a candidate, although this agent's log gives it no vote.
+///
+/// Either the log is behind or the member lies, and the voters that the log does know can tell which.
+final class VoterWitnesses: Sendable {
+    /// How long their word holds; a log that is still behind by then asks again.
+    private static let life: Duration = .seconds(10)
+    /// Between two questions about one member.
+    private static let pause: Duration = .milliseconds(200)
+
+    private struct State {
+        var vouched: [RaftMemberID: ContinuousClock.Instant] = [:]
+        var asking: Set<NodeID> = []
+        /// The voters of the answer to joining: the first entries of the log may name only nodes that are long gone.
+        var atJoin: (voters: [NodeID], index: LogIndex) = ([], 0)
+    }
+
+    private let replica: Replica
+    private let directory: PeerDirectory
+    private let peers: any PeerLink
+    private let logger: Logger
+    private let state = Mutex(State())
+
+    init(replica: Replica, directory: PeerDirectory, peers: any PeerLink, logger: Logger) {
+        (self.replica, self.directory, self.peers, self.logger) = (replica, directory, peers, logger)
+    }
+
+    /// Believes those who voted when this agent joined.
+    func joined(_ answer: JoinAnswer) {
+        let voters = answer.members.filter(\.isVoter)
+        state.withLock { $0.atJoin = (voters.map(\.node), answer.index) }
+        for voter in voters { believe(voter.member) }
+    }
+
+    func vouch(for member: RaftMemberID) -> Bool {
+        state.withLock { $0.vouched[member] }.map { replica.clock() < $0 } ?? false
+    }
+
+    /// Begins to ask about a member; Raft repeats what was not taken meanwhile.
+    func ask(about member: RaftMemberID) {
+        guard let node = directory.node(of: member), state.withLock({ $0.asking.insert(node).inserted }) else { return }
+        Task(name: "cluster.witnesses") {
+            if await votes(member, on: node) {
+                believe(member)
+            } else {
+                let remedy =
+                    "if it does vote and this goes on, move this agent's log aside and join again; else revoke that node"
+                logger.warning("raft.claim.refused", metadata: ["node": "\(node)", "remedy": "\(remedy)"])
+                try? await Task.sleep(for: Self.pause)
+            }
+            state.withLock { _ = $0.asking.remove(node) }
+        }
+    }
+
+    private func believe(_ member: RaftMemberID) {
+        let now = replica.clock()
+        state.withLock { state in
+            state.vouched = state.vouched.filter { now < $0.value }
+            state.vouched[member] = now + Self.life
+        }
+    }
+
+    private func votes(_ member: RaftMemberID, on node: NodeID) async -> Bool {
+        let (status, allowed) = await (replica.status, [NodeID]?.none)
+        if allowed?.contains(node) == true { return true }
+        // A leader's log is not behind.
+        if status.isLeader, await replica.isUpToDate() { return false }
+        let voters = (status.membership.voters + status.membership.outgoingVoters).filter { $0 != status.member }
+        let atJoin = state.withLock { status.applied < $0.atJoin.index ? $0.atJoin.voters : [] }
+        return await withTaskGroup(of: PeerStanding?.self) { [peers] group in
+            for witness in Set(voters.compactMap(directory.node(of:)) + atJoin + (allowed ?? [])) {
+                group.addTask { try? await peers.ping(witness, timeout: .seconds(1)) }
+            }
+            defer { group.cancelAll() }
+            var isDenied = false
+            for await case let standing? in group where standing.member != nil {
+                if standing.voters.isEmpty || standing.voters.contains(member) { return true }
+                isDenied = true
+            }
+            // Nobody can tell. Where any node may vote, a majority that is left must still be able to elect.
+            return !isDenied && allowed == nil
+        }
+    }
+}

@@ -1,0 +1,21 @@
+package import ControlMessages
+
+extension WireClusterEventsRequest {
+    /// Whether an event is asked for; clients apply this too, since older agents know only the node.
+    package func matches(_ event: WireClusterEvent) -> Bool {
+        (user.isEmpty || event.by == user)
+            && (job.isEmpty || event.job == job || event.jobID == job)
+            && (sinceUnixSeconds == 0 || event.timeUnixSeconds >= sinceUnixSeconds)
+            && (untilUnixSeconds == 0 || event.timeUnixSeconds <= untilUnixSeconds)
+            && (node.isEmpty || event.concerns(node))
+    }
+}
+
+extension WireClusterEvent {
+    fileprivate func concerns(_ name: String) -> Bool {
+        if node == name || by == "node:\(name)" || (onWordOfAgent && agent == name) { return true }
+        // What the cluster did by itself names its node in the sentence only.
+        let words = sentence.split { !($0.isLetter || $0.isNumber || $0 == "-") }
+        return zip(words, words.dropFirst()).contains { $0.lowercased() == "node" && $1 == name }
+    }
+}

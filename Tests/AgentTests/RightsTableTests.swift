@@ -1,0 +1,61 @@
+import ClusterModel
+import ClusterState
+import ControlMessages
+import Foundation
+import Methods
+import NIO
+import SwiftProtobuf
+import TLS
+import Testing
+import Transport
+
+@testable import Agent
+@testable import Certificates
+@testable import Peers
+@testable import Replication
+
+/// The manual's table of who may call what is made from the declarations; `GODWIT_RECORD=1` writes it.
+@Suite(.timeLimit(.minutes(5)))
+struct RightsTableTests {
+    @Test func `The manual says what the methods declare`() async throws {
+        let page = URL(filePath: #filePath).appending(path: "../../../agents/rights.md").standardized
+        let head = "| method | number | subject | who may | recorded |\n|---|---|---|---|---|\n"
+        let parts = try String(contentsOf: page, encoding: .utf8).components(separatedBy: head)
+        try #require(parts.count == 2)
+        try await ClusterBench.with(["a"]) { _, agents in
+            // The router's own, and what only an agent with certificates has.
+            let apart = [Method.forward.facts, Method.renew.facts]
+            let rows = try WireMethod.allCases.dropFirst().sorted { $0.rawValue < $1.rawValue }.map { number in
+                Self.row(try apart.first { $0.number == number } ?? agents[0].assembly.routes.route(of: number).method)
+            }.joined()
+            guard ProcessInfo.processInfo.environment["GODWIT_RECORD"] == nil else {
+                return try (parts[0] + head + rows).write(to: page, atomically: true, encoding: .utf8)
+            }
+            #expect(parts[1] == rows)
+        }
+    }
+
+    private static func row(_ method: MethodFacts) -> String {
+        let subject =
+            switch method.scope {
+            case .cluster: "the cluster"
+            case .node: "any node"
+            case .anyJob: "any job"
+            case .ownJob: "own job; any for `admin`"
+            case .output: "any job's output"
+            case .caller: "the caller itself"
+            case .heldJob: "a job that the caller is given"
+            case .sealedCopy: "sealed files"
+            case .content: "what it carries, each by its own rule"
+            }
+        let who =
+            switch method.right {
+            case .node: "nodes"
+            case .user(let least):
+                UserRight.allCases.filter { $0 >= least }.map { "`\($0)`" }.joined(separator: ", ")
+                    + (least > .read ? "" : method.scope == .output ? ", voters, the nodes of the job" : ", nodes")
+            }
+        return
+            "| `\(method.number)` | \(method.number.rawValue) | \(subject) | \(who) | \(method.effect == .view ? "" : "yes ")|\n"
+    }
+}

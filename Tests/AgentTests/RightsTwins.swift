@@ -1,0 +1,47 @@
+import ClusterModel
+import Methods
+import Peers
+import TLS
+import Transport
+
+/// Signs with a name and a checksum: the twin of certificates on a network in memory.
+struct PlainSignatory: Signatory {
+    let identity: PeerIdentity
+
+    func sign(_ message: [UInt8]) -> Signature {
+        Signature(certificates: Array("\(identity.uri) \(identity.organizationalUnit)".utf8), bytes: Self.sum(message))
+    }
+
+    func signer(of message: [UInt8], _ signature: Signature) throws -> PeerIdentity {
+        let words = String(decoding: signature.certificates, as: UTF8.self).split(separator: " ").map(String.init)
+        guard words.count == 2, signature.bytes == Self.sum(message) else {
+            throw TLSError(.certificateRefused, "the signature does not fit the request")
+        }
+        return try PeerIdentity(uri: words[0], organizationalUnit: words[1])
+    }
+
+    private static func sum(_ message: [UInt8]) -> [UInt8] { Array(String(message.hashValue).utf8) }
+}
+
+/// Believes every agent and records nothing, as while a cluster has old agents: for tests of the way that calls take.
+struct OpenDoor: Doorkeeping {
+    let recordsActs = false
+
+    func caller(
+        of request: RPCRequest,
+        _ method: MethodFacts,
+        from sender: PeerIdentity,
+        isForHolder: Bool
+    ) -> (PeerIdentity, CallEvidence) {
+        (request.peer, .word(of: NodeID(rawValue: sender.commonName)))
+    }
+
+    func record(
+        _ request: RPCRequest,
+        _ method: MethodFacts,
+        _ evidence: CallEvidence,
+        _ body: @Sendable () async throws -> Void
+    ) async throws {
+        try await body()
+    }
+}
