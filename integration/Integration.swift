@@ -12,7 +12,7 @@ let scenarios: [any Scenario.Type] = [
     WhoMayDoWhat.self, FullDisk.self, RestartAmongOthers.self, RollingUpgrade.self, ManyNodes.self, ClusterLife.self,
     CheckpointOutlivesNode.self, Migration.self, NetworkedContainers.self, DeadlinesAreSaved.self,
     MigrationUnderFaults.self, KillNine.self, Partitions.self,
-    EverythingAtOnce.self,
+    EverythingAtOnce.self, LeastRights.self,
 ]
 
 let usage = """

@@ -94,6 +94,7 @@ private struct UpgradeStory {
         try await expectNewRefused(naming: n1, asking: n3)
         try await replace(n1, by: new)
         try await tryCommands("new", n3, n1)
+        if changesForm { try await closeGates() }
         try await resumeVeteran(after: count)
         try await work.finish()
         chapter("all agents are new; \(await work.summary(since: began))")
@@ -177,6 +178,34 @@ private struct UpgradeStory {
             return
         }
         try expect(answer.text.contains("upgrade node \(older.name)"), "\(older.name) is not named: \(answer.text)")
+    }
+
+    /// An upgraded cluster takes an old command line's acts on an agent's word, until one command ends that.
+    private func closeGates() async throws {
+        let before = try await cluster.agreedLeader(of: cluster.agents)
+        let (leader, other) = (before.agent, cluster.others(than: before.agent)[0])
+        try await cluster.expectStatus("godwit access close", asking: other)
+        try await cluster.done("ca revoke user/open", of: old, asking: other)
+        let told = try await cluster.done("cluster events --user tester", asking: leader)
+        try await cluster.done("access close", asking: other)
+        let passed = try await cluster.godwitInTime("ca revoke user/closed", of: old, asking: other)
+        let direct = try await cluster.godwitInTime("ca revoke user/closed", of: old, asking: leader)
+        try expectInTime(try await cluster.agreedLeader(of: cluster.agents).term == before.term, "the leader changed")
+        let line = told.split(separator: " audit ").first { $0.contains("user/open") }
+        try expect(line?.contains("on the word of \(other.name)") == true, "the old act is told as: \(line ?? "")")
+        try expect(
+            passed.status != 0 && passed.text.contains("godwit access open unsigned-acts"),
+            "an unsigned act through \(other.name): \(passed.text)"
+        )
+        try expect(direct.status == 0, "an unsigned act at the leader: \(direct.text)")
+        try await cluster.done("access open unsigned-acts", asking: other)
+        try await cluster.done("ca revoke user/again", of: old, asking: other)
+        try await cluster.done("access close", asking: other)
+        for line in ["status", "job list", "job show veteran", "job logs veteran"] {
+            try await cluster.done(line, of: old, asking: other)
+        }
+        try await CommandTour(work, programs: new, asking: other).make("closed", from: other, to: leader)
+        chapter("the cluster is closed: the old command line looks anywhere and acts at the leader")
     }
 
     private func resumeVeteran(after count: Int) async throws {

@@ -1,0 +1,136 @@
+import ClusterModel
+import ControlAPI
+import ControlMessages
+import FoundationEssentials
+import LinuxSystem
+import Methods
+import NIO
+import TLS
+import Transport
+
+/// Every row of the manual's table of rights, tried over real connections.
+struct LeastRights: Scenario {
+    static let name = "LeastRights"
+    static let promise =
+        "a worker's key and each right of a user open what the manual says and nothing else, no agent acts in a "
+        + "user's name, and acts are recorded with their origin"
+
+    func run(_ run: ScenarioRun) async throws {
+        let cluster = try AgentCluster(
+            run,
+            count: 2,
+            partitionTimeout: .seconds(120),
+            settings: ["cluster.voterAfter=1h"]
+        )
+        try await cluster.start()
+        let (leader, worker) = (cluster.agents[0], cluster.agents[1])
+        let key = worker.folder + "/node.pem"
+        let asWorker = try await ControlClient.connect(
+            Credentials(
+                identity: IdentityBundle.load(key),
+                agents: [AgentAddress(host: leader.host, port: leader.port)]
+            ),
+            software: "integration",
+            connectTimeout: .seconds(30),
+            group: AgentProcess.group
+        )
+        var refusals = try await tryTable(asWorker, as: "nodes")
+        for right in UserRight.allCases {
+            let client = try await leader.connect("bo", right, within: .seconds(30))
+            refusals += try await tryTable(client, as: "`\(right)`")
+            await client.close()
+        }
+        run.note("\(refusals) refusals, each where the manual has one")
+        try await tryOtherNames(asWorker)
+        await asWorker.close()
+
+        let document =
+            "{name: theirs, image: {rootfs: \(try await run.makeRoot())}, command: [/counter, '0'], constraints: {node: n1}}"
+        _ = try await worker.ask { try await $0.submit(document, folder: "/") }
+        for line in ["node cordon n1", "ca revoke user/tester", "job cancel theirs", "job logs theirs"] {
+            let answer = try await cluster.godwit(line, asking: worker, identity: key)
+            try expect(
+                answer.status != 0 && answer.text.contains("godwit ca issue --right"),
+                "`godwit \(line)` with a worker's key: \(answer.text)"
+            )
+        }
+        try await cluster.done("job logs theirs", asking: worker)
+        // The remedy, as the refusals give it.
+        let (authority, ada) = (run.folder + "/ca", run.folder + "/ada.pem")
+        try leader.authority.save(to: authority)
+        _ = try await run.godwit("ca issue --right admin --user ada --folder \(authority) --out \(ada)")
+        let cordon = try await cluster.godwit("node cordon n1", asking: worker, identity: ada)
+        try expect(cordon.status == 0, "ada cannot cordon: \(cordon.text)")
+        try await cluster.done("node leave n2", asking: worker)
+        for (filter, words) in [
+            ("--user ada --since 1h", "Node n1 takes no new jobs. (ada at 127.0.0.1, through n2)"),
+            ("--job theirs", "Submitted job 'theirs'. (tester at 127.0.0.1, through n2)"),
+            ("--node n2 --user tester", "Asked to take out node n2. (tester at 127.0.0.1, through n2)"),
+        ] {
+            let told = try await cluster.done("cluster events \(filter)", asking: leader)
+            try expect(
+                told.hasSuffix(words) && told.ranges(of: " audit ").count == 1,
+                "the events of \(filter) are: \(told)"
+            )
+        }
+    }
+
+    /// The methods of the manual with who may call each.
+    private func table() throws -> [(method: WireMethod, who: Substring)] {
+        let rows = try FileSystem.readText("agents/rights.md").split(separator: "\n").compactMap { line in
+            let cells = line.split(separator: " | ")
+            return cells.count < 4 ? nil : Int(cells[1]).flatMap(WireMethod.init).map { ($0, cells[3]) }
+        }
+        try expect(rows.count == WireMethod.allCases.count - 1, "the manual has \(rows.count) methods")
+        return rows
+    }
+
+    /// Calls every method; gives how many were refused.
+    private func tryTable(_ client: ControlClient, as caller: String) async throws -> Int {
+        var count = 0
+        for (method, who) in try table() {
+            // No message begins so: a call that is let in ends when it is read.
+            let refusal = try await refusal(client, method, ByteBuffer(bytes: [0xFF]))
+            try expect((refusal == nil) == who.contains(caller), "\(method) for \(caller): \(refusal ?? "let in")")
+            guard let refusal else { continue }
+            try expect(
+                refusal.contains(who == "nodes" ? "certificate of a node" : "godwit ca issue --right"),
+                "\(method) for \(caller) gives no remedy: \(refusal)"
+            )
+            count += 1
+        }
+        return count
+    }
+
+    /// Has the worker say that an administrator asked, and write into the log by itself.
+    private func tryOtherNames(_ worker: ControlClient) async throws {
+        for (method, who) in try table() where !who.contains("nodes") {
+            var forward = WireForwardRequest()
+            (forward.method, forward.target) = (UInt32(method.rawValue), .holder)
+            (forward.identity, forward.organizationalUnit) = ("spiffe://scenario/user/tester", "admin")
+            let refusal = try await refusal(worker, .forward, ByteBuffer(message: forward))
+            try expect(
+                refusal?.contains("without proof") == true,
+                "\(method) on a worker's word: \(refusal ?? "let in")"
+            )
+        }
+        let member = try await worker.call(.clusterMembers).members.first { $0.node == "n2" }?.member ?? 0
+        var entry = ByteBuffer()
+        entry.writeMultipleIntegers(UInt8(1), member, UInt64(1))
+        entry.writeString(#"{"cordon":{"by":"tester","node":"n1","time":1}}"#)
+        var proposal = WireProposeRequest()
+        proposal.commands = [Data(entry.readableBytesView)]
+        let refusal = try await refusal(worker, .propose, ByteBuffer(message: proposal))
+        try expect(refusal?.contains("may not propose") == true, "a worker's own entry: \(refusal ?? "let in")")
+    }
+
+    /// Why a call is forbidden; nil when it is not.
+    private func refusal(_ client: ControlClient, _ method: WireMethod, _ payload: ByteBuffer) async throws -> String? {
+        do {
+            for try await _ in client.rpc.stream(method, payload: payload, timeout: .seconds(30)) {}
+            return nil
+        } catch let failure as RPCFailure where [.forbidden, .invalid].contains(failure.code) {
+            return failure.code == .forbidden ? failure.message : nil
+        }
+    }
+}
