@@ -33,7 +33,8 @@ struct SignedActsTests {
     }
 
     @Test func `A signature binds signer, method, content, cluster and time`() async throws {
-        var changed = try signed()
+        let good = try signed()
+        var changed = good
         changed.writeImmutableBuffer(ByteBuffer(message: WireNodeCordonRequest.with { $0.node = "a" }))
         let foreign = PeerIdentity.user(
             cluster: ClusterID(rawValue: "other"),
@@ -58,7 +59,7 @@ struct SignedActsTests {
                 }
             }
             #expect(await rights.leader.replica.state.nodes.allSatisfy { !$0.isCordoned })
-            #expect(try await rights.pass(cordon, signed()) == nil)
+            #expect(await rights.pass(cordon, good) == nil)
             #expect(await rights.leader.replica.state.node(rights.worker.node)?.isCordoned == true)
         }
     }
