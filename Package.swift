@@ -50,10 +50,13 @@ let package = Package(
         .target(name: "TrustRules", dependencies: ["ClusterModel", "StateCore"]),
         .target(name: "AccessRules", dependencies: ["ClusterModel", "StateCore"]),
         .target(name: "NodeRules", dependencies: ["ClusterModel", "StateCore"]),
+        .target(name: "SiteRules", dependencies: ["ClusterModel", "StateCore"]),
         .target(name: "JobRules", dependencies: ["ClusterModel", "StateCore", "NodeRules"]),
         .target(
             name: "ClusterState",
-            dependencies: ["ClusterModel", "StateCore", "TrustRules", "AccessRules", "NodeRules", "JobRules"]
+            dependencies: [
+                "ClusterModel", "StateCore", "TrustRules", "AccessRules", "NodeRules", "SiteRules", "JobRules",
+            ]
         ),
         .target(name: "Placement", dependencies: ["ClusterModel", "QoS", "ClusterState"]),
         .target(name: "SWIM", dependencies: ["ClusterModel", "WireFormat"]),

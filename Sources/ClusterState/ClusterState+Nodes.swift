@@ -49,6 +49,7 @@ extension ClusterState {
         }
         try jobTable.requireHarmless(departure, in: surroundings)
         nodeTable.leave(departure, audit: &auditLog)
+        sites.keep(knownSites)
         var acceptance = Acceptance(changing: node)
         jobTable.nodeLeft(node, at: departure.time, in: surroundings, into: &acceptance)
         raiseVersion()

@@ -20,6 +20,8 @@ package struct ClusterState: Sendable, Equatable {
     var spentStamps = SpentStamps()
     var jobTable = JobTable()
     var nodeTable = NodeTable()
+    /// What holds for sites and between them.
+    package internal(set) var sites = SiteTable()
     var trustRecords = TrustRecords()
     /// What administrators allow.
     package internal(set) var access = AccessPolicy()
@@ -53,6 +55,7 @@ package struct ClusterState: Sendable, Equatable {
         case .checkpoint(let command): try jobTable.apply(command, in: surroundings)
         case .copy(let command): try jobTable.apply(command, in: surroundings)
         case .migration(let command): try jobTable.apply(command, in: surroundings)
+        case .site(let command): try sites.apply(command, known: knownSites, audit: &auditLog)
         case .node(let command): try accept(command)
         case .access(let command): try access.apply(command, audit: &auditLog)
         case .trust(let command):
@@ -87,7 +90,7 @@ extension ClusterState: Codable {
         // From version 4.
         case checkpointKeys
         // From version 8.
-        case access, spentStamps
+        case access, spentStamps, sites
         // Only after a recovery; a program that does not know it is not heard by the others then.
         case recovery
     }
@@ -114,6 +117,7 @@ extension ClusterState: Codable {
             try container.decodeIfPresent([NodeRecord].self, forKey: .nodes) ?? [],
             lastMember: try container.decodeIfPresent(UInt64.self, forKey: .lastMember) ?? 0
         )
+        sites = try container.decodeIfPresent(SiteTable.self, forKey: .sites) ?? SiteTable()
         spentStamps = try container.decodeIfPresent(SpentStamps.self, forKey: .spentStamps) ?? SpentStamps()
         trustRecords = try container.decodeIfPresent(TrustRecords.self, forKey: .trust) ?? TrustRecords()
         access = try container.decodeIfPresent(AccessPolicy.self, forKey: .access) ?? AccessPolicy()
@@ -130,6 +134,7 @@ extension ClusterState: Codable {
         try container.encode(lastDecision, forKey: .lastDecision)
         try container.encode(jobs, forKey: .jobs)
         try container.encode(nodes, forKey: .nodes)
+        if sites != SiteTable() { try container.encode(sites, forKey: .sites) }
         try container.encode(nodeTable.lastMember, forKey: .lastMember)
         if spentStamps != SpentStamps() { try container.encode(spentStamps, forKey: .spentStamps) }
         try container.encode(trustRecords, forKey: .trust)

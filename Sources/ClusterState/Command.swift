@@ -12,6 +12,7 @@ package enum Command: Sendable, Equatable {
     case copy(CopyCommand)
     case migration(MigrationCommand)
     case node(NodeCommand)
+    case site(SiteCommand)
     case trust(TrustCommand)
     case access(AccessCommand)
 
@@ -24,6 +25,7 @@ package enum Command: Sendable, Equatable {
         case .copy(let command): command
         case .migration(let command): command
         case .node(let command): command
+        case .site(let command): command
         case .trust(let command): command
         case .access(let command): command
         }
@@ -32,7 +34,7 @@ package enum Command: Sendable, Equatable {
     /// How a command is read, by its stored name; two capabilities with the same name trap here.
     private static let readers = Dictionary(
         uniqueKeysWithValues: [
-            reading(Self.attributed),
+            reading(Self.attributed), reading(Self.site),
             reading(Self.job), reading(Self.checkpoint), reading(Self.copy), reading(Self.migration),
             reading(Self.node), reading(Self.trust), reading(Self.access),
         ].joined()

@@ -24,6 +24,8 @@ extension Command {
         case .checkpoint(.removeCheckpoint(let removal)):
             .onJob(removal.job, "Removed checkpoint \(removal.generation) of")
         case .migration(.beginMigration(let order)): .onJob(order.job, "Asked node \(order.to) to take over")
+        case .site(.setSite): .onCluster
+        case .site: nil
         case .node(.cordon(let node, _, _)), .node(.drain(let node, _, _, _)), .node(.undrain(let node, _, _)):
             .onNode(node)
         case .node(.nodeLeft(let departure)): .onNode(departure.node)

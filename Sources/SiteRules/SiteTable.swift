@@ -1,0 +1,119 @@
+package import ClusterModel
+package import StateCore
+
+/// What holds for sites and between them.
+package struct SiteTable: Sendable, Codable, Equatable {
+    /// No site's jobs go on for longer without a leader.
+    package static let partitionTimeoutLimit = Duration.seconds(86_400)
+    /// No voter waits longer for a leader.
+    package static let electionTimeoutLimit = Duration.seconds(5)
+
+    /// Sites of which something was set or noted, by name.
+    package private(set) var records: [SiteRecord] = []
+    /// By the names of their sites.
+    package private(set) var links: [LinkLimit] = []
+    /// How long voters wait for a leader, where that is longer than the built-in time.
+    package private(set) var electionTimeout = AgreedTime()
+    /// Rises whenever a time is set; nodes tell the leader which one they keep to.
+    package private(set) var revision: UInt64 = 0
+
+    /// Nothing is set.
+    package init() {}
+
+    /// The record of a site; an empty one when nothing is known.
+    package private(set) subscript(site: SiteID) -> SiteRecord {
+        get {
+            let place = records.firstSortedIndex { $0.site >= site }
+            return place < records.count && records[place].site == site ? records[place] : SiteRecord(site: site)
+        }
+        set {
+            records.removeAll { $0.site == site }
+            guard newValue != SiteRecord(site: site) else { return }
+            records.insert(newValue, at: records.firstSortedIndex { $0.site >= site })
+        }
+    }
+
+    /// How long the jobs of a site go on when it is cut off now; `least` is `cluster.partitionTimeout`.
+    package func partitionTimeout(of site: SiteID, atLeast least: Duration) -> Duration {
+        max(least, self[site].partitionTimeout.shorter)
+    }
+
+    /// The longest time that any site has or is about to get.
+    package var longestPartitionTimeout: Duration { records.map(\.partitionTimeout.longer).max() ?? .zero }
+
+    /// The limit of a link in Mbit/s; nil when it has none.
+    package func linkLimit(between one: SiteID, and other: SiteID) -> Int? {
+        let ends = (min(one, other), max(one, other))
+        let place = links.firstSortedIndex { ($0.first, $0.second) >= ends }
+        return place < links.count && (links[place].first, links[place].second) == ends ? links[place].megabits : nil
+    }
+
+    /// Carries a command out, or refuses it and changes nothing; `known` are the sites that have nodes.
+    package mutating func apply(
+        _ command: SiteCommand,
+        known: Set<SiteID>,
+        audit: inout AuditLog
+    ) throws(Refusal) -> Acceptance {
+        switch command {
+        case .setSite(let change):
+            try Self.check(change, known: known)
+            set(change, audit: &audit)
+        case .settlePartitionTimeout(let site, let revision): try self[site].partitionTimeout.settle(revision)
+        case .settleElectionTimeout(let revision): try electionTimeout.settle(revision)
+        case .setElectionTimeout(let timeout, let roundTrip, let time):
+            guard (.zero...Self.electionTimeoutLimit).contains(timeout) else {
+                throw Refusal(.invalid, "The election timeout is at most \(Self.electionTimeoutLimit.text).")
+            }
+            revision += 1
+            electionTimeout.want(timeout, revision: revision)
+            let wait = timeout == .zero ? "the usual time" : timeout.text
+            audit.add("Voters wait \(wait) for a leader: a round trip takes \(roundTrip.text).", by: "leader", at: time)
+        case .setCutOff(let site, let since, let time):
+            guard known.contains(site), (since == nil) != (self[site].cutOffSince == nil) else {
+                throw Refusal(.stale, "That is no news of site \(site).")
+            }
+            self[site].cutOffSince = since
+            audit.add("Site \(site) is \(since.map { "cut off since \($0)" } ?? "back").", by: "leader", at: time)
+        }
+        return Acceptance()
+    }
+
+    /// Forgets the sites whose last node has left.
+    package mutating func keep(_ known: Set<SiteID>) {
+        records.removeAll { !known.contains($0.site) }
+        links.removeAll { !known.contains($0.first) || !known.contains($0.second) }
+    }
+
+    private static func check(_ change: SiteChange, known: Set<SiteID>) throws(Refusal) {
+        for case let site? in [change.site, change.link?.first, change.link?.second] where !known.contains(site) {
+            guard !known.isEmpty else { throw Refusal(.conflict, "This agent is alone. Join another node first.") }
+            let closest = closestText(to: site.rawValue, among: known.map(\.rawValue).sorted())
+            let hint = closest.map { " Did you mean '\($0)'?" } ?? ""
+            throw Refusal(.notFound, "There is no site \(site).\(hint) `godwit site list` shows every site.")
+        }
+        if let timeout = change.partitionTimeout, !(.zero...partitionTimeoutLimit).contains(timeout) {
+            throw Refusal(.invalid, "The jobs of a site go on for at most \(partitionTimeoutLimit.text).")
+        }
+        guard let link = change.link else { return }
+        guard link.first < link.second else { throw Refusal(.invalid, "A link is between two different sites.") }
+        guard (0...1_000_000).contains(link.megabits) else {
+            throw Refusal(.invalid, "The limit of a link is 1 to 1000000 Mbit/s, or none.")
+        }
+    }
+
+    private mutating func set(_ change: SiteChange, audit: inout AuditLog) {
+        func tell(_ sentence: String) { audit.add(sentence, by: change.by.rawValue, at: change.time) }
+        if let timeout = change.partitionTimeout, timeout != self[change.site].partitionTimeout.wanted {
+            revision += 1
+            self[change.site].partitionTimeout.want(timeout, revision: revision)
+            let time = timeout == .zero ? "`cluster.partitionTimeout`" : timeout.text
+            tell("The jobs of site \(change.site) are to go on for \(time) when it is cut off.")
+        }
+        guard let link = change.link else { return }
+        let ends = (link.first, link.second)
+        links.removeAll { ($0.first, $0.second) == ends }
+        if link.megabits > 0 { links.insert(link, at: links.firstSortedIndex { ($0.first, $0.second) >= ends }) }
+        let limit = link.megabits > 0 ? "a limit of \(link.megabits) Mbit/s" : "no limit"
+        tell("The link between sites \(link.first) and \(link.second) has \(limit).")
+    }
+}
