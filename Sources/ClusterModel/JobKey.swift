@@ -366,8 +366,8 @@ package struct JobKey: Sendable {
             .failure,
             "checkpoint.otherSite",
             "`true` or `false`",
-            "`false`",
-            "whether one of them is to be at another site; without it copies stay at the site of the job"
+            "`true` once a further site has joined, unless the job names sites or nodes",
+            "whether one of them is to be at another site; with `false` copies stay at the site of the job"
         ),
         JobKey(
             .failure,

@@ -100,7 +100,7 @@ extension JobSpecification.CheckpointRules {
             ("recovery", .text(recovery.rawValue)),
             ("tcpEstablished", tcpEstablished ? .flag(true) : nil),
             ("replicas", replicas == Self().replicas ? nil : .plain("\(replicas)")),
-            ("otherSite", otherSite ? .flag(true) : nil),
+            ("otherSite", otherSite.map { .flag($0) }),
             ("spaceLimit", spaceLimit.map { .plain($0.documentText) }),
         ])
     }

@@ -190,7 +190,8 @@ extension JobSpecification {
         package var tcpEstablished: Bool = false
         // Nil stands for the default in these, so that rules of older versions are read, and written as they were.
         var givenReplicas: Int?
-        var givenOtherSite: Bool?
+        /// Whether one copy is to be at another site; nil leaves it to the cluster.
+        package var otherSite: Bool?
         /// Bytes that the job's checkpoints may take on each node that keeps them, at least 1 MiB; nil: as much as
         /// there is room.
         package var spaceLimit: ByteCount?
@@ -205,17 +206,11 @@ extension JobSpecification {
             set { givenReplicas = newValue == 1 ? nil : newValue }
         }
 
-        /// Whether one of them is to be at another site than the others; default false.
-        package var otherSite: Bool {
-            get { givenOtherSite ?? false }
-            set { givenOtherSite = newValue ? true : nil }
-        }
-
         // The names of the stored form.
         private enum CodingKeys: String, CodingKey {
             case interval, generations, recovery, tcpEstablished, spaceLimit
             case givenReplicas = "replicas"
-            case givenOtherSite = "otherSite"
+            case otherSite
         }
     }
 }

@@ -510,8 +510,8 @@ extension JobSpecificationParser {
             result.spaceLimit = reader.bytes(node, path: "checkpoint.spaceLimit", in: range)
         }
         if let node = mapping["otherSite"] {
-            result.otherSite = reader.flag(node, path: "checkpoint.otherSite") ?? false
-            if result.otherSite, result.replicas == 0 {
+            result.otherSite = reader.flag(node, path: "checkpoint.otherSite")
+            if result.otherSite == true, result.replicas == 0 {
                 reader.report(
                     node.place,
                     "checkpoint.otherSite",

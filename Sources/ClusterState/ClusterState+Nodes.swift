@@ -29,7 +29,9 @@ extension ClusterState {
     private mutating func register(_ registration: NodeRegistration) throws(Refusal) -> Acceptance {
         let node = registration.node
         let wasLost = nodeTable[node]?.state == .lost
+        let isFurtherSite = !nodes.isEmpty && !nodes.contains { $0.site == registration.site }
         guard try nodeTable.register(registration, version: version, audit: &auditLog) else { return Acceptance() }
+        if isFurtherSite, version >= 8 { sites.noteFurtherSite(at: registration.time) }
         var acceptance = Acceptance(changing: node)
         raiseVersion()
         if wasLost { jobTable.nodeReturned(node, at: registration.time, in: surroundings, into: &acceptance) }
@@ -49,7 +51,7 @@ extension ClusterState {
         }
         try jobTable.requireHarmless(departure, in: surroundings)
         nodeTable.leave(departure, audit: &auditLog)
-        sites.keep(knownSites)
+        if !isSettling { sites.keep(knownSites) }
         var acceptance = Acceptance(changing: node)
         jobTable.nodeLeft(node, at: departure.time, in: surroundings, into: &acceptance)
         raiseVersion()

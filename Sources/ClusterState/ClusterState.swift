@@ -55,7 +55,7 @@ package struct ClusterState: Sendable, Equatable {
         case .checkpoint(let command): try jobTable.apply(command, in: surroundings)
         case .copy(let command): try jobTable.apply(command, in: surroundings)
         case .migration(let command): try jobTable.apply(command, in: surroundings)
-        case .site(let command): try sites.apply(command, known: knownSites, audit: &auditLog)
+        case .site(let command): try accept(command)
         case .node(let command): try accept(command)
         case .access(let command): try access.apply(command, audit: &auditLog)
         case .trust(let command):

@@ -124,6 +124,7 @@ package struct CopyPlan: Sendable {
         let suspects: Set<NodeID>
         let now: Timestamp
         let plan: CopyPlan
+        let spreadsSince: Timestamp?
         /// Bytes of copies that each node keeps or is to keep.
         var stored: [NodeID: Int64] = [:]
         /// Copies that each node is fetching.
@@ -131,6 +132,7 @@ package struct CopyPlan: Sendable {
 
         init(_ state: ClusterState, suspects: Set<NodeID>, now: Timestamp, plan: CopyPlan) {
             (self.suspects, self.now, self.plan) = (suspects, now, plan)
+            spreadsSince = state.sites.spreadsCopiesSince
             nodes = Dictionary(state.nodes.filter { $0.state != .left }.map { ($0.node, $0) }) { first, _ in first }
             for job in state.jobs {
                 for entry in job.catalog {
@@ -170,7 +172,15 @@ package struct CopyPlan: Sendable {
             .copy(.placeCopies(job: job.id, generation: entry.generation, nodes: wanted.sorted(), time: now))
         }
 
-        /// The best nodes for more copies: where the job asks for another site one of those first, else those at the
+        /// As the job says; else yes, unless it names where it may run: there its memory is to stay too.
+        func prefersOtherSite(_ job: JobRecord) -> Bool {
+            if let wish = job.specification.checkpoint.otherSite { return wish }
+            let constraints = job.specification.constraints
+            return constraints.sites.isEmpty && constraints.nodes.isEmpty
+                && spreadsSince.map { $0 <= job.submitted } == true
+        }
+
+        /// The best nodes for more copies: where the job prefers another site one of those first, else those at the
         /// site of the first copy and no others; of these the ones that have not declined it, then those that could go
         /// on with the job, then those that have the generation before, of which they need not get what is the same,
         /// then those that keep least.
@@ -196,14 +206,15 @@ package struct CopyPlan: Sendable {
                     record.node.rawValue
                 )
             }
+            let leavesSite = prefersOtherSite(job)
             while chosen.count < count {
-                let wantsOther = job.specification.checkpoint.otherSite && sites.count < 2
+                let wantsOther = leavesSite && sites.count < 2
                 let best = nodes.values.filter { record in
                     canFetch(record.node) && record.label(CopyPlan.fullLabel.key) != CopyPlan.fullLabel.value
                         && !entry.holders.contains(record.node) && !present.contains(record.node)
                         && !chosen.contains(record.node) && mayAsk(record.node, for: entry)
                         && fetching[record.node, default: 0] < plan.limitForNode
-                        && (job.specification.checkpoint.otherSite || record.site == home)
+                        && (leavesSite || record.site == home)
                 }.min { rank($0, wantsOther: wantsOther) < rank($1, wantsOther: wantsOther) }
                 guard let best else { break }
                 chosen.append(best.node)

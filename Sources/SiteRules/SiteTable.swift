@@ -17,6 +17,11 @@ package struct SiteTable: Sendable, Codable, Equatable {
     /// Rises whenever a time is set; nodes tell the leader which one they keep to.
     package private(set) var revision: UInt64 = 0
 
+    /// When a further site first joined from version 8 on; the jobs since then prefer a copy at another site.
+    ///
+    /// Earlier releases kept copies at their site, and did not record whether a job had asked for that.
+    package private(set) var spreadsCopiesSince: Timestamp?
+
     /// Nothing is set.
     package init() {}
 
@@ -77,6 +82,9 @@ package struct SiteTable: Sendable, Codable, Equatable {
         }
         return Acceptance()
     }
+
+    /// Takes note that the first node of a further site has joined.
+    package mutating func noteFurtherSite(at time: Timestamp) { spreadsCopiesSince = spreadsCopiesSince ?? time }
 
     /// Forgets the sites whose last node has left.
     package mutating func keep(_ known: Set<SiteID>) {

@@ -144,10 +144,31 @@ struct CopyPlanTests {
         #expect(bench.newest(1)?.wantedCopies.contains(first[0]) == false)
     }
 
-    @Test("copies stay at their site unless the job asks for another one, which then comes first")
+    @Test("one copy goes to a site that has joined, unless the job is older, says no or is bound to its site")
+    func furtherSite() {
+        var bench = Bench()
+        for number in 1...3 { bench.node(number) }
+        var earlier = bench
+        for number in 4...5 { bench.node(number) { $0.site = SiteID(rawValue: "south") } }
+        earlier.node(4) { ($0.site, $0.time) = (SiteID(rawValue: "south"), Bench.at(5)) }
+        func sites(_ bench: Bench, _ change: (inout JobSpecification) -> Void = { _ in }) -> [String]? {
+            var bench = bench
+            bench.runningJob(1, on: 1, change)
+            bench.sealed(1, at: 10)
+            bench.copyPlan(at: 11)
+            return bench.newest(1)?.wantedCopies.compactMap { bench.state.node($0)?.site.rawValue }
+        }
+        #expect(sites(bench) == ["south"])
+        #expect(sites(bench) { $0.checkpoint.replicas = 2 } == ["north", "south"])
+        #expect(sites(bench) { $0.checkpoint.otherSite = false } == ["north"])
+        #expect(sites(bench) { $0.constraints.sites = [SiteID(rawValue: "north")] } == ["north"])
+        #expect(sites(earlier) == ["north"])
+    }
+
+    @Test("among the sites of an earlier release copies stay where they are, unless the job asks for another one")
     func sites() {
         var bench = Bench()
-        bench.node(1)
+        bench.node(1) { $0.speaks = 6 }
         bench.node(2)
         bench.node(3) { $0.site = SiteID(rawValue: "south") }
         bench.runningJob(1, on: 1) { $0.checkpoint.replicas = 2 }
