@@ -205,9 +205,8 @@ package struct RescuePlan: Sendable {
             var others = scene.jobs.map(\.candidate)
             others.remove(at: place)
             let left = Self.excess(others, on: scene.view)
-            let pause = pause(of: job.record)
-            guard left < excess, let delayed = job.candidate.paused(for: pause.duration) else { continue }
-            guard let target = target(for: delayed, of: job.record, from: index, situation) else { continue }
+            guard left < excess, let (target, pause) = move(of: job.record, job.candidate, from: index, situation)
+            else { continue }
             let size = size(of: job.record)
             let option = Option(
                 steps: [
@@ -229,25 +228,34 @@ package struct RescuePlan: Sendable {
         return best
     }
 
-    /// The node that would be chosen for a job if it were not where it is, provided that its deadline and those there
-    /// are kept.
+    /// Where a job would go and what that costs, provided that its deadline and those there are kept.
     ///
-    /// None that has declined the job, or takes part in as many moves as it may.
-    private func target(
-        for job: PlacementCandidate,
+    /// Its own site comes first, then the others by the speed of their links. No node that has declined the job, or
+    /// takes part in as many moves as it may.
+    private func move(
         of record: JobRecord,
+        _ job: PlacementCandidate,
         from index: Int,
         _ situation: Situation
-    ) -> NodeID? {
+    ) -> (to: NodeID, pause: PauseForecast.Pause)? {
         var views = situation.scenes.map(\.view)
-        views.remove(at: index)
+        let home = views.remove(at: index).record.site
         if let declined = record.failedMigrations?.nodes { views.removeAll { declined.contains($0.record.node) } }
-        var budget = Placement.exactLimit
-        guard let selection = Placement.select(job, among: views, exactBudget: &budget), selection.keepsDeadline else {
-            return nil
+        let away = Dictionary(grouping: views.filter { $0.record.site != home }) {
+            situation.state.sites.linkLimit(between: home, and: $0.record.site)
         }
-        let node = views[selection.index].record.node
-        return migrations.isBusy(node, situation.state) ? nil : node
+        var groups = away.sorted { $0.key ?? .max > $1.key ?? .max }
+        groups.insert((nil, views.filter { $0.record.site == home }), at: 0)
+        var budget = Placement.exactLimit
+        for (limit, views) in groups where !views.isEmpty {
+            let pause = pause(of: record, megabits: limit)
+            guard let delayed = job.demand == nil ? job : job.paused(for: pause.duration),
+                let selection = Placement.select(delayed, among: views, exactBudget: &budget), selection.keepsDeadline
+            else { continue }
+            let node = views[selection.index].record.node
+            return migrations.isBusy(node, situation.state) ? nil : (node, pause)
+        }
+        return nil
     }
 
     // MARK: A job with a deadline that waits
@@ -298,14 +306,14 @@ package struct RescuePlan: Sendable {
         var left = scene.jobs.map(\.candidate)
         for victim in candidates where missing.memory > 0 || missing.devices > 0 {
             guard helps(victim.candidate) else { continue }
-            let target =
-                mayMove(victim.record, now)
-                ? target(for: victim.candidate, of: victim.record, from: index, situation) : nil
+            let move =
+                mayMove(victim.record, now) ? move(of: victim.record, victim.candidate, from: index, situation) : nil
+            let target = move?.to
             guard target != nil || mayYield(victim.record, now) else { continue }
             missing.memory -= victim.candidate.memory.rawValue
             missing.devices -= victim.candidate.devices
             left.removeAll { $0.id == victim.record.id }
-            let pause = pause(of: victim.record)
+            let pause = move?.pause ?? pause(of: victim.record)
             option.steps.append(
                 Step(
                     job: victim.record.id,
@@ -368,9 +376,14 @@ package struct RescuePlan: Sendable {
         forecast = PauseForecast(state.jobs, base: pause, bytesPerSecond: bytesPerSecond)
     }
 
-    /// How long the job stands still, about.
-    private func pause(of record: JobRecord) -> PauseForecast.Pause {
+    /// How long the job stands still, about; `megabits` is the limit of the link that it crosses.
+    private func pause(of record: JobRecord, megabits: Int? = nil) -> PauseForecast.Pause {
         let forecast = forecast ?? PauseForecast([], base: pause, bytesPerSecond: bytesPerSecond)
-        return forecast.pause(of: record, size: size(of: record))
+        let usual = forecast.pause(of: record, size: size(of: record))
+        guard let megabits else { return usual }
+        // Memory that follows later counts too: the job waits for each page that it touches.
+        let limited = pause + .seconds(Double(size(of: record).rawValue) * 8 / 1e6 / Double(megabits))
+        guard limited > usual.duration else { return usual }
+        return PauseForecast.Pause(duration: limited, source: ", at the \(megabits) Mbit/s between the sites,")
     }
 }
