@@ -46,6 +46,7 @@ struct Progress: Sendable {
     /// The newest round of heartbeats that it answered, and when that round began: the leader was one then.
     var round: UInt64 = 0
     var roundStart: ContinuousClock.Instant?
+    var roundTrip = RoundTrip()
     /// When it was last heard of.
     var contact: ContinuousClock.Instant
     /// The newest round of heartbeats when it was last told something else than that the leader lives, and when that
@@ -123,5 +124,21 @@ struct Progress: Sendable {
         self.state = state
         inflight.removeAll(keepingCapacity: true)
         (inflightByteCount, needsCheck) = (0, false)
+    }
+}
+
+/// The shortest of the last 32 to 64 round trips: what the line takes, without the waits for disks and processors.
+struct RoundTrip: Sendable {
+    private var count = 0
+    private var older: Duration?
+    private var newer: Duration?
+
+    /// Nil before the third.
+    var shortest: Duration? { count < 3 ? nil : newer.map { min($0, older ?? $0) } }
+
+    mutating func add(_ time: Duration) {
+        if count.isMultiple(of: 32) { (older, newer) = (newer, nil) }
+        count += 1
+        newer = min(newer ?? time, time)
     }
 }

@@ -181,6 +181,13 @@ extension RaftNode {
         if asLeader.progress[position].isVoter { confirmReads() }
     }
 
+    /// Measures the answer to a heartbeat; an append may have been sent long after its round began.
+    mutating func noteRoundTrip(of round: UInt64, at position: Int) {
+        guard round <= asLeader.round, asLeader.round - round < asLeader.roundStarts.count else { return }
+        let time = now - asLeader.roundStarts[asLeader.roundStarts.count - 1 - Int(asLeader.round - round)]
+        asLeader.progress[position].roundTrip.add(time)
+    }
+
     // MARK: Answers
 
     mutating func receive(_ outcome: AppendOutcome, of round: UInt64, at position: Int) {

@@ -70,7 +70,8 @@ extension RaftNode {
             plantedBugs.contains(.countsLearners)
             ? Quorum.agreed(by: membership.members, roundStart) : membership.agreed(roundStart)
         guard let start else { return false }
-        return now < start + configuration.electionTimeout - configuration.leaseMargin
+        // A voter that has just been started may not know of a longer one yet.
+        return now < start + shortest.electionTimeout - configuration.leaseMargin
     }
 
     /// Gives the reads that waited for the term's first commit their index.

@@ -14,7 +14,8 @@ extension RaftNode {
                 id: $0.id,
                 match: $0.match,
                 contact: $0.contact,
-                receivesSnapshot: $0.receivesSnapshot
+                receivesSnapshot: $0.receivesSnapshot,
+                roundTrip: $0.roundTrip.shortest
             )
         }
     }
@@ -29,4 +30,6 @@ package struct PeerStatus: Sendable, Equatable {
     package var contact: ContinuousClock.Instant
     /// Whether it is being sent a snapshot.
     package var receivesSnapshot: Bool
+    /// The shortest of the latest round trips to it; nil before a few heartbeats were answered.
+    package var roundTrip: Duration?
 }

@@ -18,7 +18,10 @@ package struct RaftNode: Sendable {
     }
 
     package let id: RaftMemberID
-    package let configuration: RaftConfiguration
+    /// As ``stretch(waiting:leading:)`` has made it.
+    package private(set) var configuration: RaftConfiguration
+    /// As it was given at the start: what every member keeps to at least, whatever it has applied or forgotten.
+    let shortest: RaftConfiguration
     var state = State.follower(leader: nil)
     var hardState: HardState
     var log: RaftLog
@@ -77,7 +80,7 @@ package struct RaftNode: Sendable {
         let entries = Array(persisted.entries.drop { $0.index <= base.index })
         try Self.validate(entries, after: base, term: persisted.hardState.term)
         self.id = id
-        self.configuration = configuration
+        (self.configuration, shortest) = (configuration, configuration)
         snapshot = persisted.snapshot
         log = RaftLog(offset: base.index, offsetTerm: base.term, entries: entries)
         memberships = [(base.index, base.membership)]
@@ -203,6 +206,20 @@ extension RaftNode {
         }
     }
 
+    /// Fits the times to long lines; none becomes shorter than it was given at the start, and the lease stays as it is.
+    ///
+    /// - Parameters:
+    ///   - waiting: this member's election timeout.
+    ///   - leading: the election timeout that all voters are known to have; heartbeats become rarer in proportion.
+    package mutating func stretch(waiting: Duration, leading: Duration) {
+        configuration.electionTimeout = max(shortest.electionTimeout, waiting)
+        configuration.persistTimeout = max(shortest.persistTimeout, waiting)
+        configuration.heartbeatInterval = shortest.heartbeatInterval
+        guard leading > shortest.electionTimeout else { return }
+        let interval = shortest.heartbeatInterval * (leading / shortest.electionTimeout)
+        configuration.heartbeatInterval = min(interval, shortest.learnerHeartbeatInterval)
+    }
+
     /// Takes a message from another member; what is out of date, repeated or meant for somebody else has no effect.
     package mutating func receive(_ message: Message, now: Instant) {
         self.now = max(self.now, now)
@@ -230,7 +247,10 @@ extension RaftNode {
         case .appendResponse(let round, let outcome):
             receiveAsLeader(from: message.from, round: round) { $0.receive(outcome, of: round, at: $1) }
         case .heartbeatResponse(let round):
-            receiveAsLeader(from: message.from, round: round) { $0.receiveHeartbeatResponse(at: $1) }
+            receiveAsLeader(from: message.from, round: round) {
+                $0.noteRoundTrip(of: round, at: $1)
+                $0.receiveHeartbeatResponse(at: $1)
+            }
         case .snapshotResponse(let index, let byteCount, let round):
             receiveAsLeader(from: message.from, round: round) {
                 $0.receiveSnapshotResponse(index: index, byteCount: byteCount, at: $1)

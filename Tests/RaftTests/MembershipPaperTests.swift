@@ -244,6 +244,18 @@ struct MembershipPaperTests {
         #expect(!group[1].isLeader || !group[1].holdsLease)
     }
 
+    @Test func `A leader with a longer timeout has no lease when those who do not know it elect another`() {
+        var group = Group(3)
+        group.elect(1)
+        group[1].stretch(waiting: .seconds(3), leading: .zero)
+        group.pass(.milliseconds(100))
+        #expect(group[1].holdsLease)
+        group.isolated = [id(1)]
+        group.pass(.seconds(2))
+        #expect(group[2].isLeader || group[3].isLeader)
+        #expect(group[1].isLeader && !group[1].holdsLease)
+    }
+
     @Test func `Reads are refused beyond their limit, and a sole voter answers at once`() throws {
         var configuration = RaftConfiguration()
         configuration.readLimit = 2
