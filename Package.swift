@@ -139,7 +139,8 @@ let package = Package(
             name: "Cluster",
             dependencies: [
                 "ClusterModel", "ClusterState", "Placement", "Raft", "AgentConfiguration", "LinuxSystem", "TLS",
-                "Transport", "Containers", "Replication", "Capabilities", "Peers", "Gossip", "Jobs", lifecycle, logging,
+                "ControlMessages", "Transport", "Containers", "Methods", "Replication", "Capabilities", "Peers",
+                "Gossip", "Jobs", lifecycle, logging,
             ]
         ),
         .target(

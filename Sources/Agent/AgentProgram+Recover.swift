@@ -64,12 +64,13 @@ extension AgentProgram {
             try recovery.beginning(lineage: lineage, member: member, keyring: .random(), now: now)
         )
 
-        let delay = FencingConfiguration(partitionTimeout: configuration.cluster.partitionTimeout).lossDelay
+        let delay = FencingConfiguration(partitionTimeout: configuration.cluster.partitionTimeout)
+            .raised(to: recovery.siteTimeout).lossDelay
         write(
             """
             Node \(recovery.node) is a cluster of its own now. The old log is kept in \(copy); it holds secrets, remove it when it is not needed.
             Start the agent of \(recovery.node). For \(delay.text) it begins no container: so long may those of the other nodes still run. Then the jobs from \
-            there are queued again.
+            there are queued again. If `godwit site set` gave a site more time while this node was lost, wait that long before you start it.
             On every other node, before its agent is started again, move the folder 'state' within its folders.state aside, and start it
             with --join: it joins as a new member. Its checkpoints and logs can stay.
 

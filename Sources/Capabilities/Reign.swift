@@ -20,7 +20,8 @@ package actor Reign {
     /// Nodes that gossip doubts; nothing new is placed on them.
     private let suspects: @Sendable () async -> Set<NodeID>
 
-    private var liveness: NodeLiveness?
+    /// Nil while this member does not lead.
+    package private(set) var liveness: NodeLiveness?
     /// Nodes that are being declared lost: their right to run is not renewed any more.
     private var condemned: Set<NodeID> = []
     /// Members whose certificates are being revoked, and until when the replicated state need not say so.
@@ -52,7 +53,7 @@ package actor Reign {
     ///
     /// The answer is the last entry of the log: the node counts it only when it has applied that, so it has seen
     /// whatever was decided about it before.
-    package func renew(_ node: NodeID) async -> LogIndex? {
+    package func renew(_ node: NodeID, keeping revision: UInt64 = 0) async -> LogIndex? {
         let heard = steady()
         guard await replica.isUpToDate(), let term = await replica.leadingTerm, await !replica.state.isSettling else {
             return nil
@@ -61,7 +62,7 @@ package actor Reign {
         // Nothing is awaited between these two: who is not being declared lost now will not be before its time is over
         // again, and what was decided about it before is in the log by now.
         guard liveness?.term == term, !condemned.contains(node) else { return nil }
-        liveness?.heard(from: node, at: heard)
+        liveness?.heard(from: node, keeping: revision, at: heard)
         return await replica.lastIndex
     }
 
@@ -110,7 +111,8 @@ package actor Reign {
         let group = await replica.status
         let state = await replica.state
         let moment = steady()
-        liveness?.heard(from: node, at: moment)
+        // An agent alone asks nobody for its right to run.
+        liveness?.heard(from: node, keeping: group.isAlone ? state.sites.revision : 0, at: moment)
         guard group.isLeader, group.term == term, let liveness, liveness.term == term else { return nil }
         shutOut = shutOut.filter { $0.value > moment }
         return LeaderView(
@@ -129,13 +131,21 @@ package actor Reign {
 
     /// Declares a node lost if its right to run is still over.
     func declareLost(_ other: NodeID, in term: Term) async throws {
+        // The state is read after the last renewal, so it knows the time for which that one holds.
+        let contact = lastContact(with: other)
+        let state = await replica.state
+        guard let record = state.node(other) else { return }
+        let timeout = state.timeout(supposedOf: record)
         // Nothing is awaited between this look and the condemnation, so no renewal comes between them.
-        guard let liveness, liveness.term == term, liveness.mayBeDeclaredLost(other, at: steady()) else { return }
+        guard let liveness, liveness.term == term, liveness.lastContact(with: other) == contact,
+            liveness.mayBeDeclaredLost(other, siteTimeout: timeout, at: steady())
+        else { return }
         condemned.insert(other)
         defer { condemned.remove(other) }
-        let silence = fencing.lossDelay.text
+        let silence = fencing.raised(to: timeout).lossDelay.text
+        let cause = state.sites[record.site].cutOffSince == nil ? "" : "its site \(record.site) is cut off, and "
         let outcome = try await replica.propose(
-            .node(.nodeLost(node: other, reason: "it has not answered the leader for \(silence)", time: now())),
+            .node(.nodeLost(node: other, reason: "\(cause)it has not answered the leader for \(silence)", time: now())),
             in: term
         )
         if let refusal = outcome.refusal {

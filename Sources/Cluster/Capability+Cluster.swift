@@ -1,6 +1,7 @@
 package import Capabilities
 package import Peers
 package import Placement
+import Replication
 
 extension Capability {
     /// Makes this agent one of many: joining, voting, the right to run, and leaving.
@@ -13,7 +14,10 @@ extension Capability {
         Capability(
             "cluster",
             routes: GroupRoutes(delegate: node, directory: node.directory) { node.peers.heard(from: $0) }.routes,
-            duties: [AnnouncementDuty(), LossDuty(), VoterDuty(cluster: node.facts.cluster, plan: voters)],
+            duties: [
+                AnnouncementDuty(), LossDuty(),
+                VoterDuty(cluster: node.facts.cluster, plan: voters, raft: node.replica.raft),
+            ],
             services: [node, departure],
             problems: { refusals.problems }
         )

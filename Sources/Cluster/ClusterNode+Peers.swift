@@ -20,7 +20,9 @@ extension ClusterNode: PeerDelegate {
         inboxEntry.yield(decoded)
     }
 
-    package func renewRightToRun(of node: NodeID) async -> LogIndex? { await reign.renew(node) }
+    package func renewRightToRun(of node: NodeID, keeping revision: UInt64) async -> LogIndex? {
+        await reign.renew(node, keeping: revision)
+    }
 
     package func propose(_ commands: [[UInt8]], of identity: PeerIdentity) async throws -> ProposeAnswer {
         guard case .node(_, let site, let node, let role) = identity else {
@@ -51,6 +53,8 @@ extension ClusterNode: PeerDelegate {
                 "member \(request.member) is another node; remove the state folder of node \(node) and join again"
             )
         }
+        // A newcomer's silence counts from now, not from the beginning of the reign: over a long line it asks late.
+        if await replica.state.node(node)?.state.isLive != true { _ = await reign.renew(node) }
         // Until the first other node comes, an agent alone needs no list of nodes.
         if await replica.state.node(facts.node) == nil {
             try await accepted(.node(.registerNode(registration(isReady: true, version: replica.state.version))))

@@ -178,16 +178,25 @@ package final class ClusterNode: CallRouting, Service {
             fence.note(isAlone: true, applied: status.applied)
             return
         }
+        let revision = await keepToSite()
         let sent = replica.clock()
         var answer: LogIndex?
         if status.isLeader {
-            answer = await reign.renew(facts.node)
+            answer = await reign.renew(facts.node, keeping: revision)
         } else if let leader = status.leader.flatMap(directory.node(of:)) {
-            answer = try? await peers.renewRightToRun(from: leader, timeout: .seconds(2))
+            answer = try? await peers.renewRightToRun(from: leader, keeping: revision, timeout: .seconds(2))
         }
         let applied = await replica.status.applied
+        _ = await keepToSite()
         fence.note(isAlone: false, applied: applied, answer: answer.map { ($0, sent) })
         await register()
+    }
+
+    /// Tells the fence the time of this node's site; gives the revision that may be confirmed to the leader, or 0.
+    private func keepToSite() async -> UInt64 {
+        let state = await replica.state
+        let timeout = state.timeout(keptBy: facts.node, member: replica.member.rawValue, at: facts.site)
+        return fence.keep(to: timeout) ? state.sites.revision : 0
     }
 
     /// Tells the directory which member is which node; first before the port opens, or any node could be any member.
@@ -300,6 +309,11 @@ package final class ClusterNode: CallRouting, Service {
 
     package func require(version: Int) async throws {
         if let refusal = await replica.state.objection(toVersion: version) { throw RPCFailure(refusal) }
+    }
+
+    package func isCutOff(_ node: NodeID) async -> Bool {
+        let state = await replica.state
+        return state.node(node).map { $0.site != facts.site && state.sites[$0.site].cutOffSince != nil } ?? false
     }
 
     package func holder(ofJob reference: String) async -> JobHolder {

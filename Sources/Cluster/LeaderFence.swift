@@ -23,7 +23,7 @@ package final class LeaderFence: Fence {
     private let state: Mutex<State>
     private let lease: LeaseFile
     private let logger: Logger
-    private let configuration: FencingConfiguration
+    let configuration: FencingConfiguration
     private let clock: @Sendable () -> ContinuousClock.Instant
 
     /// `clock` is the one by which the leader is asked.
@@ -59,6 +59,15 @@ package final class LeaderFence: Fence {
     /// How often the leader is asked.
     var period: Duration { min(.seconds(1), configuration.partitionTimeout / 10) }
 
+    /// Keeps to the time of this node's site; false while containers have been promised more than that.
+    @discardableResult
+    func keep(to timeout: Duration) -> Bool {
+        state.withLock { state in
+            state.authority.keep(to: timeout, at: clock())
+            return !state.isAlone && state.problem == nil && state.authority.allows(state.promised, at: clock())
+        }
+    }
+
     /// Takes note of how things stand in the group; a leader's answer comes with the time at which it was asked for.
     func note(isAlone: Bool, applied: LogIndex, answer: (index: LogIndex, sent: ContinuousClock.Instant)? = nil) {
         let wasAlone = state.withLock { state in
@@ -82,6 +91,10 @@ package final class LeaderFence: Fence {
                 } else if let deadline = state.authority.deadline, deadline > state.promised {
                     state.promised = deadline
                     try lease.extend(until: deadline, by: clock)
+                } else if let deadline = state.authority.deadline, !state.authority.allows(state.promised, at: clock())
+                {
+                    try lease.shorten(to: deadline, by: clock)
+                    state.promised = deadline
                 }
                 state.problem = nil
                 return nil

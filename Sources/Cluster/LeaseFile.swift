@@ -54,6 +54,12 @@ package final class LeaseFile: Sendable {
         }
     }
 
+    /// Takes a promise back to an earlier moment; shims see that within five seconds.
+    func shorten(to moment: ContinuousClock.Instant, by clock: () -> ContinuousClock.Instant) throws(SystemError) {
+        written.withLock { $0 = nil }
+        try extend(until: moment, by: clock)
+    }
+
     /// Lets containers run whatever happens: for a cluster of one.
     func setUnlimited() throws(SystemError) {
         try written.withLock { written throws(SystemError) in

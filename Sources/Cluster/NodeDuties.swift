@@ -21,7 +21,12 @@ struct LossDuty: LeaderDuty {
     func steps(_ view: LeaderView) -> [LeaderStep] {
         view.state.nodes
             .filter {
-                $0.state.isLive && $0.node != view.node && view.liveness.mayBeDeclaredLost($0.node, at: view.steady)
+                $0.state.isLive && $0.node != view.node
+                    && view.liveness.mayBeDeclaredLost(
+                        $0.node,
+                        siteTimeout: view.state.timeout(supposedOf: $0),
+                        at: view.steady
+                    )
             }
             .map { .declareLost($0.node) }
     }

@@ -1,22 +1,26 @@
 import Capabilities
 import ClusterModel
 import ClusterState
+import Logging
 import Placement
 import Raft
 import Replication
 import TLS
 
-/// Chooses who votes, by `VoterPlan`.
+/// Chooses who votes, by `VoterPlan`, and how long voters wait for a leader, by `TimingPlan`.
 struct VoterDuty: LeaderDuty {
     let name = "voters"
     private let cluster: ClusterID
     private let plan: VoterPlan
+    private var timing: TimingPlan
     /// Since when members have answered without a break, as this leader saw it.
     private var seen: [RaftMemberID: ContinuousClock.Instant] = [:]
     /// A member that has not answered Raft for so long does not answer: four heartbeats of a learner.
     private let answerLimit: Duration = .seconds(2)
 
-    init(cluster: ClusterID, plan: VoterPlan) { (self.cluster, self.plan) = (cluster, plan) }
+    init(cluster: ClusterID, plan: VoterPlan, raft: RaftConfiguration = RaftConfiguration()) {
+        (self.cluster, self.plan, timing) = (cluster, plan, TimingPlan(builtIn: raft.electionTimeout))
+    }
 
     mutating func steps(_ view: LeaderView) -> [LeaderStep] {
         let (status, state, moment) = (view.group, view.state, view.steady)
@@ -49,6 +53,11 @@ struct VoterDuty: LeaderDuty {
         }
         seen = seen.filter { number, _ in status.membership.contains(number) }
         let advice = plan.next(members, leader: status.member.rawValue)
+        let far = TimingPlan.distant(members, from: status.member.rawValue, after: advice.step)
+        let roundTrips = far.map { peers[RaftMemberID(rawValue: $0)]?.roundTrip }
+        if let command = timing.command(state, roundTrips: roundTrips, at: moment, now: view.now) {
+            return [.propose(command, notice: "voters.timing.changed")]
+        }
         guard let step = advice.step else { return [] }
         let change: MembershipChange =
             switch step {

@@ -105,15 +105,20 @@ extension ControlService {
                 role: record.role
             )
             let revocation = state.revocation(of: .identity(identity.uri))
+            let delay = fencing.raised(to: state.timeout(supposedOf: record)).lossDelay
             return away.contains(record.node.rawValue)
-                && Self.isShutOut(record, since: revocation?.time, lossDelay: fencing.lossDelay, now: now())
+                && Self.isShutOut(record, since: revocation?.time, lossDelay: delay, now: now())
         }.map(\.node.rawValue)
         health.expiringCertificates = expiredCertificates(survey)
         if !group.isLeader, let contact = group.lastLeaderContact {
             let silence = contact.duration(to: moment)
             health.leaderlessSeconds = group.leader == nil ? silence.inSeconds : 0
         }
-        health.partitionTimeoutSeconds = fencing.partitionTimeout.inSeconds
+        // That of the jobs in danger: the silent nodes' while there is a leader, else this node's.
+        let endangered = group.leader == nil ? [] : nodes.filter { suspects.contains($0.node.rawValue) }
+        let timeout =
+            endangered.map(state.timeout(supposedOf:)).max() ?? state.sites[node.site].partitionTimeout.shorter
+        health.partitionTimeoutSeconds = fencing.raised(to: timeout).partitionTimeout.inSeconds
         return health
     }
 
@@ -121,7 +126,7 @@ extension ControlService {
     static func futureVoters(_ there: [NodeRecord], _ membership: Raft.Membership) -> [String] {
         func isVoter(_ record: NodeRecord) -> Bool { membership.isVoter(RaftMemberID(rawValue: record.member)) }
         let able = there.filter { isVoter($0) || $0.label(NodeOffer.noVote.key) != NodeOffer.noVote.value }
-        guard VoterPlan.wantedCount(ofStable: able.count) > membership.voters.count else { return [] }
+        guard VoterPlan.wantedCount(at: able.map(\.site)) > membership.voters.count else { return [] }
         return able.filter { !isVoter($0) }.map(\.node.rawValue)
     }
 

@@ -197,6 +197,7 @@ extension ControlService {
             $0.wire(jobName: record.specification.name)
         }
         reply.checkpointRule = await checkpointRule(record)
+        reply.cutOff = await cutOff(record)
         let (samples, silent) = try await samples(of: record, for: call)
         let stride = max(1, samples.count / 4000)
         reply.samples = samples.enumerated().filter { $0.offset % stride == 0 || $0.offset == samples.count - 1 }

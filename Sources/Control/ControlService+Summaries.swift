@@ -4,6 +4,7 @@ import ClusterState
 import ControlMessages
 import Gossip
 import Jobs
+import Placement
 import Replication
 
 // What lists, watches and single questions show of jobs, with what this agent cannot know at the moment.
@@ -26,6 +27,22 @@ extension ControlService {
             (summary.predictedEndUnixSeconds, summary.slackSeconds, summary.condition) = (0, 0, "")
             return summary
         }
+    }
+
+    /// Since when a job's site is cut off and what the job does meanwhile, from either side; empty when it is not.
+    func cutOff(_ record: JobRecord) async -> String {
+        let (state, group) = (await replica.state, await replica.status)
+        guard record.state.mayHaveContainer, let site = record.node.flatMap(state.node)?.site else { return "" }
+        if let since = state.sites[site].cutOffSince {
+            return CutOff(site, since: since, state, fencing).sentence(for: record)
+        }
+        // No entry reaches the side that is cut off, and it cannot tell whether there is a leader beyond the cut.
+        guard site == node.site, group.leader == nil, state.knownSites.count > 1,
+            let silence = group.lastLeaderContact?.duration(to: replica.clock()),
+            silence >= SitePlan.silenceLimit(fencing)
+        else { return "" }
+        let sentence = CutOff(site, since: now() - silence, state, fencing).sentence(for: record)
+        return "\(sentence) So it seems to node \(node.node), which hears no leader."
     }
 
     /// What holds up the start of jobs, or what was asked of them, where something does.
@@ -72,13 +89,14 @@ extension ControlService {
         let state = await replica.state
         guard !state.nodes.isEmpty else { return [:] }
         let status = await replica.status
-        let (moment, limit) = (replica.clock(), fencing.partitionTimeout)
+        let moment = replica.clock()
         let leaderless = status.isLeader ? .zero : status.lastLeaderContact?.duration(to: moment) ?? .zero
         let ended = await controller.endedOutOfTouch(among: records)
         let contacts = await leader?.lastContacts(with: Set(records.compactMap(\.node))) ?? [:]
         var reasons: [JobID: String] = [:]
         for record in records where record.state.mayHaveContainer {
             guard let holder = record.node else { continue }
+            let limit = max(fencing.partitionTimeout, state.node(holder).map(state.timeout(supposedOf:)) ?? .zero)
             if holder == node.node {
                 guard let endedByItself = ended[record.id] else { continue }
                 reasons[record.id] =

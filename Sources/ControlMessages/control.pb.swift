@@ -145,6 +145,9 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
   /// CheckpointRemoveRequest -> CheckpointRemoveReply
   case checkpointRemove // = 53
 
+  /// SiteSetRequest -> SiteSetReply
+  case siteSet // = 75
+
   /// EchoRequest -> EchoReply; for benchmarks and health checks
   case echo // = 64
 
@@ -233,6 +236,7 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case 52: self = .checkpointImport
     case 53: self = .checkpointRemove
     case 64: self = .echo
+    case 75: self = .siteSet
     case 100: self = .raft
     case 101: self = .propose
     case 102: self = .join
@@ -291,6 +295,7 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case .checkpointImport: return 52
     case .checkpointRemove: return 53
     case .echo: return 64
+    case .siteSet: return 75
     case .raft: return 100
     case .propose: return 101
     case .join: return 102
@@ -348,6 +353,7 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     .checkpointExport,
     .checkpointImport,
     .checkpointRemove,
+    .siteSet,
     .echo,
     .raft,
     .propose,
@@ -1010,6 +1016,59 @@ package nonisolated struct WireNodeCordonReply: Sendable {
   package init() {}
 
   fileprivate var _node: WireNode? = nil
+}
+
+/// What is absent stays as it is.
+package nonisolated struct WireSiteSetRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var site: String = String()
+
+  /// how long its jobs go on when it is cut off; 0: cluster.partitionTimeout
+  package var partitionTimeoutSeconds: UInt32 {
+    get {_partitionTimeoutSeconds ?? 0}
+    set {_partitionTimeoutSeconds = newValue}
+  }
+  /// Returns true if `partitionTimeoutSeconds` has been explicitly set.
+  package var hasPartitionTimeoutSeconds: Bool {self._partitionTimeoutSeconds != nil}
+  /// Clears the value of `partitionTimeoutSeconds`. Subsequent reads from it will return its default value.
+  package mutating func clearPartitionTimeoutSeconds() {self._partitionTimeoutSeconds = nil}
+
+  /// the site at the other end of the link whose limit is set
+  package var link: String = String()
+
+  /// Mbit/s each way; 0: no limit
+  package var limitMegabits: UInt32 = 0
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _partitionTimeoutSeconds: UInt32? = nil
+}
+
+package nonisolated struct WireSiteSetReply: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// as it was set last
+  package var partitionTimeoutSeconds: Double = 0
+
+  /// with that, so long the jobs of a lost node there wait before they start elsewhere
+  package var lossDelaySeconds: Double = 0
+
+  /// false: it comes into force by itself, when the nodes below know it or are lost
+  package var inForce: Bool = false
+
+  /// at most 10
+  package var waitsFor: [String] = []
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
 }
 
 /// Takes no new jobs and hands over those that it has.
@@ -2893,6 +2952,9 @@ package nonisolated struct WireJobExplainReply: Sendable {
   /// nodes that had the job and do not answer: what they measured of it is missing
   package var silentNodes: [String] = []
 
+  /// since when its site is cut off and what it does meanwhile; empty: it is not
+  package var cutOff: String = String()
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -3245,7 +3307,7 @@ package nonisolated struct WireJobMigration: Sendable {
 fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireMethod: SwiftProtobuf._ProtoNameProviding {
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0METHOD_UNSPECIFIED\0\u{1}METHOD_STATUS\0\u{1}METHOD_NODE_LIST\0\u{1}METHOD_NODE_SHOW\0\u{1}METHOD_NODE_CORDON\0\u{1}METHOD_NODE_DRAIN\0\u{1}METHOD_NODE_UNDRAIN\0\u{1}METHOD_NODE_REMOVE\0\u{1}METHOD_NODE_LEAVE\0\u{1}METHOD_NODE_LOGS\0\u{2}\u{7}METHOD_JOB_SUBMIT\0\u{1}METHOD_JOB_PLAN\0\u{1}METHOD_JOB_LIST\0\u{1}METHOD_JOB_SHOW\0\u{1}METHOD_JOB_WATCH\0\u{1}METHOD_JOB_EXPLAIN\0\u{1}METHOD_JOB_LOGS\0\u{1}METHOD_JOB_CHECKPOINT\0\u{1}METHOD_JOB_RESTORE\0\u{1}METHOD_JOB_RESIZE\0\u{1}METHOD_JOB_CANCEL\0\u{1}METHOD_JOB_MIGRATE\0\u{2}\u{5}METHOD_CLUSTER_MEMBERS\0\u{1}METHOD_CLUSTER_VOTERS\0\u{1}METHOD_CLUSTER_EVENTS\0\u{1}METHOD_KEYRING_LIST\0\u{1}METHOD_KEYRING_ROTATE\0\u{1}METHOD_CERTIFICATE_REVOKE\0\u{1}METHOD_REVOCATION_LIST\0\u{1}METHOD_AUTHORITY_ADD\0\u{1}METHOD_AUTHORITY_REMOVE\0\u{1}METHOD_AUTHORITY_LIST\0\u{2}\u{7}METHOD_CHECKPOINT_LIST\0\u{1}METHOD_CHECKPOINT_SHOW\0\u{1}METHOD_CHECKPOINT_VERIFY\0\u{1}METHOD_CHECKPOINT_EXPORT\0\u{1}METHOD_CHECKPOINT_IMPORT\0\u{1}METHOD_CHECKPOINT_REMOVE\0\u{2}\u{b}METHOD_ECHO\0\u{2}$METHOD_RAFT\0\u{1}METHOD_PROPOSE\0\u{1}METHOD_JOIN\0\u{2}\u{2}METHOD_GOSSIP_EXCHANGE\0\u{1}METHOD_PEER_PING\0\u{1}METHOD_FORWARD\0\u{1}METHOD_RENEW\0\u{1}METHOD_COPY_FETCH\0\u{1}METHOD_COPY_CHECK\0\u{1}METHOD_MIGRATION_FETCH\0\u{1}METHOD_MIGRATION_PAGES\0\u{1}METHOD_MIGRATION_FRAMES\0\u{1}METHOD_COPY_OFFER\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0METHOD_UNSPECIFIED\0\u{1}METHOD_STATUS\0\u{1}METHOD_NODE_LIST\0\u{1}METHOD_NODE_SHOW\0\u{1}METHOD_NODE_CORDON\0\u{1}METHOD_NODE_DRAIN\0\u{1}METHOD_NODE_UNDRAIN\0\u{1}METHOD_NODE_REMOVE\0\u{1}METHOD_NODE_LEAVE\0\u{1}METHOD_NODE_LOGS\0\u{2}\u{7}METHOD_JOB_SUBMIT\0\u{1}METHOD_JOB_PLAN\0\u{1}METHOD_JOB_LIST\0\u{1}METHOD_JOB_SHOW\0\u{1}METHOD_JOB_WATCH\0\u{1}METHOD_JOB_EXPLAIN\0\u{1}METHOD_JOB_LOGS\0\u{1}METHOD_JOB_CHECKPOINT\0\u{1}METHOD_JOB_RESTORE\0\u{1}METHOD_JOB_RESIZE\0\u{1}METHOD_JOB_CANCEL\0\u{1}METHOD_JOB_MIGRATE\0\u{2}\u{5}METHOD_CLUSTER_MEMBERS\0\u{1}METHOD_CLUSTER_VOTERS\0\u{1}METHOD_CLUSTER_EVENTS\0\u{1}METHOD_KEYRING_LIST\0\u{1}METHOD_KEYRING_ROTATE\0\u{1}METHOD_CERTIFICATE_REVOKE\0\u{1}METHOD_REVOCATION_LIST\0\u{1}METHOD_AUTHORITY_ADD\0\u{1}METHOD_AUTHORITY_REMOVE\0\u{1}METHOD_AUTHORITY_LIST\0\u{2}\u{7}METHOD_CHECKPOINT_LIST\0\u{1}METHOD_CHECKPOINT_SHOW\0\u{1}METHOD_CHECKPOINT_VERIFY\0\u{1}METHOD_CHECKPOINT_EXPORT\0\u{1}METHOD_CHECKPOINT_IMPORT\0\u{1}METHOD_CHECKPOINT_REMOVE\0\u{2}\u{b}METHOD_ECHO\0\u{2}\u{b}METHOD_SITE_SET\0\u{2}\u{19}METHOD_RAFT\0\u{1}METHOD_PROPOSE\0\u{1}METHOD_JOIN\0\u{2}\u{2}METHOD_GOSSIP_EXCHANGE\0\u{1}METHOD_PEER_PING\0\u{1}METHOD_FORWARD\0\u{1}METHOD_RENEW\0\u{1}METHOD_COPY_FETCH\0\u{1}METHOD_COPY_CHECK\0\u{1}METHOD_MIGRATION_FETCH\0\u{1}METHOD_MIGRATION_PAGES\0\u{1}METHOD_MIGRATION_FRAMES\0\u{1}METHOD_COPY_OFFER\0")
 }
 
 nonisolated extension WireFailure: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
@@ -4289,6 +4351,100 @@ nonisolated extension WireNodeCordonReply: SwiftProtobuf.Message, SwiftProtobuf.
 
   package static func ==(lhs: WireNodeCordonReply, rhs: WireNodeCordonReply) -> Bool {
     if lhs._node != rhs._node {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireSiteSetRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".SiteSetRequest"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}site\0\u{3}partition_timeout_seconds\0\u{1}link\0\u{3}limit_megabits\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.site) }()
+      case 2: try { try decoder.decodeSingularUInt32Field(value: &self._partitionTimeoutSeconds) }()
+      case 3: try { try decoder.decodeSingularStringField(value: &self.link) }()
+      case 4: try { try decoder.decodeSingularUInt32Field(value: &self.limitMegabits) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.site.isEmpty {
+      try visitor.visitSingularStringField(value: self.site, fieldNumber: 1)
+    }
+    try { if let v = self._partitionTimeoutSeconds {
+      try visitor.visitSingularUInt32Field(value: v, fieldNumber: 2)
+    } }()
+    if !self.link.isEmpty {
+      try visitor.visitSingularStringField(value: self.link, fieldNumber: 3)
+    }
+    if self.limitMegabits != 0 {
+      try visitor.visitSingularUInt32Field(value: self.limitMegabits, fieldNumber: 4)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireSiteSetRequest, rhs: WireSiteSetRequest) -> Bool {
+    if lhs.site != rhs.site {return false}
+    if lhs._partitionTimeoutSeconds != rhs._partitionTimeoutSeconds {return false}
+    if lhs.link != rhs.link {return false}
+    if lhs.limitMegabits != rhs.limitMegabits {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireSiteSetReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".SiteSetReply"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}partition_timeout_seconds\0\u{3}loss_delay_seconds\0\u{3}in_force\0\u{3}waits_for\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularDoubleField(value: &self.partitionTimeoutSeconds) }()
+      case 2: try { try decoder.decodeSingularDoubleField(value: &self.lossDelaySeconds) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.inForce) }()
+      case 4: try { try decoder.decodeRepeatedStringField(value: &self.waitsFor) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.partitionTimeoutSeconds.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.partitionTimeoutSeconds, fieldNumber: 1)
+    }
+    if self.lossDelaySeconds.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.lossDelaySeconds, fieldNumber: 2)
+    }
+    if self.inForce != false {
+      try visitor.visitSingularBoolField(value: self.inForce, fieldNumber: 3)
+    }
+    if !self.waitsFor.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.waitsFor, fieldNumber: 4)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireSiteSetReply, rhs: WireSiteSetReply) -> Bool {
+    if lhs.partitionTimeoutSeconds != rhs.partitionTimeoutSeconds {return false}
+    if lhs.lossDelaySeconds != rhs.lossDelaySeconds {return false}
+    if lhs.inForce != rhs.inForce {return false}
+    if lhs.waitsFor != rhs.waitsFor {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -7731,7 +7887,7 @@ nonisolated extension WireJobExplainRequest: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension WireJobExplainReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobExplainReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{1}decisions\0\u{1}samples\0\u{3}age_seconds\0\u{3}checkpoint_rule\0\u{3}silent_nodes\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{1}decisions\0\u{1}samples\0\u{3}age_seconds\0\u{3}checkpoint_rule\0\u{3}silent_nodes\0\u{3}cut_off\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -7745,6 +7901,7 @@ nonisolated extension WireJobExplainReply: SwiftProtobuf.Message, SwiftProtobuf.
       case 4: try { try decoder.decodeSingularDoubleField(value: &self.ageSeconds) }()
       case 5: try { try decoder.decodeSingularStringField(value: &self.checkpointRule) }()
       case 6: try { try decoder.decodeRepeatedStringField(value: &self.silentNodes) }()
+      case 7: try { try decoder.decodeSingularStringField(value: &self.cutOff) }()
       default: break
       }
     }
@@ -7773,6 +7930,9 @@ nonisolated extension WireJobExplainReply: SwiftProtobuf.Message, SwiftProtobuf.
     if !self.silentNodes.isEmpty {
       try visitor.visitRepeatedStringField(value: self.silentNodes, fieldNumber: 6)
     }
+    if !self.cutOff.isEmpty {
+      try visitor.visitSingularStringField(value: self.cutOff, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -7783,6 +7943,7 @@ nonisolated extension WireJobExplainReply: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.ageSeconds != rhs.ageSeconds {return false}
     if lhs.checkpointRule != rhs.checkpointRule {return false}
     if lhs.silentNodes != rhs.silentNodes {return false}
+    if lhs.cutOff != rhs.cutOff {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -76,6 +76,9 @@ package nonisolated struct WireProposeRequest: Sendable {
   /// the caller's history; absent: 0
   package var lineage: UInt64 = 0
 
+  /// without commands: the revision of the sites' times that the caller keeps to
+  package var siteRevision: UInt64 = 0
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -823,7 +826,7 @@ nonisolated extension WireRaftReceipt: SwiftProtobuf.Message, SwiftProtobuf._Mes
 
 nonisolated extension WireProposeRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ProposeRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}commands\0\u{1}lineage\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}commands\0\u{1}lineage\0\u{3}site_revision\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -833,6 +836,7 @@ nonisolated extension WireProposeRequest: SwiftProtobuf.Message, SwiftProtobuf._
       switch fieldNumber {
       case 1: try { try decoder.decodeRepeatedBytesField(value: &self.commands) }()
       case 2: try { try decoder.decodeSingularFixed64Field(value: &self.lineage) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.siteRevision) }()
       default: break
       }
     }
@@ -845,12 +849,16 @@ nonisolated extension WireProposeRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if self.lineage != 0 {
       try visitor.visitSingularFixed64Field(value: self.lineage, fieldNumber: 2)
     }
+    if self.siteRevision != 0 {
+      try visitor.visitSingularUInt64Field(value: self.siteRevision, fieldNumber: 3)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireProposeRequest, rhs: WireProposeRequest) -> Bool {
     if lhs.commands != rhs.commands {return false}
     if lhs.lineage != rhs.lineage {return false}
+    if lhs.siteRevision != rhs.siteRevision {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -38,6 +38,13 @@ package struct FencingConfiguration: Sendable, Equatable {
         return .nanoseconds(timeout + whole + part) + stopTime * 2
     }
 
+    /// The same for a site whose jobs go on for so long; no site has less than the cluster.
+    package func raised(to timeout: Duration) -> FencingConfiguration {
+        var raised = self
+        raised.partitionTimeout = max(partitionTimeout, timeout)
+        return raised
+    }
+
     /// What is wrong with the values, in words; empty when they can work together.
     package var problems: [String] {
         var found: [String] = []
@@ -54,7 +61,7 @@ package struct FencingConfiguration: Sendable, Equatable {
 ///
 /// The node asks the leader at short intervals (the report of each second will do) and remembers when it sent the
 /// request. A leader answers with the last index of its log, and only after it has made sure that it leads, as for a
-/// linearizable read, and after ``NodeLiveness/heard(from:at:)``. From then on, and until ``deadline``, nobody declares
+/// linearizable read, and after ``NodeLiveness/heard(from:keeping:at:)``. From then on, and until ``deadline``, nobody declares
 /// the node lost.
 ///
 /// The index is there because the node may have been declared lost before: it counts an answer only when it has applied
@@ -71,6 +78,7 @@ package struct NodeAuthority: Sendable, Equatable {
 
     private struct Grant: Sendable, Equatable {
         var index: UInt64
+        var sent: Instant
         var deadline: Instant
     }
 
@@ -78,6 +86,11 @@ package struct NodeAuthority: Sendable, Equatable {
     private static let pendingLimit = 64
 
     private let partitionTimeout: Duration
+    /// That of the node's site, and since when it is no shorter than now.
+    private var siteTimeout: Duration
+    private var raisedAt: Instant?
+    /// When the newest request that counts was sent.
+    private var newestSent: Instant?
     private var appliedIndex: UInt64 = 0
     /// By rising index.
     private var pending: [Grant] = []
@@ -85,7 +98,27 @@ package struct NodeAuthority: Sendable, Equatable {
     package private(set) var deadline: Instant?
 
     /// A node without authority.
-    package init(configuration: FencingConfiguration) { partitionTimeout = configuration.partitionTimeout }
+    package init(configuration: FencingConfiguration) {
+        (partitionTimeout, siteTimeout) = (configuration.partitionTimeout, configuration.partitionTimeout)
+    }
+
+    /// Keeps to the time of the node's site, read from a state no older than what ``applied(through:)`` is told next.
+    ///
+    /// A shorter one cuts what was granted. A longer one holds for requests from now on, since only their leader is
+    /// sure to know it.
+    package mutating func keep(to timeout: Duration, at now: Instant) {
+        let timeout = max(timeout, partitionTimeout)
+        defer { siteTimeout = timeout }
+        if timeout > siteTimeout { raisedAt = now }
+        guard timeout < siteTimeout else { return }
+        if let end = deadline, let newestSent { deadline = min(end, newestSent + timeout) }
+        for place in pending.indices {
+            pending[place].deadline = min(pending[place].deadline, pending[place].sent + timeout)
+        }
+    }
+
+    /// Whether what supervisors were promised is within the site's time; until it is, that time is not confirmed.
+    package func allows(_ promise: Instant, at now: Instant) -> Bool { promise <= now + siteTimeout }
 
     /// Whether containers may run, be started or be restored now.
     ///
@@ -99,8 +132,9 @@ package struct NodeAuthority: Sendable, Equatable {
     ///   - index: the last index of the leader's log, as the answer says.
     ///   - sent: when this node sent the request, read before it was sent.
     package mutating func granted(index: UInt64, toRequestSentAt sent: Instant) {
-        let grant = Grant(index: index, deadline: sent + partitionTimeout)
-        if index <= appliedIndex { return take(grant.deadline) }
+        let timeout = sent >= raisedAt ?? sent ? siteTimeout : partitionTimeout
+        let grant = Grant(index: index, sent: sent, deadline: sent + timeout)
+        if index <= appliedIndex { return take(grant) }
         pending.removeAll { $0.deadline <= sent }
         guard pending.count < Self.pendingLimit else { return }
         let place = pending.firstIndex { $0.index > index } ?? pending.endIndex
@@ -111,7 +145,7 @@ package struct NodeAuthority: Sendable, Equatable {
     package mutating func applied(through index: UInt64) {
         appliedIndex = max(appliedIndex, index)
         while let first = pending.first, first.index <= appliedIndex {
-            take(first.deadline)
+            take(first)
             pending.removeFirst()
         }
     }
@@ -124,5 +158,8 @@ package struct NodeAuthority: Sendable, Equatable {
         pending = []
     }
 
-    private mutating func take(_ end: Instant) { deadline = max(deadline ?? end, end) }
+    private mutating func take(_ grant: Grant) {
+        deadline = max(deadline ?? grant.deadline, grant.deadline)
+        newestSent = max(newestSent ?? grant.sent, grant.sent)
+    }
 }

@@ -10,9 +10,11 @@ package struct NodeLiveness: Sendable, Equatable {
 
     /// The reign that this value belongs to.
     package let term: Term
-    private let lossDelay: Duration
+    /// That of the whole cluster; a site may have a longer time.
+    package let configuration: FencingConfiguration
     private let leadingSince: Instant
     private var contacts: [NodeID: Instant] = [:]
+    private var revisions: [NodeID: UInt64] = [:]
 
     /// Knows of no contact yet: each node counts as heard from when the reign began.
     ///
@@ -22,7 +24,7 @@ package struct NodeLiveness: Sendable, Equatable {
     ///   - leadingSince: read after this member had been elected.
     package init(configuration: FencingConfiguration, term: Term, leadingSince: Instant) {
         self.term = term
-        lossDelay = configuration.lossDelay
+        self.configuration = configuration
         self.leadingSince = leadingSince
     }
 
@@ -30,10 +32,18 @@ package struct NodeLiveness: Sendable, Equatable {
     ///
     /// - Parameters:
     ///   - node: who asked.
+    ///   - revision: of the sites' times, which the node says that it keeps to.
     ///   - now: read after the request had come.
-    package mutating func heard(from node: NodeID, at now: Instant) {
+    package mutating func heard(from node: NodeID, keeping revision: UInt64 = 0, at now: Instant) {
+        if revision > self.revision(of: node) { revisions[node] = revision }
         contacts[node] = max(contacts[node] ?? leadingSince, now)
     }
+
+    /// Whether a node has asked in this reign.
+    package func hasHeard(_ node: NodeID) -> Bool { contacts[node] != nil }
+
+    /// The newest revision of the sites' times that a node has confirmed in this reign.
+    package func revision(of node: NodeID) -> UInt64 { revisions[node] ?? 0 }
 
     /// Since when a node has not been heard from.
     package func lastContact(with node: NodeID) -> Instant { contacts[node] ?? leadingSince }
@@ -42,11 +52,15 @@ package struct NodeLiveness: Sendable, Equatable {
     ///
     /// By then its authority is over and its containers are gone, whatever it is doing and whatever happened to any
     /// message.
-    package func lossDeadline(of node: NodeID) -> Instant { lastContact(with: node) + lossDelay }
+    package func lossDeadline(of node: NodeID, siteTimeout: Duration) -> Instant {
+        lastContact(with: node) + configuration.raised(to: siteTimeout).lossDelay
+    }
 
     /// Whether the node may be declared lost now; the proposal must be made in this reign.
-    package func mayBeDeclaredLost(_ node: NodeID, at now: Instant) -> Bool { now >= lossDeadline(of: node) }
+    package func mayBeDeclaredLost(_ node: NodeID, siteTimeout: Duration, at now: Instant) -> Bool {
+        now >= lossDeadline(of: node, siteTimeout: siteTimeout)
+    }
 
     /// Forgets a node that has left, so that the table does not grow.
-    package mutating func forget(_ node: NodeID) { contacts[node] = nil }
+    package mutating func forget(_ node: NodeID) { (contacts[node], revisions[node]) = (nil, nil) }
 }

@@ -50,12 +50,16 @@ extension PeerLink {
         )
     }
 
-    /// Asks the leader to renew this node's right to run containers.
+    /// Asks the leader to renew this node's right to run containers, and confirms a revision of the sites' times.
     ///
     /// - Returns: the end of the leader's log, which must be applied before the right counts; nil when it is not given.
-    package func renewRightToRun(from leader: NodeID, timeout: Duration) async throws -> LogIndex? {
+    package func renewRightToRun(
+        from leader: NodeID,
+        keeping revision: UInt64 = 0,
+        timeout: Duration
+    ) async throws -> LogIndex? {
         // Every release understands a proposal without commands so.
-        let reply = try await call(.propose, WireProposeRequest(), on: leader, timeout: timeout)
+        let reply = try await call(.propose, .with { $0.siteRevision = revision }, on: leader, timeout: timeout)
         return reply.notLeader ? nil : reply.index
     }
 

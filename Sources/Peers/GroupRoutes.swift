@@ -24,7 +24,7 @@ package protocol PeerDelegate: Sendable {
 
     /// Renews a node's right to run containers, once this agent has made sure that it leads; gives the end of its log,
     /// or nil.
-    func renewRightToRun(of node: NodeID) async -> LogIndex?
+    func renewRightToRun(of node: NodeID, keeping revision: UInt64) async -> LogIndex?
 
     /// Makes an agent a member; only called while this agent leads, as far as it knows.
     ///
@@ -68,7 +68,10 @@ package struct GroupRoutes: Sendable {
 
     private func propose(_ request: WireProposeRequest, _ call: RPCCall) async throws -> WireProposeReply {
         guard !request.commands.isEmpty else {
-            let index = await delegate.renewRightToRun(of: try call.request.callingNode())
+            let index = await delegate.renewRightToRun(
+                of: try call.request.callingNode(),
+                keeping: request.siteRevision
+            )
             return .with { ($0.notLeader, $0.index) = (index == nil, index ?? 0) }
         }
         let answer = try await delegate.propose(request.commands.map { [UInt8]($0) }, of: call.peer)

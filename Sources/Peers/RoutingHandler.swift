@@ -34,6 +34,8 @@ package protocol CallRouting: Sendable {
     /// Throws an `RPCFailure` that names whom to upgrade, unless all nodes know this version of the state.
     func require(version: Int) async throws
 
+    /// Whether a node is at another site, which the leader has found cut off.
+    func isCutOff(_ node: NodeID) async -> Bool
     /// Which node holds the job with this name or identity.
     func holder(ofJob reference: String) async -> JobHolder
 
@@ -153,6 +155,8 @@ package struct RoutingHandler: RPCHandler {
     }
 
     private func askHolder(_ call: DeclaredCall, _ holder: NodeID, elseHere: Bool) async throws {
+        // A line that drops everything would keep the caller waiting just when the reason is wanted.
+        if elseHere, call.method.scope != .output, await routing.isCutOff(holder) { return try await answer(call) }
         do {
             try await link.forward(call.forwarded(to: .holder), to: holder, answering: call.rpc.sink)
         } catch let failure as RPCFailure where elseHere && call.mayBeAnsweredElsewhere(after: failure) {

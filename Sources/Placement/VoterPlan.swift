@@ -92,12 +92,18 @@ package struct VoterPlan: Sendable, Equatable {
         (self.settle, self.replaceAfter) = (settle, replaceAfter)
     }
 
-    /// How many of so many members that can be counted on should vote: 1, 3 or 5.
+    /// How many of the members that can be counted on should vote, given the site of each: 1, 3 or 5.
     ///
     /// Never an even number: of two voters both must answer, so the second adds a machine that can stop the cluster and
     /// none that can be spared; four can spare one, as three can. Five can spare two; more only make every write wait
     /// for more disks.
-    package static func wantedCount(ofStable count: Int) -> Int { count >= 5 ? 5 : count >= 3 ? 3 : 1 }
+    ///
+    /// Among three sites or more none gets a majority, even if that leaves three voters where there could be five.
+    package static func wantedCount(at sites: [SiteID]) -> Int {
+        guard sites.count >= 5 else { return sites.count >= 3 ? 3 : 1 }
+        let places = Dictionary(sites.lazy.map { ($0, 1) }) { _, _ in 2 }
+        return places.count >= 3 && places.values.reduce(0, +) < 5 ? 3 : 5
+    }
 
     /// The least count of voters that can decide.
     package static func quorum(of voters: Int) -> Int { voters / 2 + 1 }
@@ -146,7 +152,7 @@ package struct VoterPlan: Sendable, Equatable {
         var open = members.filter { isStable($0, leader) && ($0.mayVote || $0.member == leader) }
         var chosen: Set<UInt64> = []
         var sites: [SiteID: Int] = [:]
-        let count = Self.wantedCount(ofStable: open.count)
+        let count = Self.wantedCount(at: open.map(\.site))
         while chosen.count < count {
             let best = open.indices.min { left, right in
                 key(open[left], sites, leader) < key(open[right], sites, leader)
@@ -228,10 +234,10 @@ package struct VoterPlan: Sendable, Equatable {
         let voters = members.filter(\.isVoter)
         // Who answers may be counted on soon. A leader that has just begun counts on no learner yet, which is no reason
         // to leave all to one disk until it does.
-        let hopeful = members.count {
+        let hopeful = members.filter {
             (isStable($0, leader) || isLive($0, leader)) && ($0.mayVote || $0.member == leader)
         }
-        guard voters.count > Self.wantedCount(ofStable: hopeful) else { return nil }
+        guard voters.count > Self.wantedCount(at: hopeful.map(\.site)) else { return nil }
         let surplus = voters.filter { !target.contains($0.member) && $0.member != leader }
         guard let chosen = surplus.first(where: { !isLive($0, leader) }) ?? surplus.last else { return nil }
         // No more than there must be, and none that answers while another does not.

@@ -96,6 +96,9 @@ package struct ClusterRecovery: Sendable {
         state.nodes.filter { $0.node != node && $0.state != .left }.map { ($0.node, $0.address) }
     }
 
+    /// The longest that the jobs of any site may go on without a leader, as far as the log knows.
+    package var siteTimeout: Duration { state.sites.longestPartitionTimeout }
+
     /// Live jobs whose container the log knows to be on another node, oldest first.
     var jobsElsewhere: [JobRecord] {
         state.liveJobs.filter { $0.state.mayHaveContainer && $0.node != node }

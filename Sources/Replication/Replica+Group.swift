@@ -58,7 +58,7 @@ extension Replica {
         guard node.isLeader, node.membership.voters.count > 1 else { return }
         do throws(TransferError) { try node.transferLeadership(now: clock()) } catch { return }
         pump()
-        let deadline = clock() + raft.electionTimeout * 2
+        let deadline = clock() + node.configuration.electionTimeout * 2
         // A task of its own: in one that is cancelled a sleep is none, and the messages that hand it over would not be
         // taken in.
         let handing = Task(name: "replica.handover") {

@@ -24,7 +24,8 @@ package actor Replica {
     var node: RaftNode
     let store: any StateStoring
     let link: any RaftLink
-    let raft: RaftConfiguration
+    /// Before it is fitted to the lines between sites.
+    package nonisolated let raft: RaftConfiguration
     let metrics: AgentMetrics
     let logger: Logger
     /// By which ``status`` and everybody who keeps or measures a promise between members count.
@@ -123,6 +124,7 @@ package actor Replica {
     /// Takes all that the member wants done and begins with it.
     func pump() {
         guard standstill == nil, !isClosed else { return }
+        node.stretch(waiting: state.sites.electionTimeout.longer, leading: state.sites.electionTimeout.shorter)
         while let ready = node.ready() {
             if !ready.prompt.isEmpty { link.send(ready.prompt) }
             work.append(ready)

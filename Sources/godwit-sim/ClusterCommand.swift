@@ -26,7 +26,10 @@ struct ClusterCommand: ParsableCommand {
     var seeds = "0..99"
     @Option(help: "The kind of faults.")
     var profile = ClusterProfile.Name.mixed
-    @Option(help: "Agents, 1 to 9; without it, 3 to 9 by the seed.")
+    @Option(
+        help:
+            "Agents, 1 to 300; without it, 3 to 9 by the seed. Profile sites: up to 9 at three sites, more at up to 100."
+    )
     var agents: Int?
     @Flag(help: "Print failed seeds only, and a summary at the end.")
     var quiet = false
@@ -37,7 +40,9 @@ struct ClusterCommand: ParsableCommand {
 
     func validate() throws {
         guard Self.range(seeds) != nil else { throw ValidationError("--seeds is a number or a range such as 0..999.") }
-        guard agents.map({ (1...9).contains($0) }) ?? true else { throw ValidationError("--agents must be 1 to 9.") }
+        guard agents.map({ (1...300).contains($0) }) ?? true else {
+            throw ValidationError("--agents must be 1 to 300.")
+        }
     }
 
     /// The seeds that a text names.

@@ -12,6 +12,8 @@ struct LeaderCommand: ParsableCommand {
             promises that `cluster` checks are checked here as well.
 
             kill               the leader's process ends: seconds until a client's write is committed again
+            siteLoss           the same when its site is lost, one of three with lines of 20 ms each way; the plan chooses the voters
+            farSiteLoss        the same with lines of 150 ms each way
             diskStall          the leader's disk finishes nothing for 5 s: seconds until somebody else leads
             handOver           the leader hands over: seconds until the next has committed its first entry
             rebuild            seconds from a new leader's election until it has answered every node

@@ -227,7 +227,7 @@ final class ClusterAgent: Sendable {
     ) -> AssemblySettings {
         let facts = OwnNode(
             cluster: ClusterID(rawValue: "flock"),
-            site: SiteID(rawValue: "coast"),
+            site: PeersInMemoryNetwork.site(of: node),
             node: node,
             role: .worker,
             kernel: "6.1.0",

@@ -268,7 +268,9 @@ final class RecordingDelegate: PeerDelegate {
 
     func receive(_ messages: [[UInt8]], from member: RaftMemberID) { continuation.yield((messages, member)) }
 
-    func renewRightToRun(of node: NodeID) async -> LogIndex? { node.rawValue == "a" ? 42 : nil }
+    func renewRightToRun(of node: NodeID, keeping revision: UInt64) async -> LogIndex? {
+        node.rawValue == "a" ? 42 : nil
+    }
 
     func propose(_ commands: [[UInt8]], of identity: PeerIdentity) async -> ProposeAnswer {
         if commands == [[0]] {
@@ -393,6 +395,7 @@ final class FixedRouting: CallRouting {
             return state.leader
         }
     }
+    func isCutOff(_ node: NodeID) -> Bool { false }
     func holder(ofJob reference: String) async -> JobHolder { state.withLock { $0.holders[reference] ?? .unknown } }
 }
 

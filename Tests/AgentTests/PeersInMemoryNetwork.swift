@@ -62,8 +62,13 @@ final class PeersInMemoryNetwork: Sendable {
         }
     }
 
+    /// That of a node with a name such as `a-at-west`; all others are at the coast.
+    static func site(of node: NodeID) -> SiteID {
+        SiteID(rawValue: String(node.rawValue.split(separator: "-at-").dropFirst().first ?? "coast"))
+    }
+
     static func identity(_ node: NodeID) -> PeerIdentity {
-        .node(cluster: cluster, site: SiteID(rawValue: "coast"), node: node, role: .worker)
+        .node(cluster: cluster, site: site(of: node), node: node, role: .worker)
     }
 
     private func handler(of node: NodeID, for caller: NodeID) -> (any RPCHandler)? {

@@ -47,6 +47,15 @@ struct ClusterSimulationTests {
         #expect(lost > 10)
     }
 
+    @Test(arguments: [(nil, 0..<12), (100, 0..<1)] as [(Int?, Range<UInt64>)])
+    func `No job runs twice while sites are cut off and their times change`(agents: Int?, seeds: Range<UInt64>) {
+        var options = ClusterSimulation.Options()
+        (options.profile, options.agents) = (.sites, agents)
+        let reports = seeds.map { ClusterSimulation(seed: $0, options: options, origin: Self.origin).run() }
+        for report in reports { #expect(report.violations == [], "seed \(report.seed)") }
+        #expect(reports.map(\.statistics).contains { $0.cutOff > 0 && $0.settled > 0 && $0.lost > 0 && $0.fenced > 0 })
+    }
+
     /// A commit index on disk that was ahead of a torn write.
     @Test(arguments: [(600_270, ClusterProfile.Name.storm, 5)] as [(UInt64, ClusterProfile.Name, Int)])
     func `Seeds that failed once`(seed: UInt64, profile: ClusterProfile.Name, agents: Int) {

@@ -19,6 +19,14 @@ struct LeaderStudyTests {
         #expect(values.allSatisfy { (0.1...0.8).contains($0) }, "\(values)")
     }
 
+    @Test func `Without the site of its leader a cluster commits again within 1 s, and over long lines at all`() {
+        let (near, far) = (study(.siteLoss, agents: 6).values, study(.farSiteLoss, agents: 6).values)
+        #expect(
+            near.allSatisfy { (0.2...1).contains($0) } && far.allSatisfy { (1...10).contains($0) },
+            "\(near) \(far)"
+        )
+    }
+
     @Test func `A leader whose disk stalls is replaced within 2 s, and does no harm when it goes on`() {
         let values = study(.diskStall).values
         #expect(values.allSatisfy { (0.5...2).contains($0) }, "\(values)")

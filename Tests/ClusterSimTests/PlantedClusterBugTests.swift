@@ -153,6 +153,9 @@ struct PlantedClusterBugTests {
             firstSeed: 319,
             finding: "voters"
         ),
+        Planted(description: "site's time ignored", bugs: .ignoresTimeOfSite, profile: .sites, finding: "two at once"),
+        Planted(description: "lowered at once", bugs: .lowersAtOnce, profile: .sites, finding: "two at once"),
+        Planted(description: "long promise kept", bugs: .keepsLongPromise, profile: .sites, finding: "two at once"),
         Planted(description: "votes twice in a term", raft: .votesTwice, profile: .elections, firstSeed: 114),
         Planted(description: "keeps conflicting entries", raft: .keepsConflicts, profile: .partitions),
         Planted(description: "commits what it has not compared", raft: .commitsUnmatched, profile: .partitions),

@@ -69,15 +69,15 @@ struct NodeLivenessTests {
     @Test func anUnheardNodeCountsAsHeardWhenTheReignBegan() {
         let liveness = NodeLiveness(configuration: configuration, term: Term(rawValue: 3), leadingSince: at(100))
         #expect(liveness.lastContact(with: node) == at(100))
-        #expect(!liveness.mayBeDeclaredLost(node, at: at(140)))
-        #expect(liveness.mayBeDeclaredLost(node, at: at(140.1)))
+        #expect(!liveness.mayBeDeclaredLost(node, siteTimeout: .zero, at: at(140)))
+        #expect(liveness.mayBeDeclaredLost(node, siteTimeout: .zero, at: at(140.1)))
     }
 
     @Test func eachRequestPutsTheLossOff() {
         var liveness = NodeLiveness(configuration: configuration, term: Term(rawValue: 3), leadingSince: at(0))
         liveness.heard(from: node, at: at(50))
         liveness.heard(from: node, at: at(20))
-        #expect(liveness.lossDeadline(of: node) == at(50) + configuration.lossDelay)
+        #expect(liveness.lossDeadline(of: node, siteTimeout: .zero) == at(50) + configuration.lossDelay)
         liveness.forget(node)
         #expect(liveness.lastContact(with: node) == at(0))
     }
@@ -121,7 +121,7 @@ struct NodeLivenessTests {
             for request in requests where request.answered > time - 0.05 && request.answered <= time {
                 authority.granted(index: 0, toRequestSentAt: request.sent)
             }
-            if liveness.mayBeDeclaredLost(node, at: clock(1, time)) { declared = true }
+            if liveness.mayBeDeclaredLost(node, siteTimeout: .zero, at: clock(1, time)) { declared = true }
             // What was asked before the verdict counts no more when it is reached.
             if declared { return #expect(!authority.mayRun(at: clock(0, time)), "seed \(seed) at \(time) s") }
         }

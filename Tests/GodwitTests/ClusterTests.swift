@@ -218,6 +218,23 @@ struct ClusterTests {
 
     // MARK: Nodes
 
+    @Test func theTimeOfASiteIsToldWithItsPrice() async throws {
+        let reply = WireSiteSetReply.with {
+            ($0.partitionTimeoutSeconds, $0.lossDelaySeconds, $0.waitsFor) = (300, 310, ["stint"])
+        }
+        let agent = ScriptedAgent().answer(reply)
+        let set = await execute("site", "set", "b", "--partition-timeout=5m", "--link=a", "--limit=100", agent: agent)
+        for words in ["100 Mbit/s", "wait 5 min 10 s", "it waits for stint"] { #expect(set.output.contains(words)) }
+        for wrong in ["--limit=0", "--limit=fast", "--partition-timeout=5m"] {
+            _ = await execute("site", "set", "b", "--link=a", wrong, agent: agent)
+        }
+        #expect(
+            agent.requests(WireSiteSetRequest.self).map { [$0.partitionTimeoutSeconds, $0.limitMegabits] } == [
+                [300, 100]
+            ]
+        )
+    }
+
     @Test func nodesAreTakenOutOfServiceAndBack() async throws {
         let agent = ScriptedAgent()
             .answer(WireNodeCordonReply.with { $0.node.runningJobs = 1 })

@@ -76,6 +76,23 @@ struct RescuePlanTests {
         )
     }
 
+    @Test("a job crosses the fastest link, and none that is too slow for its deadline")
+    func links() {
+        var bench = Bench.with(nodes: 1)
+        for number in 2...3 { bench.node(number) { $0.site = SiteID(rawValue: "s\(number)") } }
+        for number in 1...2 { bench.dueJob(number, on: 1, work: 1000, within: 400) }
+        bench.limit("s2", 10)
+        bench.limit("s3", 100)
+        #expect(bench.rescue().map(\.way) == [.move(to: Bench.node(3))])
+        #expect(bench.rescue().first?.reason.contains("9.4 s, at the 100 Mbit/s between the sites,") == true)
+        bench.limit("s3", 10)
+        #expect(bench.rescue().isEmpty)
+        bench.limit("s2", 0)
+        #expect(bench.rescue().map(\.way) == [.move(to: Bench.node(2))])
+        bench.node(4)
+        #expect(bench.rescue().map(\.way) == [.move(to: Bench.node(4))])
+    }
+
     @Test("trouble that passes is forgotten")
     func passing() {
         var bench = Bench.with(nodes: 2)

@@ -191,6 +191,15 @@ struct VoterPlanTests {
         #expect(Set(members.voters.map(\.member)) == [1, 4, 5, 6, 7])
     }
 
+    @Test func noneOfThreeSitesKeepsAMajority() {
+        var members = (1...5).map { member($0, isVoter: true) } + [member(6, site: "south"), member(7, site: "west")]
+        _ = members.settle()
+        #expect(members.voters.map(\.member) == [1, 6, 7])
+        members.append(member(8, site: "west"))
+        _ = members.settle()
+        #expect(members.voters.map(\.member) == [1, 2, 6, 7, 8])
+    }
+
     @Test func aBetterPlacedMemberTakesThePlaceOfAnother() {
         var members = [member(1, isVoter: true), member(2, isVoter: true), member(3, isVoter: true)]
         members.append(member(4, site: "south"))
@@ -313,8 +322,8 @@ struct VoterPlanTests {
         var members = history.members
         let taken = members.settle(leader: history.leader)
         #expect(taken.count <= 2 * history.members.count, "seed \(seed): does not come to rest: \(taken)")
-        let stable = members.count { $0.isLiveNow }
-        #expect(members.voters.count == VoterPlan.wantedCount(ofStable: stable), "seed \(seed): \(taken)")
+        let stable = members.filter(\.isLiveNow).map(\.site)
+        #expect(members.voters.count == VoterPlan.wantedCount(at: stable), "seed \(seed): \(taken)")
         #expect(members.allSatisfy { $0.standing != .left })
         // Sites are as even as they can be, one more or less for the leader's own.
         let sites = Dictionary(grouping: members.voters, by: \.site).mapValues(\.count)

@@ -46,6 +46,7 @@ struct Assembly: Sendable {
             .jobs(controller: controller),
             .migrations(desk: desk),
             .copies(keeper: keeper, sender: parts.sender()),
+            .siteSettings(cluster),
             .cluster(cluster, departure: departure, voters: settings.voters, refusals: base.refusals),
             .gossip(gossip),
             parts.upkeep(),

@@ -57,6 +57,14 @@ package struct ClusterBugs: OptionSet, Sendable {
     /// What a leader concluded is handed on to the next one when it did not come into the log.
     package static let handsDecisionsOn = ClusterBugs(rawValue: 1 << 33)
 
+    // Sites.
+    /// A leader waits for the cluster's time, not for the site's.
+    package static let ignoresTimeOfSite = ClusterBugs(rawValue: 1 << 34)
+    /// A leader relies on a lowered time before the site's nodes have confirmed it.
+    package static let lowersAtOnce = ClusterBugs(rawValue: 1 << 35)
+    /// A node confirms a lowered time and leaves its supervisors what they were promised.
+    package static let keepsLongPromise = ClusterBugs(rawValue: 1 << 36)
+
     // Who takes part.
     /// A node that was revoked is still listened to.
     package static let listensToRevoked = ClusterBugs(rawValue: 1 << 40)

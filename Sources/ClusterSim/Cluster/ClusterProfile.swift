@@ -26,10 +26,12 @@ package struct ClusterProfile: Sendable {
         case storm
         /// Clocks that run wrong beyond what fencing and leases bear; everything else must hold.
         case clocks
+        /// Sites that are cut off from each other while their times are raised and lowered; `mixed` leaves it out.
+        case sites
     }
 
     package let name: Name
-    /// Agents of the cluster, 1...9.
+    /// Agents of the cluster.
     package let agentCount: Int
     /// How many of them vote at the beginning; the others are learners.
     package let voterCount: Int
@@ -51,6 +53,10 @@ package struct ClusterProfile: Sendable {
     /// Clocks run that much too fast or too slow at most, in parts per million.
     let driftPPM: Int
     let faults: [Fault]
+    /// The agents are dealt out to so many sites.
+    var siteCount = 1
+    /// What a message takes more between two sites.
+    var lineDelay: Int64 = 0
 
     /// What can be inflicted.
     enum Fault: String, CaseIterable {
@@ -69,6 +75,12 @@ package struct ClusterProfile: Sendable {
         /// A busy node is cut off until it is declared lost; then the leader that does so is, and the node is there
         /// again.
         case deposeAtLoss
+        /// The sites fall into two or three groups; a site that runs something, or the leader's, is cut off alone.
+        case cutSites, cutBusySite, cutLeadersSite
+        /// The sites that run something get a long time.
+        case raiseTimes
+        /// A site's time is lowered, and it is cut off a moment before or after it has confirmed that.
+        case lowerAndCut
     }
 
     /// Whether clocks stay within what leases and fencing bear.
@@ -85,7 +97,7 @@ package struct ClusterProfile: Sendable {
     init(using generator: inout SeededGenerator, name wanted: Name, agents: Int?) {
         func draw(_ range: ClosedRange<Int>) -> Int { Int.random(in: range, using: &generator) }
         let millisecond: Int64 = 1_000_000
-        let drawable = Name.allCases.filter { $0 != .mixed }
+        let drawable = Name.allCases.filter { $0 != .mixed && $0 != .sites }
         let drawn = drawable[draw(0...(drawable.count - 1))]
         name = wanted == .mixed ? drawn : wanted
         let count = agents ?? [3, 3, 3, 4, 5, 5, 7, 9][draw(0...7)]
@@ -103,8 +115,16 @@ package struct ClusterProfile: Sendable {
         faultInterval = Int64(draw(name == .storm ? 100...600 : 400...2500)) * millisecond
         compactionThreshold = UInt64(draw(10...120))
         driftPPM = name == .clocks ? 200_000 : draw(0...ClusterSimulation.clockDriftPPM)
+        if name == .sites {
+            (siteCount, lineDelay) = (min(count, count <= 9 ? 3 : 100), Int64(draw(5...70)) * millisecond)
+        }
         faults =
             switch name {
+            case .sites:
+                [
+                    .raiseTimes, .raiseTimes, .raiseTimes, .lowerAndCut, .lowerAndCut, .lowerAndCut, .cutSites,
+                    .cutSites, .cutBusySite, .cutLeadersSite, .killAgent, .pauseBusyNode, .transfer,
+                ]
             case .mixed, .calm: []
             case .lossy: [.mend, .starveAgent]
             case .partitions:

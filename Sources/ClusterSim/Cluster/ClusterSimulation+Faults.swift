@@ -93,6 +93,23 @@ extension ClusterSimulation {
                 share: period * Int64(draw(3..<40)) / 100
             )
         case .revokeNode: revokeNode()
+        case .cutSites:
+            let count = draw(2..<4)
+            let group = (0..<profile.siteCount).map { _ in draw(0..<count) }
+            cut(isSymmetric: draw(0..<4) > 0) { group[$0 % group.count] < group[$1 % group.count] }
+        case .cutBusySite: cutSite(of: someBusy())
+        case .cutLeadersSite: cutSite(of: someLeader() ?? someAgent())
+        case .raiseTimes:
+            cut = []
+            for site in Set(agents.filter { !$0.containers.isEmpty }.map(\.site)).sorted() {
+                setTime(of: site, to: .seconds(draw(4..<12)))
+            }
+            quietUntil = now + 2000 * millisecond
+        case .lowerAndCut:
+            let number = someBusy()
+            setTime(of: agents[number].site, to: .zero)
+            schedule(.cutSite(of: number), after: Int64(draw(0..<2) * draw(0..<1500)) * millisecond)
+            quietUntil = now + 1500 * millisecond
         case .deposeAtLoss:
             guard let leader = someLeader() else { return }
             let busy = agents.indices.filter { $0 != leader && agents[$0].containers.contains { !$0.isGone } }
@@ -102,6 +119,20 @@ extension ClusterSimulation {
             trap = .deposeAtLoss(alone)
             quietUntil = now + fencing.lossDelay.nanoseconds + 1000 * millisecond
         }
+    }
+
+    /// Cuts an agent's site off, for about as long as it takes to start its jobs elsewhere.
+    func cutSite(of number: Int) {
+        let sites = profile.siteCount
+        cut(isSymmetric: true) { $0 % sites == number % sites && $1 % sites != number % sites }
+        quietUntil = now + Int64(draw(2000..<6000)) * millisecond
+    }
+
+    private func setTime(of site: SiteID, to timeout: Duration) {
+        guard let leader = someLeader().map({ agents[$0] }), leader.busyUntil <= now else { return }
+        let change = SiteChange(site: site, partitionTimeout: timeout, by: Self.user, time: leader.wall)
+        leader.propose(.site(.setSite(change)), as: "set \(site)")
+        leader.drain()
     }
 
     /// One node in a run, of four or more: the others must do without it, for ever.
@@ -222,9 +253,13 @@ extension ClusterSimulation {
             clients.allSatisfy({ $0.pending == nil }), leader.machine.state.liveJobCount == 0
         else { return false }
         guard let membership = leader.raft?.membership, !membership.isJoint,
-            membership.voters.count == VoterPlan.wantedCount(ofStable: agents.count - (revoked == nil ? 0 : 1))
+            membership.voters.count == VoterPlan.wantedCount(at: agents.filter { $0.number != revoked }.map(\.site))
         else { return false }
         if let revoked, !leader.machine.state.isRevoked(agents[revoked].identity) { return false }
+        let sites = leader.machine.state.sites
+        guard sites.electionTimeout.isSettled,
+            sites.records.allSatisfy({ $0.cutOffSince == nil && $0.partitionTimeout.isSettled })
+        else { return false }
         return agents.allSatisfy { agent in
             if agent.number == revoked {
                 return agent.containers.allSatisfy(\.isGone) && !membership.isVoter(agent.member)

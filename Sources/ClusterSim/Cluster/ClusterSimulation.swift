@@ -11,7 +11,9 @@ package final class ClusterSimulation {
     /// What a run is told beside its seed.
     package struct Options: Sendable {
         package var profile = ClusterProfile.Name.mixed
-        /// Agents, 1...9; nil: drawn.
+        /// Agents; nil: drawn.
+        ///
+        /// With the profile `sites`, more than nine are at a site each, up to 100 sites.
         package var agents: Int?
         /// Jobs that clients submit at most.
         package var jobs = 14
@@ -39,6 +41,7 @@ package final class ClusterSimulation {
         case fault
         case restart(Int)
         case powerLoss(Int)
+        case cutSite(of: Int)
         /// Whoever was cut off is there again, and this agent stops for a while.
         case reunion(stopping: Int)
         case heal
@@ -156,7 +159,8 @@ package final class ClusterSimulation {
         (raftConfiguration, fencing, voterPlan) = (times.raft, times.fencing, times.voterPlan)
         (beatInterval, freshness) = (times.beatInterval, times.freshness)
         if profile.hasStreams { streamEnds = [Int64](repeating: 0, count: profile.agentCount * profile.agentCount) }
-        faultsEnd = options.faultTime.nanoseconds
+        // A time has to be raised before its lowering can do harm.
+        faultsEnd = options.faultTime.nanoseconds * (profile.name == .sites ? 2 : 1)
         let members = (1...profile.agentCount).map { RaftMemberID(rawValue: UInt64($0)) }
         let membership = Membership(
             voters: Array(members.prefix(profile.voterCount)),
@@ -199,7 +203,7 @@ package final class ClusterSimulation {
             mix(UInt64(bitPattern: time))
             perform(event)
             if now > faultsEnd, eventCount % 64 == 0 { hasEnded = isSettled }
-            if eventCount > 400_000 {
+            if eventCount > 400_000 * (1 + agents.count / 10) {
                 checkers.report("events: no end of them at \(now / 1_000_000) ms: \(standstill)")
             }
         }
@@ -263,6 +267,7 @@ package final class ClusterSimulation {
         case .restart(let number): agents[number].start()
         case .powerLoss(let number): if now < faultsEnd { losePower(number) }
         case .reunion(let number): if now < faultsEnd { reunite(stopping: number) }
+        case .cutSite(let number): if now < faultsEnd { cutSite(of: number) }
         case .heal: heal()
         }
     }
@@ -304,6 +309,7 @@ package final class ClusterSimulation {
         statistics.repeated += copies - 1
         for _ in 0..<copies {
             var delay = Int64.random(in: profile.delay, using: &generator)
+            if from % profile.siteCount != to % profile.siteCount { delay += profile.lineDelay }
             // Now and then a message is very late.
             if draw(0..<1000) < profile.latePermille {
                 delay += Int64(draw(20..<3000)) * 1_000_000
@@ -354,9 +360,10 @@ package final class ClusterSimulation {
 
     // MARK: Jobs
 
-    /// Most jobs are short; some outlast every timeout.
+    /// Most jobs are short; some outlast every timeout, and among sites all outlast the faults.
     func runTime() -> Int64 {
-        Int64(draw(0..<3) == 0 ? draw(2000..<9000) : draw(20..<1500)) * 1_000_000
+        if profile.name == .sites, now < faultsEnd { return faultsEnd - now + Int64(draw(0..<2000)) * 1_000_000 }
+        return Int64(draw(0..<3) == 0 ? draw(2000..<9000) : draw(20..<1500)) * 1_000_000
     }
 
     func exit() -> ContainerExit { draw(0..<8) == 0 ? .exited(code: 1) : .exited(code: 0) }
@@ -394,6 +401,10 @@ package struct ClusterStatistics: Sendable {
     package var fenced = 0
     /// Proposals that a node is lost.
     package var lost = 0
+    /// Proposals that a site is cut off.
+    package var cutOff = 0
+    /// Proposals that the time of a site is settled.
+    package var settled = 0
     /// Terms in which somebody led.
     package var reigns = 0
     /// Changes of who votes that the voter plan asked for.

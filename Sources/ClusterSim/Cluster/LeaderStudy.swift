@@ -1,5 +1,6 @@
 import ClusterModel
 import ClusterState
+import Placement
 import Raft
 
 /// How long a cluster with the shipped times is without a leader, and how often for no reason.
@@ -11,6 +12,10 @@ package struct LeaderStudy: Sendable, Encodable {
     package enum Measure: String, Sendable, CaseIterable, Encodable {
         /// Its process ends without a word: seconds until a write is committed again.
         case kill
+        /// Its site, one of three, is lost, and lines take 20 ms each way: seconds until a write is committed again.
+        case siteLoss
+        /// The same with 150 ms each way, over which the built-in times keep no leader.
+        case farSiteLoss
         /// Its disk finishes nothing for 5 s: seconds until somebody else leads.
         case diskStall
         /// It hands over: seconds until the next leader has committed its first entry.
@@ -59,14 +64,21 @@ package struct LeaderStudy: Sendable, Encodable {
     }
 
     private mutating func run(_ seed: UInt64, _ minutes: Int, _ origin: ContinuousClock.Instant) {
-        var profile = ClusterProfile(quiet: agents, voters: voters)
+        let hasSites = measure == .siteLoss || measure == .farSiteLoss
+        // Among sites the plans choose the voters and their times, from one founder on.
+        var profile = ClusterProfile(quiet: agents, voters: hasSites ? 1 : voters)
+        var times = ClusterSimulation.Times.shipped
+        if hasSites {
+            (profile.siteCount, profile.lineDelay) = (3, measure == .siteLoss ? 20_000_000 : 150_000_000)
+            times.voterPlan.settle = .seconds(3)
+        }
         if measure == .spurious || measure == .spuriousOnStreams {
             (profile.lossPermille, profile.stallPermille, profile.stallTime) = (50, 50, 200_000_000...200_000_000)
             profile.hasStreams = measure == .spuriousOnStreams
         }
         var options = ClusterSimulation.Options()
         options.faultTime = .seconds(86_400)
-        let world = ClusterSimulation(seed, options, profile, .shipped, SeededGenerator(seed: seed), origin: origin)
+        let world = ClusterSimulation(seed, options, profile, times, SeededGenerator(seed: seed), origin: origin)
         let value = world.measure(measure, minutes: minutes)
         if let value { values.append(value) } else { unfinished += 1 }
         violations += world.checkers.violations.map { "seed \(seed): \($0)" }
@@ -80,7 +92,7 @@ extension ClusterSimulation {
         for agent in agents { agent.start() }
         // Time enough for a leader, and for each node to be registered; at a moment that has nothing to do with
         // anybody's period.
-        let settled = 5 * second + Int64(draw(0..<1000)) * 1_000_000
+        let settled = (profile.siteCount > 1 ? 10 : 5) * second + Int64(draw(0..<1000)) * 1_000_000
         _ = write(until: settled) { false }
         guard let leader = agents.first(where: { $0.raft?.isLeader == true }), let term = leader.raft?.term else {
             return nil
@@ -89,6 +101,9 @@ extension ClusterSimulation {
         switch measure {
         case .kill:
             leader.crash(losesPower: false)
+            return time(since: start, write(until: limit) { self.hasCommitted(after: term) })
+        case .siteLoss, .farSiteLoss:
+            for agent in agents where agent.site == leader.site { agent.crash(losesPower: true) }
             return time(since: start, write(until: limit) { self.hasCommitted(after: term) })
         case .diskStall:
             leader.diskStalledUntil = now + 5 * second

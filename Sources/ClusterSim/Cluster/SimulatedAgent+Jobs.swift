@@ -65,7 +65,7 @@ extension SimulatedAgent {
         let registration = NodeRegistration(
             node: node,
             member: member.rawValue,
-            site: SiteID(rawValue: "site"),
+            site: site,
             address: "\(node):7420",
             vcpus: 4,
             memory: .gibibytes(8),
@@ -164,8 +164,10 @@ extension SimulatedAgent {
     func renewFences() {
         guard let deadline = deadlineForSupervisors else { return }
         for index in containers.indices where !containers[index].isForgotten {
-            guard let fence = containers[index].fence, fence < deadline else { continue }
-            containers[index].fence = deadline
+            guard let fence = containers[index].fence else { continue }
+            let isTooLate = !authority.allows(fence, at: now) && !bugs.contains(.keepsLongPromise)
+            if fence < deadline || isTooLate { containers[index].fence = deadline }
+            if isTooLate { scheduleFence(containers[index]) }
         }
     }
 

@@ -8,8 +8,14 @@ extension SimulatedAgent {
     /// Declares silent nodes lost, lets the placement choose nodes for jobs, and the voter plan who votes.
     func lead() {
         guard let raft, raft.isLeader, let liveness, liveness.term == raft.term else { return }
+        if world.profile.siteCount > 1 {
+            // As the agent's loop: the times that it goes by include all that was committed.
+            guard machine.applied >= raft.commitIndex, raft.snapshotMetadata(at: machine.applied)?.term == raft.term
+            else { return }
+            lookAtSites(liveness, voters: raft.membership.voters)
+        }
         let suspects = suspects(by: liveness)
-        for record in machine.state.nodes where record.state.isLive && mayDeclareLost(record.node, by: liveness) {
+        for record in machine.state.nodes where record.state.isLive && mayDeclareLost(record, by: liveness) {
             world.statistics.lost += 1
             proposeHere(
                 .node(.nodeLost(node: record.node, reason: "It did not answer.", time: wall)),
@@ -49,11 +55,30 @@ extension SimulatedAgent {
         }
     }
 
-    private func mayDeclareLost(_ node: NodeID, by liveness: NodeLiveness) -> Bool {
+    private func lookAtSites(_ liveness: NodeLiveness, voters: [RaftMemberID]) {
+        let voters = voters.map(\.rawValue)
+        for command in sitePlan.commands(machine.state, liveness: liveness, voters: voters, at: now, now: wall) {
+            switch command {
+            case .site(.setCutOff(let site, let since, _)):
+                if since != nil { world.statistics.cutOff += 1 }
+                proposeHere(command, as: "\(site) cut off")
+            case .site(.settlePartitionTimeout(let site, _)):
+                world.statistics.settled += 1
+                proposeHere(command, as: "\(site) settled")
+            case .site: proposeHere(command, as: "timing settled")
+            default: proposeHere(command, as: "note")
+            }
+        }
+    }
+
+    private func mayDeclareLost(_ record: NodeRecord, by liveness: NodeLiveness) -> Bool {
+        let node = record.node
+        var timeout = bugs.contains(.ignoresTimeOfSite) ? .zero : machine.state.timeout(supposedOf: record)
+        if bugs.contains(.lowersAtOnce) { timeout = machine.state.sites[record.site].partitionTimeout.shorter }
         if bugs.contains(.declaresLostEarly) {
             return now - world.fencing.partitionTimeout / 2 >= liveness.lastContact(with: node)
         }
-        return liveness.mayBeDeclaredLost(node, at: now)
+        return liveness.mayBeDeclaredLost(node, siteTimeout: timeout, at: now)
     }
 
     /// What a leader concludes holds in its reign only, so it is never sent on to another leader.
@@ -97,15 +122,21 @@ extension SimulatedAgent {
             return VoterMember(
                 node: other.node,
                 member: id.rawValue,
-                site: SiteID(rawValue: "site"),
+                site: other.site,
                 role: .worker,
                 isVoter: membership.isVoter(id),
                 standing: bugs.contains(.choosesVotersBlindly) ? .live(.seconds(60)) : standing,
                 isCaughtUp: matches[id].map { $0 + 20 >= raft.lastIndex } ?? true
             )
         }
+        let step = world.voterPlan.next(members, leader: member.rawValue).step
+        let far = TimingPlan.distant(members, from: member.rawValue, after: step)
+        let roundTrips = far.isEmpty ? [] : raft.peers.filter { far.contains($0.id.rawValue) }.map(\.roundTrip)
+        if let command = timing.command(machine.state, roundTrips: roundTrips, at: now, now: wall) {
+            return proposeHere(command, as: "timing")
+        }
         let steps: [MembershipChange.Step]
-        switch world.voterPlan.next(members, leader: member.rawValue).step {
+        switch step {
         case .promote(let ids)?: steps = ids.map { .voter(RaftMemberID(rawValue: $0)) }
         case .demote(let ids)?: steps = ids.map { .learner(RaftMemberID(rawValue: $0)) }
         case .remove(let id)?: steps = [.remove(RaftMemberID(rawValue: id))]

@@ -1,12 +1,13 @@
 import ClusterModel
 import ClusterState
+import Placement
 import Raft
 
 /// What agents say to each other, beside what Raft says.
 enum Packet {
     case raft(Message)
     /// Asks the leader for authority; the sender's clock at that moment comes back with the answer.
-    case ping(sent: ContinuousClock.Instant)
+    case ping(sent: ContinuousClock.Instant, revision: UInt64)
     case grant(index: LogIndex, sent: ContinuousClock.Instant)
     case request(number: UInt64, ClusterRequest)
     case reply(number: UInt64, ClusterReply)
@@ -54,6 +55,7 @@ enum Asker {
 final class SimulatedAgent {
     let number: Int
     let node: NodeID
+    let site: SiteID
     let member: RaftMemberID
     let clock: SimulatedClock
     unowned let world: ClusterSimulation
@@ -82,6 +84,8 @@ final class SimulatedAgent {
     private var previousState = ClusterState()
     var authority: NodeAuthority
     var liveness: NodeLiveness?
+    var sitePlan = SitePlan()
+    var timing: TimingPlan
     /// The member that this leader is about to shut out.
     var excluded: RaftMemberID?
     /// Since when each node has asked this leader without a break.
@@ -115,7 +119,9 @@ final class SimulatedAgent {
         self.world = world
         node = NodeID(rawValue: "node-\(number + 1)")
         member = RaftMemberID(rawValue: UInt64(number + 1))
-        identity = "spiffe://cluster/site/site/node/node-\(number + 1)"
+        site = SiteID(rawValue: world.profile.siteCount == 1 ? "site" : "site-\(number % world.profile.siteCount)")
+        timing = TimingPlan(builtIn: world.raftConfiguration.electionTimeout)
+        identity = "spiffe://cluster/site/\(site)/node/node-\(number + 1)"
         disk = SimulatedDisk(founding: membership, bugs: world.options.bugs)
         authority = NodeAuthority(configuration: world.fencing)
     }
@@ -151,7 +157,7 @@ final class SimulatedAgent {
         )
         previousState = machine.state
         authority = NodeAuthority(configuration: world.fencing)
-        authority.applied(through: machine.applied)
+        followState()
         (liveness, nextTick, busyUntil) = (nil, .max, world.now)
         saidTerm = durable.hardState.term
         if bugs.contains(.forgetsContainers) {
@@ -260,7 +266,7 @@ final class SimulatedAgent {
             // What was decided in between is not in a snapshot.
             lastStoredDecision = max(lastStoredDecision, machine.state.lastDecision)
             raft?.applied(through: snapshot.metadata.index)
-            authority.applied(through: machine.applied)
+            followState()
             renewFences()
         }
         apply(ready.committed)
@@ -312,9 +318,16 @@ final class SimulatedAgent {
             }
         }
         raft?.applied(through: last.index)
-        authority.applied(through: last.index)
+        followState()
         renewFences()
         control()
+    }
+
+    private func followState() {
+        let election = machine.state.sites.electionTimeout
+        raft?.stretch(waiting: election.longer, leading: election.shorter)
+        authority.keep(to: machine.state.timeout(keptBy: node, member: member.rawValue, at: site), at: now)
+        authority.applied(through: machine.applied)
     }
 
     /// Adds decisions to the agent's own history, which a restart does not undo.
@@ -337,7 +350,7 @@ final class SimulatedAgent {
         switch packet {
         case .raft(let message):
             raft?.receive(message, now: now)
-        case .ping(let sent): grant(to: sender, sent: sent)
+        case .ping(let sent, let revision): grant(to: sender, sent: sent, revision: revision)
         case .grant(let index, let sent): granted(index: index, sent: sent)
         case .request(let number, .propose(let bytes)): propose(bytes, for: .agent(sender, number: number))
         case .request(let number, .readIndex): requestRead(for: .agent(sender, number: number))
@@ -462,18 +475,20 @@ final class SimulatedAgent {
     /// Asks for authority, also when this is the leader.
     func askForAuthority() {
         guard let leader = raft?.leader else { return }
+        let isKept = containers.compactMap(\.fence).allSatisfy { authority.allows($0, at: now) }
+        let revision = isKept || bugs.contains(.keepsLongPromise) ? machine.state.sites.revision : 0
         if leader == member {
-            grant(to: number, sent: now)
+            grant(to: number, sent: now, revision: revision)
         } else {
-            world.send(.ping(sent: now), from: number, to: Int(leader.rawValue) - 1)
+            world.send(.ping(sent: now, revision: revision), from: number, to: Int(leader.rawValue) - 1)
             world.noteAsked(number)
         }
     }
 
-    private func grant(to other: Int, sent: ContinuousClock.Instant) {
+    private func grant(to other: Int, sent: ContinuousClock.Instant, revision: UInt64) {
         guard let raft, raft.isLeader, liveness?.term == raft.term else { return }
         noteAnswering(world.agents[other].node)
-        liveness?.heard(from: world.agents[other].node, at: now)
+        liveness?.heard(from: world.agents[other].node, keeping: revision, at: now)
         requestRead(for: .node(other, sent: sent))
     }
 

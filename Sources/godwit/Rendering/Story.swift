@@ -133,6 +133,9 @@ extension Presentation {
         var end = job
         if steps.last.map({ oneLine($0.sentence) }) == oneLine(job.message) { end.message = "" }
         lines += wrapped(ending(end), to: width)
+        if !reply.cutOff.isEmpty, reply.cutOff != steps.last?.sentence {
+            lines += wrapped(oneLine(reply.cutOff), to: width)
+        }
         return lines
     }
 

@@ -1,0 +1,71 @@
+package import Capabilities
+import ClusterModel
+import ClusterState
+import ControlMessages
+import Methods
+import Peers
+import Placement
+import Raft
+import Replication
+import TLS
+import Transport
+
+extension Capability {
+    /// Keeps what administrators set for sites, and tells the jobs of a site that is cut off.
+    package static func siteSettings(_ node: ClusterNode) -> Capability {
+        Capability("settings", routes: [Route(.siteSet, node.setSite)], duties: [SiteDuty()])
+    }
+}
+
+/// Proposes what `SitePlan` concludes.
+struct SiteDuty: LeaderDuty {
+    let name = "sites"
+    private var plan = SitePlan()
+
+    mutating func steps(_ view: LeaderView) -> [LeaderStep] {
+        let voters = view.group.membership.voters.map(\.rawValue)
+        return plan.commands(view.state, liveness: view.liveness, voters: voters, at: view.steady, now: view.now)
+            .map { .propose($0) }
+    }
+}
+
+extension ClusterNode {
+    fileprivate func setSite(_ request: WireSiteSetRequest, _ call: RPCCall) async throws -> WireSiteSetReply {
+        let site = SiteID(rawValue: request.site)
+        var change = SiteChange(site: site, by: UserID(rawValue: call.peer.commonName), time: now())
+        if request.hasPartitionTimeoutSeconds {
+            let (timeout, least) = (
+                Duration.seconds(request.partitionTimeoutSeconds), fence.configuration.partitionTimeout
+            )
+            guard timeout == .zero || timeout >= least else {
+                throw RPCFailure(
+                    .invalid,
+                    "no site has less than `cluster.partitionTimeout`, which is \(least.text); lower that on every node"
+                )
+            }
+            change.partitionTimeout = timeout
+        }
+        if !request.link.isEmpty {
+            change.link = LinkLimit(
+                between: site,
+                and: SiteID(rawValue: request.link),
+                megabits: Int(request.limitMegabits)
+            )
+        }
+        if let refusal = try await replica.propose(.site(.setSite(change))).refusal { throw RPCFailure(refusal) }
+        // Nodes that answer have confirmed it after two requests.
+        let end = replica.clock() + .seconds(change.partitionTimeout == nil ? 0 : 5)
+        while await !replica.state.sites[site].partitionTimeout.isSettled, replica.clock() < end {
+            try await Task.sleep(for: .milliseconds(50))
+        }
+        let state = await replica.state
+        let fencing = fence.configuration.raised(to: state.sites[site].partitionTimeout.wanted)
+        let awaited = await reign.liveness.map { SitePlan.awaited(by: site, state, $0) } ?? []
+        var reply = WireSiteSetReply()
+        reply.partitionTimeoutSeconds = fencing.partitionTimeout.inSeconds
+        reply.lossDelaySeconds = fencing.lossDelay.inSeconds
+        reply.inForce = state.sites[site].partitionTimeout.isSettled
+        reply.waitsFor = awaited.prefix(10).map(\.rawValue)
+        return reply
+    }
+}

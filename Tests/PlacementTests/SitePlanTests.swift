@@ -1,0 +1,129 @@
+import ClusterModel
+import ClusterState
+import Placement
+import Testing
+
+private let south = SiteID(rawValue: "south")
+private let origin = ContinuousClock().systemEpoch
+
+extension Bench {
+    mutating func limit(_ other: String, _ megabits: Int) {
+        let link = LinkLimit(between: SiteID(rawValue: other), and: SiteID(rawValue: "north"), megabits: megabits)
+        apply(.site(.setSite(SiteChange(site: link.first, link: link, by: Self.user, time: Self.start))))
+    }
+}
+
+/// Node 1 leads in the north, node 2 is in the south.
+struct SitePlanTests {
+    private var bench = Bench()
+    private var liveness = Self.reign(at: 0)
+    private var plan = SitePlan()
+
+    init() {
+        bench.node(1)
+        bench.node(2) { $0.site = south }
+    }
+
+    private static func reign(at seconds: Double) -> NodeLiveness {
+        NodeLiveness(configuration: .init(), term: Term(rawValue: 1), leadingSince: origin + .seconds(seconds))
+    }
+
+    private static func set(_ seconds: Int) -> Command {
+        .site(.setSite(SiteChange(site: south, partitionTimeout: .seconds(seconds), by: Bench.user, time: Bench.start)))
+    }
+
+    /// These nodes ask, and the leader looks; gives what jobs are told.
+    @discardableResult
+    private mutating func hear(_ nodes: Int..., at seconds: Double = 1) -> [String] {
+        let moment = origin + .seconds(seconds)
+        for node in nodes { liveness.heard(from: Bench.node(node), keeping: bench.state.sites.revision, at: moment) }
+        return plan.commands(bench.state, liveness: liveness, voters: [1, 2], at: moment, now: Bench.at(seconds))
+            .flatMap { bench.apply($0)?.decisions ?? [] }.map(\.decision.sentence)
+    }
+
+    /// What node 2 keeps to, and what the leader supposes.
+    private var times: [Double] {
+        let state = bench.state
+        return [state.timeout(keptBy: Bench.node(2), member: 2, at: south), state.timeout(supposedOf: state.nodes[1])]
+            .map(\.inSeconds)
+    }
+
+    @Test mutating func aTimeRisesWhenAllKnowItAndFallsWhenTheSiteDoes() {
+        bench.apply(Self.set(600))
+        hear(2)
+        #expect(times == [0, 0])
+        hear(1)
+        #expect(times == [600, 600])
+        #expect(bench.state.timeout(keptBy: Bench.node(2), member: 9, at: south) == .zero)
+        bench.apply(Self.set(60))
+        hear()
+        #expect(times == [60, 600])
+        #expect(bench.state.apply(.site(.settlePartitionTimeout(site: south, revision: 1))).refusal?.code == .stale)
+        hear(2)
+        #expect(times == [60, 60])
+        bench.apply(.node(.nodeLost(node: Bench.node(2), reason: "", time: Bench.at(99))))
+        #expect(times == [0, 60])
+    }
+
+    @Test mutating func aRecoveredLogWaitsForWhatMayHaveBeenSettled() {
+        bench.apply(Self.set(600))
+        bench.state.begin(Recovery(lineage: 7, node: Bench.node(1), time: Bench.at(1)), member: 9)
+        #expect(times == [0, 600])
+        #expect(bench.state.apply(Self.set(0)).refusal?.code == .conflict)
+    }
+
+    @Test func aLongerTimeHoldsForLaterRequestsAndAShorterOneForAll() {
+        var authority = NodeAuthority(configuration: .init())
+        authority.keep(to: .seconds(600), at: origin + .seconds(1))
+        authority.granted(index: 0, toRequestSentAt: origin)
+        #expect(authority.deadline == origin + .seconds(30))
+        authority.granted(index: 0, toRequestSentAt: origin + .seconds(2))
+        authority.granted(index: 5, toRequestSentAt: origin + .seconds(3))
+        #expect(authority.deadline == origin + .seconds(602))
+        authority.keep(to: .seconds(60), at: origin + .seconds(4))
+        authority.applied(through: 5)
+        #expect(authority.deadline == origin + .seconds(63))
+    }
+
+    @Test mutating func aSiteStaysCutOffUnderANewLeaderUntilItIsHeard() {
+        bench.runningJob(1, on: 1)
+        bench.runningJob(2, on: 2)
+        hear(1, 2, at: 10)
+        #expect(hear(1, at: 14).isEmpty)
+        let told = hear(1, at: 15)
+        #expect(
+            told.map { $0.hasPrefix("Site south is cut off since \(Bench.at(10)). The job goes on there for 30") } == [
+                true
+            ]
+        )
+        (liveness, plan) = (Self.reign(at: 20), SitePlan())
+        #expect(hear(1, at: 21).isEmpty)
+        #expect(hear(1, 2, at: 22) == ["Site south is back after \(Duration.seconds(12).text)."])
+    }
+
+    @Test mutating func votersWaitLongerBeforeHeartbeatsBecomeRarerAndTheOtherWayRound() {
+        var timing = TimingPlan(builtIn: .milliseconds(250))
+        func measure(_ milliseconds: Int?, at seconds: Int) -> [Double] {
+            let trips = [milliseconds.map(Duration.milliseconds)]
+            let command = timing.command(
+                bench.state,
+                roundTrips: trips,
+                at: origin + .seconds(seconds),
+                now: Bench.start
+            )
+            if let command { bench.apply(command) }
+            return [bench.state.sites.electionTimeout.longer, bench.state.sites.electionTimeout.shorter].map(
+                \.inSeconds
+            )
+        }
+        #expect(measure(60, at: 0) == [0, 0])
+        #expect(measure(195, at: 1) == [1, 0])
+        hear(1)
+        #expect(measure(240, at: 2) == [1, 0])
+        hear(2)
+        #expect(measure(nil, at: 3) == [1, 1])
+        #expect(measure(10, at: 70) == [1, 1])
+        #expect(measure(10, at: 130) == [1, 0])
+        #expect(measure(9000, at: 131) == [5, 1])
+    }
+}
