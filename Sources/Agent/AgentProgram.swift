@@ -26,10 +26,10 @@ package enum AgentProgram {
         do {
             try await body()
         } catch let failure as Failure {
-            writeError("godwitd: \(failure)\n")
+            writeError(escapingControls("godwitd: \(failure)\n"))
             exit(failure.exitCode)
         } catch {
-            writeError("godwitd: \(error)\n")
+            writeError(escapingControls("godwitd: \(error)\n"))
             exit(1)
         }
     }

@@ -8,6 +8,7 @@ import Synchronization
 /// Text: `2026-01-31T12:00:00.250Z warning job.start: the image is missing job=solver node=n1`. JSON: one object per
 /// line with `time`, `level`, `message`, `source` and the metadata under `metadata`. Each line is a single `write(2)`,
 /// so lines of several threads do not mix. Notices, warnings and errors that repeat are bounded by ``RepeatedLines``.
+/// Control characters are escaped: peers and jobs choose much of what is logged.
 package struct StructuredLogHandler: LogHandler {
     /// How a line looks.
     package enum Format: String, Sendable, CaseIterable {
@@ -78,14 +79,14 @@ package struct StructuredLogHandler: LogHandler {
     func textLine(level: Logger.Level, message: String, fields: [(key: String, value: Logger.MetadataValue)]) -> String
     {
         let pairs = fields.map { " \($0.key)=\(quotedIfNeeded($0.value.description))" }.joined()
-        return "\(now()) \(level.rawValue) \(label): \(oneLine(message))\(pairs)\n"
+        return escapingControls("\(now()) \(level.rawValue) \(label): \(oneLine(message))\(pairs)\n")
     }
 
     func jsonLine(level: Logger.Level, message: String, fields: [(key: String, value: Logger.MetadataValue)]) -> String
     {
         let pairs = fields.map { "\(jsonString($0.key)):\(jsonString($0.value.description))" }.joined(separator: ",")
         return #"{"time":\#(jsonString(now())),"level":"\#(level.rawValue)","source":\#(jsonString(label)),"#
-            + #""message":\#(jsonString(message)),"metadata":{\#(pairs)}}"# + "\n"
+            + escapingControls(#""message":\#(jsonString(message)),"metadata":{\#(pairs)}}"#) + "\n"
     }
 
     private func oneLine(_ text: String) -> String {

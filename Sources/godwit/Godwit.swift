@@ -20,7 +20,7 @@ struct Godwit: ParsableCommand {
         commandName: "godwit",
         abstract: "Run containers to their deadlines.",
         discussion: """
-            Every command that talks to the cluster takes --agent, --identity, --timeout, --output and --color, before or after \
+            Every command that talks to the cluster takes --agent, --identity, --timeout, --output, --color and --raw, before or after \
             its own words. What a job file can say: godwit help job-file.
 
             ENVIRONMENT

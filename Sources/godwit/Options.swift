@@ -27,6 +27,10 @@ struct OutputOptions: ParsableArguments {
     @Option(help: ArgumentHelp("Use colours.", valueName: "when"))
     var color: ColorChoice = .auto
 
+    // `Program` acts on it, so that it holds for errors too.
+    @Flag(help: "Pass control characters in logs, names and messages to the terminal.")
+    var raw = false
+
     /// How text looks on the given channel.
     func presentation(on channel: OutputChannel, in surroundings: Surroundings) -> Presentation {
         let wantsColor =

@@ -10,6 +10,13 @@ enum Program {
 
     /// Runs one command line; what goes wrong is printed on standard error in one line.
     static func execute(_ arguments: [String], in surroundings: Surroundings) async -> ExitStatus {
+        defer { for channel in [surroundings.output, surroundings.diagnostics] { channel.finish() } }
+        return await Terminal.$isRaw.withValue(arguments.prefix { $0 != "--" }.contains("--raw")) {
+            await run(arguments, in: surroundings)
+        }
+    }
+
+    private static func run(_ arguments: [String], in surroundings: Surroundings) async -> ExitStatus {
         do {
             if arguments == ["--version"] {
                 try surroundings.output.send("\(Godwit.version)\n")
@@ -95,10 +102,10 @@ enum Program {
         var rest = arguments[...]
         while let first = rest.first, first.hasPrefix("-") {
             let name = first.firstIndex(of: "=").map { String(first[..<$0]) } ?? first
-            guard valued.contains(name) else { break }
+            guard valued.contains(name) || first == "--raw" else { break }
             hoisted.append(first)
             rest = rest.dropFirst()
-            if name == first, let value = rest.first {
+            if valued.contains(first), let value = rest.first {
                 hoisted.append(value)
                 rest = rest.dropFirst()
             }

@@ -36,7 +36,7 @@ struct Surroundings: Sendable {
             calendar: .local,
             readStandardInput: { try File.readStandardInput() },
             connect: { try await ControlConnection.open($0) },
-            onInterrupt: { Interruption.note.set($0) }
+            onInterrupt: { Interruption.note.set(Terminal.harmless($0)) }
         )
     }
 }
@@ -50,45 +50,6 @@ struct ConnectionRequest: Sendable, Equatable {
     /// The longest that one call may take; nil means that the call decides.
     var timeout: Duration?
 }
-
-/// Where text goes: a terminal, a pipe or, in tests, a buffer.
-struct OutputChannel: Sendable {
-    var isTerminal: Bool
-    /// Columns of the terminal; nil when it is none, then nothing is shortened.
-    var width: Int?
-    var height: Int?
-    /// Writes all bytes; false when nobody reads any more.
-    var writeBytes: @Sendable ([UInt8]) -> Bool
-
-    /// Writes and does not care whether anybody reads.
-    func write(_ text: String) { if !text.isEmpty { _ = writeBytes(Array(text.utf8)) } }
-
-    /// Writes, and ends the command when nobody reads any more.
-    func send(_ text: String) throws { try send(Array(text.utf8)) }
-
-    /// Writes, and ends the command when nobody reads any more.
-    func send(_ bytes: [UInt8]) throws {
-        if !bytes.isEmpty, !writeBytes(bytes) { throw OutputClosed() }
-    }
-
-    static func standardOutput() -> OutputChannel { channel(STDOUT_FILENO) }
-    static func standardError() -> OutputChannel { channel(STDERR_FILENO) }
-
-    private static func channel(_ descriptor: Int32) -> OutputChannel {
-        let isTerminal = isatty(descriptor) == 1
-        var size = winsize()
-        if isTerminal { _ = unsafe ioctl(descriptor, UInt(TIOCGWINSZ), &size) }
-        return OutputChannel(
-            isTerminal: isTerminal,
-            width: isTerminal ? (size.ws_col > 0 ? Int(size.ws_col) : 80) : nil,
-            height: isTerminal ? (size.ws_row > 0 ? Int(size.ws_row) : 24) : nil,
-            writeBytes: { File.write($0, to: descriptor) == nil }
-        )
-    }
-}
-
-/// Nobody reads standard output any more.
-struct OutputClosed: Error {}
 
 /// Ends the process with the status, skipping exit handlers: threads of a connection may still run in libraries that
 /// exit handlers tear down.

@@ -26,6 +26,13 @@ struct StructuredLogHandlerTests {
         #expect(broken.dropLast().allSatisfy { !$0.isNewline })
     }
 
+    @Test func controlCharactersAreEscaped() {
+        let (handler, text) = (Self.handler(.text), "\u{1B}[2J\u{9B}\u{202E}")
+        for line in [handler.textLine, handler.jsonLine].map({ $0(.info, text, [("job", .string(text))]) }) {
+            #expect(line.ranges(of: #"\u001b[2J\u009b\u202e"#).count == 2)
+        }
+    }
+
     @Test func everyJSONLineIsOneObject() throws {
         let hostile = "quote \" backslash \\ tab \t new line \n bell \u{7} nul \0 snow \u{2603} \u{2028}"
         let line = Self.handler(.json).jsonLine(

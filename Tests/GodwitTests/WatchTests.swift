@@ -56,11 +56,11 @@ struct WatchTests {
 
     @Test func aScreenReplacesItsLastPicture() {
         var screen = LiveScreen(height: 10)
-        #expect(!screen.redraw(["a", "b", "c"]).contains("A\r"))
-        #expect(screen.redraw(["a"]).contains("\u{1B}[3A\r"))
-        #expect(screen.redraw(["a"]).contains("\u{1B}[1A\r"))
+        #expect(!screen.redraw(["a", "b", "c"]).text.contains("A\r"))
+        #expect(screen.redraw(["a"]).text.contains("\u{1B}[3A\r"))
+        #expect(screen.redraw(["a"]).text.contains("\u{1B}[1A\r"))
         let high = screen.redraw((0..<50).map(String.init))
-        #expect(high.split(separator: "\n").count == 10)
-        #expect(screen.redraw([]).contains("\u{1B}[9A\r"))
+        #expect(high.text.split(separator: "\n").count == 10)
+        #expect(screen.redraw([]).text.contains("\u{1B}[9A\r"))
     }
 }

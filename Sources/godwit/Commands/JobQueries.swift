@@ -303,7 +303,7 @@ struct JobLogs: GodwitCommand {
         abstract: "Print what a job wrote.",
         discussion: """
             The job's standard output goes to standard output, its standard error to standard error. JSON: one LogLine on each line; \
-            text is base64.
+            text is base64. A terminal is shown control characters as escapes, unless you say --raw; a pipe gets every byte.
             """
     )
 
@@ -401,7 +401,7 @@ struct JobLogs: GodwitCommand {
         var isError = false
         func flush() throws {
             if isError {
-                _ = surroundings.diagnostics.writeBytes(pending)
+                try? surroundings.diagnostics.send(pending)
             } else {
                 try surroundings.output.send(pending)
             }

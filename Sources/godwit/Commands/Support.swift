@@ -93,7 +93,6 @@ extension ClusterOptions {
     ) async throws -> Result {
         let text = "\(verb) \(job.job)"
         let question = WireJobShowRequest.with { $0.job = job.reference }
-        let clearing = surroundings.diagnostics.isTerminal ? "\r\u{1B}[K" : ""
         let teller = Task {
             var told = ""
             while true {
@@ -101,7 +100,8 @@ extension ClusterOptions {
                 let reason = withoutStop(oneLine(try await connection.call(.jobShow, question).job.waitsFor))
                 guard !reason.isEmpty, reason != told else { continue }
                 told = reason
-                surroundings.diagnostics.write("\(clearing)godwit: \(text) is held up: \(reason)\n")
+                if surroundings.diagnostics.isTerminal { surroundings.diagnostics.write(.line("")) }
+                surroundings.diagnostics.write("godwit: \(text) is held up: \(reason)\n")
             }
         }
         defer { teller.cancel() }
@@ -121,19 +121,19 @@ extension ClusterOptions {
                 // Nothing is said of what takes no time.
                 try await surroundings.sleep(.milliseconds(700))
                 let seconds = Int(surroundings.now() - start)
-                surroundings.diagnostics.write("\r\(text) ... \(seconds) s\u{1B}[K")
+                surroundings.diagnostics.write(.line("\(text) ... \(seconds) s"))
             }
         }
         do {
             let result = try await body()
             teller.cancel()
             _ = await teller.result
-            surroundings.diagnostics.write("\r\u{1B}[K")
+            surroundings.diagnostics.write(.line(""))
             return result
         } catch {
             teller.cancel()
             _ = await teller.result
-            surroundings.diagnostics.write("\r\u{1B}[K")
+            surroundings.diagnostics.write(.line(""))
             throw error
         }
     }

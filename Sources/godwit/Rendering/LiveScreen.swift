@@ -9,17 +9,18 @@ struct LiveScreen {
 
     init(height: Int) { self.height = max(4, height) }
 
-    /// The bytes that replace the last picture by this one; lines must fit the terminal's width.
-    mutating func redraw(_ lines: [String]) -> String {
+    /// What replaces the last picture by this one; lines must fit the terminal's width.
+    mutating func redraw(_ lines: [String]) -> Drawing {
         // A picture higher than the terminal would scroll and could not be found again.
         var shown = lines
         if shown.count > height - 1 { shown = Array(shown.prefix(height - 2)) + ["  ..."] }
         // Synchronized update (mode 2026): terminals that know it never show half a picture.
-        var text = "\u{1B}[?2026h\u{1B}[?25l"
-        if drawnLines > 0 { text += "\u{1B}[\(drawnLines)A\r" }
-        for line in shown { text += line + "\u{1B}[K\n" }
-        text += "\u{1B}[J\u{1B}[?2026l"
+        var drawing = Drawing()
+        drawing.add("\u{1B}[?2026h\u{1B}[?25l")
+        if drawnLines > 0 { drawing.add("\u{1B}[", "\(drawnLines)", "A\r") }
+        for line in shown { drawing.add("", line, "\u{1B}[K\n") }
+        drawing.add("\u{1B}[J\u{1B}[?2026l")
         drawnLines = shown.count
-        return text
+        return drawing
     }
 }

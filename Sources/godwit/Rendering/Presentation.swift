@@ -14,24 +14,29 @@ struct Presentation: Sendable {
     var tellsDistances = true
 
     /// What a word means to the reader, apart from its letters.
-    enum Tone: Sendable {
+    enum Tone: Sendable, CaseIterable {
         case plain, strong, faint, good, notice, warning, bad
+
+        /// Tells a terminal to write so from here on.
+        var sequence: String {
+            let code =
+                switch self {
+                case .plain: "0"
+                case .strong: "1"
+                case .faint: "2"
+                case .good: "32"
+                case .notice: "36"
+                case .warning: "33"
+                case .bad: "31"
+                }
+            return "\u{1B}[\(code)m"
+        }
     }
 
     /// The text with the colour of its tone.
     func paint(_ text: String, _ tone: Tone) -> String {
         guard usesColor, tone != .plain, !text.isEmpty else { return text }
-        let code =
-            switch tone {
-            case .plain: "0"
-            case .strong: "1"
-            case .faint: "2"
-            case .good: "32"
-            case .notice: "36"
-            case .warning: "33"
-            case .bad: "31"
-            }
-        return "\u{1B}[\(code)m\(text)\u{1B}[0m"
+        return tone.sequence + text + Tone.plain.sequence
     }
 
     /// A bar of `width` columns whose `fraction` is filled.
@@ -105,26 +110,18 @@ struct Presentation: Sendable {
     }
 }
 
-/// Text of others made safe for a terminal: control characters would move the cursor or change colours.
+/// Text of others as it can be laid out: on one line, and with one column for each control character.
 func printable(_ text: String) -> String {
-    guard text.unicodeScalars.contains(where: isControl) else { return text }
+    guard text.unicodeScalars.contains(where: \.isControl), !Terminal.isRaw else { return text }
     var result = String.UnicodeScalarView()
     for scalar in text.unicodeScalars {
         if scalar == "\n" || scalar == "\t" {
             result.append(" ")
         } else {
-            result.append(isControl(scalar) ? "\u{FFFD}" : scalar)
+            result.append(scalar.isControl ? "\u{FFFD}" : scalar)
         }
     }
     return String(result)
-}
-
-/// C0, C1, and the marks that turn the direction of text around.
-private func isControl(_ scalar: Unicode.Scalar) -> Bool {
-    switch scalar.value {
-    case 0..<0x20, 0x7F..<0xA0, 0x202A...0x202E, 0x2066...0x2069: true
-    default: false
-    }
 }
 
 /// A message as one line.

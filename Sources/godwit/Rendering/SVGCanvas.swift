@@ -134,7 +134,8 @@ struct SVGCanvas {
     /// Text as XML 1.0 allows it.
     private func escaped(_ text: String) -> String {
         var result = ""
-        for character in printable(text) {
+        // XML has no way to write most control characters, whatever the user wants for the terminal.
+        for character in Terminal.$isRaw.withValue(false, operation: { printable(text) }) {
             switch character {
             case "&": result += "&amp;"
             case "<": result += "&lt;"

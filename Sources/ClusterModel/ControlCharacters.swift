@@ -1,0 +1,30 @@
+extension Unicode.Scalar {
+    /// Whether a terminal may act on it instead of showing it: C0, DEL, C1, and what breaks lines or turns the
+    /// direction of text around (Unicode's property Bidi_Control).
+    package var isControl: Bool {
+        switch value {
+        case 0..<0x20, 0x7F..<0xA0, 0x061C, 0x200E, 0x200F, 0x2028...0x202E, 0x2066...0x2069: true
+        default: false
+        }
+    }
+}
+
+/// The text with its control characters written as JSON does, `\u001b`, so that JSON keeps its meaning.
+///
+/// Tabs and ends of lines stay, and so do the sequences in `keeping`, each of which begins with a control character.
+package func escapingControls(_ text: String, keeping: [String] = []) -> String {
+    if text.utf8.allSatisfy({ (0x20..<0x7F).contains($0) || $0 == 0x0A }) { return text }
+    let kept = (["\n", "\t", "\r\n"] + keeping).map(\.unicodeScalars)
+    var result = ""
+    var rest = text.unicodeScalars[...]
+    while let scalar = rest.first {
+        if scalar.isControl, !kept.contains(where: { rest.starts(with: $0) }) {
+            let digits = String(scalar.value, radix: 16)
+            result += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
+        } else {
+            result.unicodeScalars.append(scalar)
+        }
+        rest = rest.dropFirst()
+    }
+    return result
+}
