@@ -143,7 +143,8 @@ let package = Package(
             name: "Certificates",
             dependencies: [
                 "ClusterModel", "ClusterState", "TLS", "ControlMessages", "Transport", "Methods", "Telemetry",
-                "Replication", "Capabilities", "Peers", "Cluster", lifecycle, logging, metrics, protobuf,
+                "Raft", "AgentConfiguration", "Replication", "Capabilities", "Peers", "Cluster", lifecycle, logging,
+                metrics, nio, protobuf,
             ]
         ),
         .target(
@@ -270,7 +271,8 @@ let package = Package(
                 "ClusterModel", "QoS", "Checkpointing", "ClusterState", "Placement", "SWIM", "Raft", "ResourceSamples",
                 "AgentConfiguration", "LinuxSystem", "TLS", "ControlMessages", "Transport", "Storage", "Containers",
                 "ImageStore", "GPU", "Methods", "Telemetry", "Replication", "Capabilities", "Peers", "Gossip", "Copies",
-                "Jobs", "Cluster", "Certificates", "Control", "Agent", "ControlAPI", lifecycle, logging, metrics, nio,
+                "Jobs", "Cluster", "Certificates", "Control", "Agent", "ControlAPI", "COpenSSL", lifecycle, logging,
+                metrics, nio,
                 protobuf,
             ]
         ),

@@ -131,6 +131,7 @@ struct SystemAgent: Sendable {
             try await assembly.cluster.enter(within: configuration.cluster.partitionTimeout)
             try await assembly.controller.open()
         }
+        await assembly.trust?.look()
         if isMember { assembly.gate.open() }
         return isMember
     }

@@ -23,7 +23,11 @@ extension Capability {
             let chain = try await issuer.answer([UInt8](request.request), from: call.peer, call.request.certificate)
             return .with { $0.certificates = Data(chain) }
         }
-        return Capability("certificates", routes: [renew], services: [trust, renewal]) {
+        return Capability(
+            "certificates",
+            routes: [renew, TrustSources.route(trust.replica)],
+            services: [trust, renewal]
+        ) {
             renewal.problem.map { [$0] } ?? []
         }
     }

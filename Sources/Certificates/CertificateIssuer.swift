@@ -68,7 +68,18 @@ package struct CertificateIssuer: Sendable {
         }
         let signed: (pem: [UInt8], certificate: Certificate)
         do {
-            signed = try CertificateAuthority.load(from: folder).answer(
+            let authority = try CertificateAuthority.load(from: folder)
+            // Else a site could turn its own word into the cluster's, which outlasts the trust in that site.
+            if let site = revocations.site(of: certificate.authority),
+                authority.root.fingerprintDigits != certificate.authority
+            {
+                throw TLSError(
+                    .wrongPeer,
+                    "node \(asking) is of the authority of site \(site), and this issuer is not: give an agent "
+                        + "a delegate of that authority (`godwit ca delegate`), or use `godwit ca renew FILE`"
+                )
+            }
+            signed = try authority.answer(
                 request,
                 from: identity,
                 now: moment,

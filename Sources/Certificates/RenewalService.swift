@@ -95,7 +95,12 @@ package final class RenewalService: Service {
                 } else {
                     try await peers.renew(pending.request, from: other, timeout: .seconds(15))
                 }
-            let bundle = try pending.completed(with: answer, trusting: tls.furtherAuthorities, now: now())
+            let bundle = try pending.completed(
+                with: answer,
+                trusting: tls.furtherAuthorities,
+                revocations: tls.revocations,
+                now: now()
+            )
             try tls.replace(with: bundle)
             state.withLock { state in
                 state.plan.succeeded()

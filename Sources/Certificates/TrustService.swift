@@ -1,7 +1,9 @@
 package import ClusterModel
 import ClusterState
+import ControlMessages
 package import Logging
 package import Peers
+import Raft
 package import Replication
 import ServiceLifecycle
 import Synchronization
@@ -10,22 +12,33 @@ package import Transport
 
 /// Brings what the cluster decided about certificates to where they are checked, and takes over a renewed identity
 /// file.
-package struct TrustService: Service {
-    package let replica: Replica
-    package let tls: ReloadableTLSContext
+package actor TrustService: Service {
+    nonisolated let replica: Replica
+    package nonisolated let tls: ReloadableTLSContext
     package let server: LateServer
     /// The connections that this agent has made.
     package let peers: PeerConnections?
+    private let sources: TrustSources?
     package let logger: Logger
     let now: @Sendable () -> Timestamp
     /// A revocation is in force everywhere after so long, on open connections too.
     let period: Duration = .seconds(1)
+
+    private var inForce = Trust()
+    private var sites: [NodeID: SiteID] = [:]
+    /// The last entry that was applied at the last look.
+    private var applied: LogIndex = 0
+    /// What another agent has told, which counts until the log has come as far.
+    private var told: (trust: Trust, index: LogIndex, isOfSeed: Bool)?
+    /// All fingerprints that were trusted at the last look, those of the file too.
+    private let trusted = Mutex<Set<String>>([])
 
     package init(
         replica: Replica,
         tls: ReloadableTLSContext,
         server: LateServer,
         peers: PeerConnections?,
+        sources: TrustSources? = nil,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
@@ -33,94 +46,107 @@ package struct TrustService: Service {
         self.tls = tls
         self.server = server
         self.peers = peers
+        self.sources = sources
         self.logger = logger
         self.now = now
     }
 
-    /// What of the replicated state is in force here.
-    struct Known {
-        var revocations: [ClusterState::Revocation] = []
-        var authorities: [TrustedAuthority] = []
-        /// All fingerprints that were trusted at the last look, those of the file too.
-        var trusted: Set<String> = []
-    }
-
-    package func run() async throws { await cancelWhenGracefulShutdown { await watch() } }
+    package func run() async throws { await cancelWhenGracefulShutdown { await self.watch() } }
 
     /// Looks until the task is cancelled.
     package func watch() async {
-        var known = Known()
-        while !Task.isCancelled {
-            await look(&known)
-            try? await Task.sleep(for: period)
+        await withDiscardingTaskGroup { group in
+            // By itself: an agent that does not answer must not hold up a revocation.
+            group.addTask(name: "trust.ask") {
+                for turn in 0... {
+                    await self.ask(turn: turn)
+                    do { try await Task.sleep(for: self.period) } catch { return }
+                }
+            }
+            while !Task.isCancelled {
+                await look()
+                try? await Task.sleep(for: period)
+            }
         }
     }
 
     /// Takes over what has changed, and ends connections that would not be let in any more.
-    func look(_ known: inout Known) async {
-        let state = await replica.state
+    package func look() async {
+        let (state, applied) = await replica.stateForTrust(settled: told?.index ?? 0)
+        // Of two looks at once the older one must not have the last word.
+        guard applied >= self.applied else { return }
+        self.applied = applied
         takeOverIdentity()
-        var mustJudge = false
-        if state.revocations != known.revocations {
-            known.revocations = state.revocations
-            refuse(state.revocations)
-            mustJudge = true
+        if let word = told {
+            // A seed need not vote, so its word ends when the log knows this node, whatever index it has named.
+            let isKnown = tls.identity.node.flatMap(state.node)?.member == replica.member.rawValue
+            if word.index <= applied || word.isOfSeed && isKnown { told = nil }
         }
-        if state.authorities != known.authorities, trust(state.authorities) {
-            known.authorities = state.authorities
-            mustJudge = true
+        var wanted = Trust(state)
+        if let told {
+            wanted.authorities = told.trust.authorities
+            wanted.revocations += told.trust.revocations
         }
-        let trusted = tls.trusted
-        if trusted != known.trusted {
-            known.trusted = trusted
-            mustJudge = true
-        }
-        if mustJudge { await judgeAgain(trusted) }
+        let nodes = state.nodes.lazy.filter { $0.state != .left }.map { ($0.node, $0.site) }
+        let sites = Dictionary(nodes) { first, _ in first }
+        let hasChanged = wanted != inForce || sites != self.sites
+        self.sites = sites
+        tls.revocations.bind(nodes: sites)
+        if wanted != inForce { putInForce(wanted) }
+        let present = tls.trusted
+        if trusted.withLock({ exchange(&$0, with: present) }) != present || hasChanged { await judgeAgain() }
         // A handshake cannot know what expires while the connection is open.
         let moment = now()
         server.disconnect { $0.notAfter < moment }
     }
 
-    private func refuse(_ revocations: [ClusterState::Revocation]) {
-        tls.revocations.replace(
-            with: revocations.map { revocation in
-                switch revocation.subject {
-                case .certificate(let serial, _): TLS::Revocation.serial(serial)
-                case .identity(let identity): TLS::Revocation.identity(identity, issuedUntil: revocation.time)
-                }
-            }
-        )
+    /// Asks another agent whom the cluster trusts, if no leader is heard.
+    func ask(turn: Int) async {
+        let status = await replica.status
+        let isHeard = status.lastLeaderContact.map { $0.duration(to: replica.clock()) < period * 3 } ?? false
+        guard !status.isLeader, !isHeard,
+            let reply = await sources?.ask(turn: turn, after: max(status.applied, told?.index ?? 0), status)
+        else { return }
+        told = (Trust(reply), reply.index, isOfSeed: !status.membership.contains(status.member))
+        await look()
     }
 
-    /// Whether the authorities are in force now.
-    private func trust(_ authorities: [TrustedAuthority]) -> Bool {
+    /// Whether a peer that has shown this certificate would be refused now.
+    package nonisolated func refuses(_ certificate: CertificateSummary) -> Bool {
+        if tls.revocations.revokes(certificate) { return true }
+        guard !certificate.authority.isEmpty else { return false }
+        return !trusted.withLock { $0.contains(certificate.authority) }
+            || !tls.revocations.allows(certificate.identity, of: certificate.authority, through: certificate.delegation)
+    }
+
+    private func putInForce(_ trust: Trust) {
+        tls.revocations.replace(with: trust.revocations)
         do {
-            let certificates = try authorities.flatMap {
-                try readAuthorities(pem: Array($0.pem.utf8), place: "authority \($0.fingerprint.prefix(16))")
+            let added = try trust.authorities.flatMap { authority in
+                try readAuthorities(pem: Array(authority.pem.utf8), place: "an added authority").map {
+                    (certificate: $0, fingerprint: $0.fingerprintDigits, site: authority.site)
+                }
             }
-            let bounds = authorities.compactMap { authority in authority.site.map { (authority.fingerprint, $0) } }
+            let bounds = added.compactMap { authority in authority.site.map { (authority.fingerprint, $0) } }
             // The bounds first: nobody is let in before they hold.
-            tls.revocations.bind(authorities: Dictionary(bounds) { first, _ in first })
-            try tls.trust(certificates)
-            logger.notice("trust.changed", metadata: ["authorities": "\(authorities.count)"])
-            return true
+            tls.revocations.bind(
+                authorities: Dictionary(bounds) { first, _ in first },
+                removed: trust.removed.subtracting(added.map(\.fingerprint))
+            )
+            try tls.trust(added.map(\.certificate))
+            if trust.authorities != inForce.authorities {
+                logger.notice("trust.changed", metadata: ["authorities": "\(added.count)"])
+            }
+            inForce = trust
         } catch {
             logger.error("trust.failed", metadata: ["error": "\(error)"])
-            return false
         }
     }
 
     /// Ends every connection whose peer would be refused now.
-    private func judgeAgain(_ trusted: Set<String>) async {
-        let list = tls.revocations
-        let isRefused: @Sendable (CertificateSummary) -> Bool = { certificate in
-            list.revokes(certificate)
-                || !certificate.authority.isEmpty
-                    && (!trusted.contains(certificate.authority)
-                        || !list.allows(certificate.identity, of: certificate.authority))
-        }
-        var ended = server.disconnect(where: isRefused)
-        ended += await peers?.disconnect(where: isRefused) ?? 0
+    private func judgeAgain() async {
+        var ended = server.disconnect(where: refuses)
+        ended += await peers?.disconnect(where: refuses) ?? 0
         guard ended > 0 else { return }
         logger.notice("trust.connections.ended", metadata: ["count": "\(ended)"])
     }
@@ -147,9 +173,10 @@ package struct TrustView: Sendable {
         self.connected = connected
     }
 
-    /// The node that is connected with a certificate; nil when none is.
+    /// The node that is connected with a certificate, however its number is written; nil when none is.
     package func node(ofSerial serial: String) -> NodeID? {
-        connected().first { $0.serial == serial }?.identity.node
+        let wanted = TLS::Revocation(serial: serial)
+        return connected().first { TLS::Revocation(serial: $0.serial) == wanted }?.identity.node
     }
 
     /// Nodes that are connected with certificates of an authority, by name.

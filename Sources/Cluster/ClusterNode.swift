@@ -36,6 +36,7 @@ package final class ClusterNode: CallRouting, Service {
     struct View {
         var standing: PeerStanding?
         var isAlone = true
+        var obstacle: String?
         /// Whether the first other member is being taken in: from before that on, this one's right to run must end some
         /// day.
         var isTakingIn = false
@@ -92,16 +93,32 @@ package final class ClusterNode: CallRouting, Service {
 
     /// Becomes a member, or finds the cluster again, and catches up; gives up waiting after a while, since what runs
     /// here has to be looked after in any case.
+    ///
+    /// A newcomer never gives up: it does not know yet who was revoked.
     package func enter(within limit: Duration) async throws {
+        let isNewcomer = await replica.state.node(facts.node)?.member != replica.member.rawValue
         try await join()
-        let deadline = replica.clock() + limit
-        while replica.clock() < deadline {
+        view.withLock { $0.obstacle = Self.notCaughtUp }
+        defer { view.withLock { $0.obstacle = nil } }
+        var deadline = replica.clock() + limit
+        var end: LogIndex?
+        while isNewcomer || replica.clock() < deadline {
             if await replica.waitUntilReady(for: .milliseconds(500)) {
-                await look()
-                return
+                await learn()
+                // The lowest, since a busy log runs ahead and a new leader may cut it.
+                end = [end, await leadersEnd()].compactMap(\.self).min()
+                if let end, await replica.waitUntilReady(for: .milliseconds(500), through: end) {
+                    await look()
+                    return
+                }
             }
             await learn()
             await tell(replica.status)
+            if isNewcomer, replica.clock() >= deadline {
+                logger.warning("cluster.catchup.waiting", metadata: ["reason": "\(Self.notCaughtUp)"])
+                deadline += .seconds(60)
+            }
+            try await Task.sleep(for: .milliseconds(20))
         }
         logger.warning(
             "cluster.leader.missing",
@@ -109,6 +126,25 @@ package final class ClusterNode: CallRouting, Service {
                 "waited": "\(limit.text)", "remedy": "look at `godwit status`: a majority of the voters must answer",
             ]
         )
+    }
+
+    /// What keeps this agent from entering its cluster, for people; nil when nothing does.
+    package var obstacle: String? { view.withLock(\.obstacle) }
+
+    private static let notCaughtUp =
+        "It has not caught up with a leader: a majority of the voters must answer, and the leader must reach it "
+        + "(`cluster.advertise`); if its log says that the leader's certificate is refused, append the ca.crt of "
+        + "the leader's authority to its identity file"
+
+    /// How far the leader's log goes; Raft tells a follower only how much of what it has already is committed.
+    private func leadersEnd() async -> LogIndex? {
+        let status = await replica.status
+        if status.isLeader { return status.lastIndex }
+        guard let leader = status.leader.flatMap(directory.node(of:)) else { return nil }
+        if let end = try? await peers.renewRightToRun(from: leader, timeout: .seconds(2)) { return end }
+        // After a recovery nobody gets that right for a while.
+        guard await replica.state.isSettling else { return nil }
+        return try? await peers.ping(leader, timeout: .seconds(2)).applied
     }
 
     /// Becomes a member of the cluster whose agents are at the seeds, unless it is one already; tries until it is
@@ -139,6 +175,7 @@ package final class ClusterNode: CallRouting, Service {
                     )
                     return
                 } catch {
+                    view.withLock { $0.obstacle = "It could not join through \(seed.text()): \(error)" }
                     logger.warning("cluster.join.failed", metadata: ["seed": "\(seed.text())", "error": "\(error)"])
                 }
                 try Task.checkCancellation()

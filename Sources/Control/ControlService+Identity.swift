@@ -160,6 +160,11 @@ extension ControlService {
         }
         var reply = WireAuthorityRemoveReply()
         reply.authority = try wire(authority)
+        // A full list must not keep an authority from going.
+        if authority.site != nil, await replica.state.revocations.count < TrustRecords.revocationLimit {
+            let removal = ClusterState::Revocation(.authority(authority.fingerprint), by: user(call), time: now())
+            _ = try await propose(.trust(.revoke(removal)))
+        }
         _ = try await propose(.trust(.distrust(fingerprint: authority.fingerprint, by: user(call), time: now())))
         return reply
     }

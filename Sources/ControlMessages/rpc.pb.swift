@@ -54,6 +54,9 @@ package nonisolated struct WireHello: Sendable {
   /// most streams open at once that this side accepts; 0: 128
   package var maximumStreams: UInt32 = 0
 
+  /// of an agent: changes with the revocations that can concern nodes; 0: it tells of none
+  package var revocationsDigest: UInt64 = 0
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -154,7 +157,7 @@ fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireHello: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Hello"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}minimum_version\0\u{3}maximum_version\0\u{1}cluster\0\u{1}software\0\u{3}receive_window_bytes\0\u{3}maximum_frame_bytes\0\u{3}maximum_streams\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}minimum_version\0\u{3}maximum_version\0\u{1}cluster\0\u{1}software\0\u{3}receive_window_bytes\0\u{3}maximum_frame_bytes\0\u{3}maximum_streams\0\u{3}revocations_digest\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -169,6 +172,7 @@ nonisolated extension WireHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
       case 5: try { try decoder.decodeSingularUInt32Field(value: &self.receiveWindowBytes) }()
       case 6: try { try decoder.decodeSingularUInt32Field(value: &self.maximumFrameBytes) }()
       case 7: try { try decoder.decodeSingularUInt32Field(value: &self.maximumStreams) }()
+      case 8: try { try decoder.decodeSingularFixed64Field(value: &self.revocationsDigest) }()
       default: break
       }
     }
@@ -196,6 +200,9 @@ nonisolated extension WireHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
     if self.maximumStreams != 0 {
       try visitor.visitSingularUInt32Field(value: self.maximumStreams, fieldNumber: 7)
     }
+    if self.revocationsDigest != 0 {
+      try visitor.visitSingularFixed64Field(value: self.revocationsDigest, fieldNumber: 8)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -207,6 +214,7 @@ nonisolated extension WireHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
     if lhs.receiveWindowBytes != rhs.receiveWindowBytes {return false}
     if lhs.maximumFrameBytes != rhs.maximumFrameBytes {return false}
     if lhs.maximumStreams != rhs.maximumStreams {return false}
+    if lhs.revocationsDigest != rhs.revocationsDigest {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

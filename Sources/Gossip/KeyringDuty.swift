@@ -15,25 +15,41 @@ struct KeyringDuty: LeaderDuty {
     /// Between two steps of a rotation: every agent has the keyring by then, or is out of touch and gets it before it
     /// takes part again.
     private let keyringPause: Duration = .seconds(10)
+    /// Until so long after its revocation a node may still be sent the log, and with it a new key.
+    private let revocationDelay: Duration = .seconds(3)
 
     func steps(_ view: LeaderView) throws -> [LeaderStep] {
-        guard !view.state.nodes.isEmpty, let keyring = try next(view) else { return [] }
+        guard !view.state.nodes.isEmpty,
+            let keyring = try next(view.state.keyring, view.state.revocations, now: view.now, secret: view.secret)
+        else { return [] }
         let version = (view.state.keyring?.version ?? 0) + 1
         let stored = StoredKeyring(version: version, secret: SecretBytes(keyring.encoded()), time: view.now)
         let metadata: Logger.Metadata = ["version": "\(version)", "keys": "\(keyring.keyNumbers.count)"]
         return [.propose(.trust(.setKeyring(stored)), notice: "keyring.changed", metadata: metadata)]
     }
 
-    private func next(_ view: LeaderView) throws -> GossipKeyring? {
-        guard let stored = view.state.keyring else {
-            return GossipKeyring(key: try view.secret(GossipKeyring.keyByteCount))
-        }
+    /// The keyring after the next step; nil when none is due.
+    func next(
+        _ stored: StoredKeyring?,
+        _ revocations: [ClusterState::Revocation],
+        now: Timestamp,
+        secret: (Int) throws -> [UInt8]
+    ) throws -> GossipKeyring? {
+        guard let stored else { return GossipKeyring(key: try secret(GossipKeyring.keyByteCount)) }
         var keyring = try GossipKeyring.decode(stored.secret.bytes.span)
-        if keyring.keyNumbers.count == 1, Self.isKnownOutside(stored, view.state.revocations, pause: keyringPause) {
-            try keyring.addNext(view.secret(GossipKeyring.keyByteCount))
+        let isRotating = keyring.keyNumbers.count > 1
+        if isRotating, now - stored.time < keyringPause { return nil }
+        // Who was shut out since the last step has every key, that of a rotation under way too: it begins anew.
+        let isKnownOutside = revocations.contains { revocation in
+            let shutOut = revocation.time + revocationDelay
+            return stored.time < shutOut && shutOut <= now && Self.mayBeOfNode(revocation.subject)
+        }
+        if isKnownOutside {
+            let kept = [keyring.sendingNumber, try keyring.addNext(secret(GossipKeyring.keyByteCount))]
+            for number in keyring.keyNumbers where !kept.contains(number) { try keyring.remove(number) }
             return keyring
         }
-        guard keyring.keyNumbers.count > 1, view.now - stored.time >= keyringPause else { return nil }
+        guard isRotating else { return nil }
         let newest = keyring.keyNumbers.max() ?? keyring.sendingNumber
         if keyring.sendingNumber != newest {
             try keyring.use(newest)
@@ -43,20 +59,9 @@ struct KeyringDuty: LeaderDuty {
         return keyring
     }
 
-    /// Whether a node that is shut out has the only key: then it still takes part in gossip until there is another.
-    ///
-    /// The last step of a rotation comes two pauses after its key was made, at least, so who was shut out before that
-    /// never had the key.
-    static func isKnownOutside(
-        _ stored: StoredKeyring,
-        _ revocations: [ClusterState::Revocation],
-        pause: Duration
-    ) -> Bool {
-        revocations.contains { revocation in
-            guard revocation.time > stored.time - pause * 2, case .identity(let uri) = revocation.subject else {
-                return false
-            }
-            return PeerIdentity.node(inURI: uri) != nil
-        }
+    /// A serial number does not say whose it is: a user's, a node's or a delegate's.
+    private static func mayBeOfNode(_ subject: ClusterState::Revocation.Subject) -> Bool {
+        guard case .identity(let uri) = subject else { return true }
+        return PeerIdentity.node(inURI: uri) != nil || subject.authority != nil
     }
 }

@@ -11,7 +11,7 @@ package import Transport
 package struct RouteTable: RPCHandler {
     let directory: PeerDirectory
     private let routes: [WireMethod: Route]
-    private let gate: StartingGate?
+    let gate: StartingGate?
     private let metrics: AgentMetrics
 
     /// Takes at most one route for each method; `gate` keeps users out while the agent starts.

@@ -84,6 +84,7 @@ package struct RoutingHandler: RPCHandler {
     }
 
     package func handle(_ call: RPCCall) async throws {
+        try routes.gate?.admit(call.request)
         if call.method == .forward { return try await answerForwarded(call) }
         let method = try routes.route(of: call.method).method
         // Before a stranger can make this agent ask another one.

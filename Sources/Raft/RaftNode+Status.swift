@@ -1,3 +1,5 @@
+package import ClusterModel
+
 /// What a member can say about the group, for people and for decisions above the log.
 extension RaftNode {
     /// When a leader with a quorum was last known to exist; nil when that was never so since the start.
@@ -5,6 +7,9 @@ extension RaftNode {
     /// For a leader: when a quorum last answered. For others: when its word last came, which may be one election
     /// timeout older than its quorum.
     package var lastLeaderContact: Instant? { isLeader ? quorumContact : leaderContact }
+
+    /// The term of an entry; nil when the log does not hold it.
+    package func term(at index: LogIndex) -> Term? { log.term(at: index) }
 
     /// What the leader knows about the others, sorted by their numbers; empty on members that do not lead.
     package var peers: [PeerStatus] {

@@ -1,5 +1,6 @@
+package import ClusterModel
 import CoreMetrics
-import Raft
+package import Raft
 
 // Making sure that the state here is not behind what others were told.
 extension Replica {
@@ -20,11 +21,13 @@ extension Replica {
     /// Waits until this member has heard from a leader and has applied all that it knows to be committed, and all that
     /// the agent before this one can have known: a new leader tells only after its first entry how far the log is
     /// committed, and by an older state what runs here would be a stranger's.
-    package func waitUntilReady(for limit: Duration) async -> Bool {
+    ///
+    /// It also waits for the entries `through` an index.
+    package func waitUntilReady(for limit: Duration, through index: LogIndex = 0) async -> Bool {
         let deadline = clock() + limit
         while clock() < deadline, !Task.isCancelled {
             // What the leader has cut off was never committed.
-            let known = max(node.commitIndex, min(firstLastIndex, node.lastIndex))
+            let known = max(index, node.commitIndex, min(firstLastIndex, node.lastIndex))
             if node.leader != nil, applied >= known, node.commitIndex > 0 { return true }
             try? await Task.sleep(for: .milliseconds(10))
         }

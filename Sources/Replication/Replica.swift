@@ -62,6 +62,8 @@ package actor Replica {
     let queueLimit = 10_000
     /// The end of the log when this agent began; the one before it has acted on nothing beyond that.
     let firstLastIndex: LogIndex
+    /// Changes of trust that the log held then, and that are neither applied nor cut off yet.
+    var unsettledTrust: [UnsettledTrust]
     /// How long a change may take before its proposer is told that its fate is unknown.
     let patience: Duration
     /// How long it may take when this agent stops, and since when it does.
@@ -97,6 +99,7 @@ package actor Replica {
             now: clock()
         )
         firstLastIndex = node.lastIndex
+        unsettledTrust = UnsettledTrust.all(in: opened.persisted)
         proposals = OpenProposals(seed: seed)
         self.store = store
         history = ReplicaHistory(store: store, logger: logger)

@@ -24,6 +24,9 @@ package struct CertificateAuthority: Sendable {
     let above: [Certificate]
     let key: PrivateKey
 
+    /// The authority at the end of the chains that it makes.
+    package var root: Certificate { above.last ?? certificate }
+
     /// What it may vouch for; nil: everybody of its cluster.
     package var delegation: Delegation? { above.isEmpty ? nil : certificate.delegation }
 

@@ -104,12 +104,13 @@ package struct PendingRenewal: Sendable {
     /// It must be better than the old one in every respect: the same identity, for the new key, from an authority that
     /// is trusted already, valid now, and for longer. The authorities that the old bundle trusts stay.
     ///
-    /// `authorities` are trusted besides those in the old bundle.
+    /// `authorities` are trusted besides those in the old bundle; `revocations` is what peers will judge it by.
     ///
     /// - Throws: `TLSError`, which says what does not fit; nothing was changed.
     package func completed(
         with pem: [UInt8],
         trusting authorities: [Certificate] = [],
+        revocations: RevocationList = RevocationList(),
         now: Timestamp
     ) throws -> IdentityBundle {
         func refuse(_ what: String) -> TLSError {
@@ -132,6 +133,18 @@ package struct PendingRenewal: Sendable {
         let chain = above.filter { !$0.isRoot }
         guard let authority = certificate.authority(among: old.authorities + authorities, through: chain) else {
             throw refuse("its certificate comes from no authority that this node trusts")
+        }
+        for link in [certificate] + chain + [authority] {
+            guard link.notBefore <= now else {
+                throw refuse("\(link.subject) is not valid before \(link.notBefore), so one of the clocks is wrong")
+            }
+            guard link.notAfter > now, !revocations.revokes(link) else {
+                throw refuse("\(link.subject) has expired or was revoked")
+            }
+        }
+        guard chain.count <= 1, revocations.allows(certificate, issuer: chain.first ?? authority, anchor: authority)
+        else {
+            throw refuse("its certificate comes from an authority that may not vouch for \(identity)")
         }
         return IdentityBundle(
             identity: identity,

@@ -18,6 +18,8 @@ package struct CertificateSummary: Sendable, Hashable {
     package let authority: String
     /// The serial number of the certificate above it in that chain.
     package let issuerSerial: String
+    /// What that one may vouch for, when it is a delegate.
+    package let delegation: Delegation?
 
     /// Takes the values as they are.
     package init(
@@ -26,10 +28,11 @@ package struct CertificateSummary: Sendable, Hashable {
         issued: Timestamp,
         notAfter: Timestamp,
         authority: String = "",
-        issuerSerial: String = ""
+        issuerSerial: String = "",
+        delegation: Delegation? = nil
     ) {
         (self.identity, self.serial, self.issued, self.notAfter) = (identity, serial, issued, notAfter)
-        (self.authority, self.issuerSerial) = (authority, issuerSerial)
+        (self.authority, self.issuerSerial, self.delegation) = (authority, issuerSerial, delegation)
     }
 
     /// How long it was issued for.
@@ -86,7 +89,8 @@ extension Certificate {
             issued: notBefore + CertificateAuthority.clockTolerance,
             notAfter: notAfter,
             authority: anchor?.fingerprintDigits ?? "",
-            issuerSerial: issuer?.serial ?? ""
+            issuerSerial: issuer?.serial ?? "",
+            delegation: issuer?.delegation
         )
     }
 }

@@ -22,6 +22,22 @@ package enum Revocation: Sendable, Hashable {
         self = .serial(Self.canonical(digits))
     }
 
+    /// Whether an agent can fall under it; a serial number does not say whose it is.
+    package var mayConcernNode: Bool {
+        guard case .identity(let uri, _) = self else { return true }
+        return PeerIdentity.node(inURI: uri) != nil
+    }
+
+    /// FNV-1a, the same in every process.
+    fileprivate var digest: UInt64 {
+        let text =
+            switch self {
+            case .serial(let serial): serial
+            case .identity(let uri, let time): "\(uri) \(time.rawValue)"
+            }
+        return text.utf8.reduce(0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 }
+    }
+
     /// Without zeros in front, which some programs write and others do not.
     static func canonical(_ serial: String) -> String {
         let digits = serial.drop { $0 == "0" }
@@ -39,6 +55,11 @@ package final class RevocationList: Sendable {
         var identities: [String: Timestamp] = [:]
         /// Fingerprints of authorities that vouch for the nodes of one site and for nobody else.
         var sites: [String: SiteID] = [:]
+        /// Fingerprints of authorities that vouch for nobody, although an identity file may hold them.
+        var removed: Set<String> = []
+        /// The site of each node of the cluster.
+        var nodes: [NodeID: SiteID] = [:]
+        var digest: UInt64 = 0
     }
     private let contents = Mutex(Contents())
 
@@ -49,6 +70,7 @@ package final class RevocationList: Sendable {
     package func replace(with revocations: some Sequence<Revocation>) {
         var fresh = Contents()
         for revocation in revocations {
+            if revocation.mayConcernNode { fresh.digest &+= revocation.digest }
             switch revocation {
             case .serial(let serial): fresh.serials.insert(Revocation.canonical(serial))
             case .identity(let uri, let time):
@@ -56,29 +78,54 @@ package final class RevocationList: Sendable {
             }
         }
         let replacement = fresh
-        contents.withLock { ($0.serials, $0.identities) = (replacement.serials, replacement.identities) }
+        contents.withLock {
+            ($0.serials, $0.identities, $0.digest) = (replacement.serials, replacement.identities, replacement.digest)
+        }
     }
+
+    /// Changes with the revocations that may concern nodes; 0 when there are none.
+    package var digest: UInt64 { contents.withLock(\.digest) }
 
     /// Lets each of these authorities, named by the digits of its fingerprint, vouch for the nodes of one site only.
     ///
-    /// The ones of an earlier call are forgotten.
-    package func bind(authorities sites: [String: SiteID]) { contents.withLock { $0.sites = sites } }
+    /// Those in `removed` vouch for nobody. The ones of an earlier call are forgotten.
+    package func bind(authorities sites: [String: SiteID], removed: Set<String> = []) {
+        contents.withLock { ($0.sites, $0.removed) = (sites, removed) }
+    }
 
-    /// Whether an authority may vouch for an identity; `authority` is the digits of its fingerprint.
-    package func allows(_ identity: PeerIdentity, of authority: String) -> Bool {
-        guard let bound = contents.withLock({ $0.sites[authority] }) else { return true }
-        if case .node(_, let site, _, _) = identity { return site == bound }
-        return false
+    /// Says of which site each node is.
+    ///
+    /// Agents know each other by name alone, so who vouches for one site must not use the names of another's nodes.
+    package func bind(nodes: [NodeID: SiteID]) { contents.withLock { $0.nodes = nodes } }
+
+    /// The only site that an authority vouches for; nil when it is not bound to one.
+    package func site(of authority: String) -> SiteID? { contents.withLock { $0.sites[authority] } }
+
+    /// Whether an authority may vouch for an identity, itself or through a delegate.
+    ///
+    /// `authority` is the digits of its fingerprint.
+    package func allows(_ identity: PeerIdentity, of authority: String, through delegation: Delegation? = nil) -> Bool {
+        contents.withLock { contents in
+            guard !contents.removed.contains(authority), delegation?.allows(identity) ?? true else { return false }
+            guard let bound = contents.sites[authority] ?? delegation?.site else { return true }
+            guard case .node(_, let site, let node, _) = identity else { return false }
+            return site == bound && contents.nodes[node, default: site] == site
+        }
     }
 
     /// Whether those above it in its chain may vouch for a peer's certificate.
     func allows(_ certificate: Certificate, issuer: Certificate, anchor: Certificate) -> Bool {
         // Who it is for is checked when the handshake is over; nobody is let in without an identity.
         guard let identity = try? certificate.identity else { return true }
-        let isBound = contents.withLock { !$0.sites.isEmpty }
-        if isBound, !allows(identity, of: anchor.fingerprintDigits) { return false }
-        if issuer.isRoot { return true }
-        return issuer.delegation?.allows(identity) ?? false
+        let isBound = contents.withLock { !$0.sites.isEmpty || !$0.removed.isEmpty }
+        let authority = isBound ? anchor.fingerprintDigits : ""
+        if unsafe X509_cmp(issuer.pointer, anchor.pointer) == 0 { return allows(identity, of: authority) }
+        // A limit of the path does not count what a delegate issues under its own name (RFC 5280, section 4.2.1.9), so
+        // only a delegation that the authority itself has signed says anything.
+        guard let delegation = issuer.delegation,
+            unsafe X509_verify(issuer.pointer, X509_get0_pubkey(anchor.pointer)) == 1
+        else { return false }
+        return allows(identity, of: authority, through: delegation)
     }
 
     /// Whether a peer with this certificate is refused.

@@ -73,6 +73,7 @@ extension TLSError {
             return TLSError(
                 .authorityUnknown,
                 "\(who) was issued by another cluster's authority: use an identity file of the cluster you want to reach"
+                    + ", or, if it is a further authority of this cluster, append its ca.crt to the identity file"
             )
         case X509_V_ERR_CERT_SIGNATURE_FAILURE, X509_V_ERR_UNABLE_TO_DECRYPT_CERT_SIGNATURE:
             return TLSError(.certificateRefused, "\(who) carries a forged signature: do not trust this address")
@@ -95,7 +96,7 @@ extension TLSError {
             return TLSError(
                 .authorityUnknown,
                 "\(who) comes from an authority that may not vouch for it: a delegate vouches for nodes only, and one that is trusted for a "
-                    + "site for nodes of that site; `godwit ca trust list` shows for which"
+                    + "site for nodes of that site, not under the name of another site's node; `godwit ca trust list` shows for which"
             )
         case X509_V_ERR_INVALID_PURPOSE:
             return TLSError(

@@ -41,6 +41,8 @@ package final class RPCClient: Sendable {
     package let certificate: CertificateSummary?
     /// The agent's software: `godwitd 1.0.0`.
     package let agentSoftware: String
+    /// `RevocationList.digest` of the agent, as it said in its hello.
+    package let revocationsDigest: UInt64
     /// The protocol version that both sides agreed on.
     package let version: ProtocolVersion
     /// Where all of this connection's work is done.
@@ -64,6 +66,7 @@ package final class RPCClient: Sendable {
         (self.channel, self.queue, self.connection, self.window) = (channel, queue, connection, window)
         (peer, agentSoftware, version) = (greeting.peer, greeting.software, greeting.version)
         (certificate, agentFrameLimit) = (greeting.certificate, greeting.frameLimit)
+        revocationsDigest = greeting.revocationsDigest
         eventLoop = channel.eventLoop
     }
 

@@ -32,6 +32,7 @@ struct ClientGreeting: Sendable {
     let certificate: CertificateSummary?
     let version: ProtocolVersion
     let software: String
+    let revocationsDigest: UInt64
     let frameLimit: Int
 }
 
@@ -254,6 +255,7 @@ final class RPCClientConnection: ChannelInboundHandler {
                     certificate: certificate,
                     version: version,
                     software: hello.software,
+                    revocationsDigest: hello.revocationsDigest,
                     frameLimit: agentFrameLimit
                 )
             )

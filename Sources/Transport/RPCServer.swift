@@ -86,6 +86,8 @@ package final class RPCServer: Sendable {
         cluster = tls.identity.cluster
     }
 
+    var revocationsDigest: UInt64 { tls.revocations.digest }
+
     /// The figures at this moment, from any thread.
     package var statistics: RPCServerStatistics { state.withLock { $0.statistics } }
 

@@ -136,6 +136,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
                         hello.maximumVersion = server.configuration.versions.upperBound.rawValue
                         hello.cluster = server.cluster.rawValue
                         hello.software = server.configuration.software
+                        hello.revocationsDigest = server.revocationsDigest
                         hello.maximumFrameBytes = UInt32(clamping: limits.maximumFrameBytes)
                         hello.maximumStreams = UInt32(clamping: limits.maximumStreamsPerConnection)
                     }

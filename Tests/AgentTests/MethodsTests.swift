@@ -17,7 +17,9 @@ import Transport
 @Suite(.timeLimit(.minutes(5)))
 struct MethodsTests {
     /// A forward is the router's own, and a network in memory has no certificates to renew.
-    private static let routed = WireMethod.allCases.filter { ![.unspecified, .forward, .renew].contains($0) }
+    private static let routed = WireMethod.allCases.filter {
+        ![.unspecified, .forward, .renew, .trustFetch].contains($0)
+    }
 
     @Test func `Every method of the contract has a route, which streams where the contract says so`() async throws {
         let contract = URL(filePath: #filePath).appending(path: "../../../proto/control.proto").standardized

@@ -1,16 +1,17 @@
+import COpenSSL
 import ClusterModel
 import ClusterState
 import ControlMessages
 import Foundation
 import NIO
+import Raft
 import Storage
-import TLS
 import Testing
 import Transport
 
 @testable import Certificates
-@testable import Gossip
 @testable import Replication
+@testable import TLS
 @testable import Telemetry
 
 /// What the cluster decides about authorities is in force on the next look: for new connections and for those that are
@@ -31,6 +32,7 @@ struct TrustServiceTests {
         let replica: Replica
         let service: TrustService
         let port: Int
+        let folder: String
 
         func client(_ identity: IdentityBundle) async throws -> RPCClient {
             try await RPCClient.connect(
@@ -59,16 +61,17 @@ struct TrustServiceTests {
         }
     }
 
-    private static func with(_ body: (Scene) async throws -> Void) async throws {
+    private static func with(isSecondInFile: Bool = false, _ body: (Scene) async throws -> Void) async throws {
         let folder = FileManager.default.temporaryDirectory.appending(path: "godwit-trust-\(UUID().uuidString)").path
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: false)
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let cluster = ClusterID(rawValue: "flock")
         let first = try CertificateAuthority.create(cluster: cluster, now: now)
         let second = try CertificateAuthority.create(cluster: cluster, now: now)
-        try first.issueNode(NodeID(rawValue: "knot"), site: coast, role: .worker, now: now).save(
-            to: "\(folder)/node.pem"
-        )
+        try first.issueNode(NodeID(rawValue: "knot"), site: coast, role: .worker, now: now)
+            .trusting(isSecondInFile ? [second.certificate] : []).save(
+                to: "\(folder)/node.pem"
+            )
         let tls = try ReloadableTLSContext(path: "\(folder)/node.pem")
         let log = Bench()
         let replica = try await Replica(
@@ -94,7 +97,9 @@ struct TrustServiceTests {
             now: { now }
         )
         do {
-            try await body(Scene(first: first, second: second, replica: replica, service: service, port: port))
+            try await body(
+                Scene(first: first, second: second, replica: replica, service: service, port: port, folder: folder)
+            )
         } catch {
             await server.shutdown(grace: .zero)
             throw error
@@ -112,18 +117,17 @@ struct TrustServiceTests {
                 now: Self.now
             )
             let resident = try scene.first.issueUser(Self.user, right: .read, now: Self.now)
-            var known = TrustService.Known()
-            await scene.service.look(&known)
+            await scene.service.look()
             #expect(try await !scene.isLetIn(visitor))
             _ = try await scene.replica.propose(.trust(.trust(scene.trusts(nil))))
-            await scene.service.look(&known)
+            await scene.service.look()
             #expect(try await scene.isLetIn(visitor))
             let (open, other) = (try await scene.client(visitor), try await scene.client(resident))
             let _: WireStatusReply = try await open.call(.status, WireStatusRequest(), timeout: .seconds(60))
             let _: WireStatusReply = try await other.call(.status, WireStatusRequest(), timeout: .seconds(60))
             let digits = scene.second.certificate.fingerprintDigits
             _ = try await scene.replica.propose(.trust(.distrust(fingerprint: digits, by: Self.user, time: Self.now)))
-            await scene.service.look(&known)
+            await scene.service.look()
             let ended = await failure {
                 let _: WireStatusReply = try await open.call(.status, WireStatusRequest(), timeout: .seconds(60))
             }
@@ -138,8 +142,7 @@ struct TrustServiceTests {
     @Test func `Bound to a site it lets in that site's nodes and nobody else`() async throws {
         try await Self.with { scene in
             _ = try await scene.replica.propose(.trust(.trust(scene.trusts(Self.tundra))))
-            var known = TrustService.Known()
-            await scene.service.look(&known)
+            await scene.service.look()
             for (site, isIn) in [(Self.tundra, true), (Self.coast, false)] {
                 let node = try scene.second.issueNode(
                     NodeID(rawValue: "plover"),
@@ -163,23 +166,162 @@ struct TrustServiceTests {
         #expect(objection("bb", nodes, isForced: true) == nil && objection("bb", []) == nil)
     }
 
-    @Test func `A node that was shut out while it had the key of gossip asks for another key, once`() {
-        let made = Timestamp(seconds: 1_790_000_000)
-        func isKnownOutside(_ subject: ClusterState::Revocation.Subject, revoked: Double, step: Double) -> Bool {
-            KeyringDuty.isKnownOutside(
-                StoredKeyring(version: 1, secret: SecretBytes([1]), time: made + .seconds(step)),
-                [ClusterState::Revocation(subject, by: UserID(rawValue: "ada"), time: made + .seconds(revoked))],
-                pause: .seconds(10)
+    @Test func `Who vouches for one site cannot use the name of another site's node`() async throws {
+        try await Self.with { scene in
+            let (ruff, plover) = (NodeID(rawValue: "ruff"), NodeID(rawValue: "plover"))
+            let registration = NodeRegistration(
+                node: ruff,
+                member: 7,
+                site: Self.coast,
+                address: "127.0.0.1:7420",
+                vcpus: 1,
+                memory: .gibibytes(1),
+                time: Self.now
             )
+            _ = try await scene.replica.propose(.node(.registerNode(registration)))
+            _ = try await scene.replica.propose(.trust(.trust(scene.trusts(Self.tundra))))
+            await scene.service.look()
+            func isLetIn(_ node: NodeID, of issuer: CertificateAuthority) async throws -> Bool {
+                try await scene.isLetIn(issuer.issueNode(node, site: Self.tundra, role: .worker, now: Self.now))
+            }
+            for issuer in [scene.second, try scene.first.delegate(site: Self.tundra, now: Self.now)] {
+                #expect(try await isLetIn(plover, of: issuer))
+                #expect(try await !isLetIn(ruff, of: issuer))
+            }
+            // The cluster's own authority may move a node.
+            #expect(try await isLetIn(ruff, of: scene.first))
         }
-        let ruff = ClusterState::Revocation.Subject.identity("spiffe://flock/site/coast/node/ruff")
-        #expect(isKnownOutside(ruff, revoked: 3600, step: 0))
-        // While the key was on its way to all.
-        #expect(isKnownOutside(ruff, revoked: 5, step: 21))
-        // The key was made because of it, or later.
-        #expect(!isKnownOutside(ruff, revoked: -0.5, step: 20))
-        #expect(!isKnownOutside(ruff, revoked: -3600, step: 20))
-        #expect(!isKnownOutside(.identity("spiffe://flock/user/ada"), revoked: 3600, step: 0))
-        #expect(!isKnownOutside(.certificate(serial: "17", issuer: ""), revoked: 3600, step: 0))
+    }
+
+    @Test func `A site's authority that was removed vouches for nobody, although the file holds it`() async throws {
+        try await Self.with(isSecondInFile: true) { scene in
+            let user = try scene.second.issueUser(Self.user, right: .admin, now: Self.now)
+            #expect(try await scene.isLetIn(user))
+            let removal = ClusterState::Revocation(
+                .authority(scene.second.certificate.fingerprintDigits),
+                by: Self.user,
+                time: Self.now
+            )
+            _ = try await scene.replica.propose(.trust(.revoke(removal)))
+            await scene.service.look()
+            #expect(try await !scene.isLetIn(user))
+            _ = try await scene.replica.propose(.trust(.trust(scene.trusts(nil))))
+            await scene.service.look()
+            #expect(try await scene.isLetIn(user))
+        }
+    }
+
+    @Test func `A delegate gains nothing by an authority that it makes under its own name`() async throws {
+        try await Self.with { scene in
+            let delegate = try scene.first.delegate(now: Self.now)
+            let key = try PrivateKey.random()
+            let twin = try CertificateDraft(
+                subject: [(NID_organizationName, "flock"), (NID_commonName, "flock delegate for nodes")],
+                notBefore: Self.now - .seconds(60),
+                notAfter: Self.now + .seconds(3600),
+                extensions: [
+                    (NID_basic_constraints, "critical,CA:TRUE"), (NID_key_usage, "critical,keyCertSign"),
+                    (NID_subject_key_identifier, "hash"), (NID_authority_key_identifier, "keyid:always"),
+                ]
+            ).signed(key: key, by: delegate.certificate, issuerKey: delegate.key)
+            let user = try CertificateAuthority(cluster: delegate.cluster, certificate: twin, above: [], key: key)
+                .issueUser(Self.user, right: .admin, now: Self.now)
+            let bundle = IdentityBundle(
+                identity: user.identity,
+                certificate: user.certificate,
+                chain: [twin, delegate.certificate],
+                authorities: [scene.first.certificate],
+                key: user.key
+            )
+            // By the rules of X.509 alone the chain is good.
+            #expect(twin.isRoot && bundle.ownAuthority != nil)
+            #expect(try await !scene.isLetIn(bundle))
+        }
+    }
+
+    @Test func `A renewed certificate that peers would refuse is not taken`() throws {
+        let authority = try CertificateAuthority.create(cluster: ClusterID(rawValue: "flock"), now: Self.now)
+        let delegate = try authority.delegate(now: Self.now)
+        let old = try authority.issueNode(
+            NodeID(rawValue: "ruff"),
+            site: Self.coast,
+            role: .worker,
+            now: Self.now,
+            lifetime: .seconds(60)
+        )
+        let (pending, list) = (try PendingRenewal(of: old), RevocationList())
+        func refusal(issuerAhead: Duration = .zero) throws -> String? {
+            let answer = try delegate.answer(
+                pending.request,
+                from: old.identity,
+                now: Self.now + issuerAhead,
+                lifetime: .seconds(3600)
+            )
+            do { _ = try pending.completed(with: answer.pem, revocations: list, now: Self.now) } catch {
+                return "\(error)"
+            }
+            return nil
+        }
+        #expect(try refusal(issuerAhead: .seconds(299)) == nil)
+        #expect(try refusal(issuerAhead: .seconds(301))?.contains("not valid before") == true)
+        list.bind(authorities: [authority.certificate.fingerprintDigits: Self.tundra])
+        #expect(try refusal()?.contains("may not vouch") == true)
+        list.replace(with: [.serial(delegate.certificate.serial)])
+        #expect(try refusal()?.contains("revoked") == true)
+    }
+
+    @Test func `A node of a site's authority is renewed by that authority only`() async throws {
+        try await Self.with { scene in
+            let (node, list) = (NodeID(rawValue: "ruff"), RevocationList())
+            list.bind(authorities: [scene.second.certificate.fingerprintDigits: Self.tundra])
+            let old = try scene.second.issueNode(
+                node,
+                site: Self.tundra,
+                role: .worker,
+                now: Self.now,
+                lifetime: .seconds(100)
+            )
+            let shown = try old.certificate.summary(issuer: scene.second.certificate, anchor: scene.second.certificate)
+            for (name, authority) in [("first", scene.first), ("second", scene.second)] {
+                try authority.delegate(now: Self.now).save(to: "\(scene.folder)/\(name)")
+                let issuer = CertificateIssuer(
+                    node: node,
+                    folder: "\(scene.folder)/\(name)",
+                    replica: scene.replica,
+                    revocations: list,
+                    logger: Bench().logger,
+                    now: { Self.now + .seconds(60) }
+                )
+                let refusal = await failure {
+                    _ = try await issuer.answer(PendingRenewal(of: old).request, from: old.identity, shown)
+                }
+                #expect(refusal?.code == (name == "first" ? .forbidden : nil))
+            }
+        }
+    }
+
+    @Test func `Changes of trust at the end of the log count until a leader has settled them`() async throws {
+        let (store, term) = (InMemoryStateStore(), Term(rawValue: 1))
+        let (own, other) = (RaftMemberID(rawValue: 1), RaftMemberID(rawValue: 2))
+        let revocation = ClusterState::Revocation(.identity("spiffe://flock/user/eve"), by: Self.user, time: Self.now)
+        let logged = LoggedCommand(proposer: other, number: 1, command: .trust(.revoke(revocation)))
+        let entry = Entry(term: term, index: 2, payload: .proposal(try logged.encoded()))
+        let metadata = SnapshotMetadata(index: 1, term: term, membership: Raft.Membership(voters: [own, other]))
+        var batch = StateBatch(
+            hardState: HardState(term: term, vote: nil, commit: 1).encoded(),
+            snapshot: ReplicaDisk.stored(Snapshot(metadata: metadata, data: []))
+        )
+        batch.entries = [LogEntry(index: 2, term: term, command: entry.encoded())]
+        try await store.found(member: own.rawValue)
+        try await store.commit(batch)
+        let replica = try await Replica(
+            store: store,
+            metrics: AgentMetrics(registry: MetricsRegistry()),
+            logger: Bench().logger
+        )
+        #expect(await replica.state.revocations.isEmpty)
+        #expect(await replica.stateForTrust().state.revocations == [revocation])
+        #expect(await replica.stateForTrust(settled: 2).state.revocations.isEmpty)
+        await replica.close()
     }
 }

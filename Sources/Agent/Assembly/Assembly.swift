@@ -41,6 +41,8 @@ struct Assembly: Sendable {
         cluster = parts.cluster(reign, fence, gossip, keeper)
         departure = parts.departure()
         trust = parts.trust()
+        // Before any port opens.
+        await trust?.look()
 
         let listed: [Capability?] = [
             .jobs(controller: controller),
@@ -63,7 +65,10 @@ struct Assembly: Sendable {
             hub: base.hub,
             logger: base.logger
         )
-        gate = StartingGate { base.refusals.problems }
+        gate = StartingGate(
+            problems: { [cluster] in [cluster.obstacle].compactMap(\.self) + base.refusals.problems },
+            refuses: { [trust] in trust?.refuses($0) ?? false }
+        )
         routes = RouteTable(
             capabilities.flatMap(\.routes),
             directory: base.directory,

@@ -161,6 +161,7 @@ struct Parts: Sendable {
             tls: tls.context,
             server: tls.server,
             peers: tls.peers,
+            sources: TrustSources(seeds: settings.seeds, directory: base.directory, link: boundaries.link),
             logger: base.logger,
             now: base.now
         )

@@ -1,0 +1,67 @@
+import ClusterModel
+import ClusterState
+import ControlMessages
+import SwiftProtobuf
+import TLS
+
+/// Whom the cluster trusts and whom it refuses, as of one entry of its log.
+struct Trust: Equatable {
+    /// An authority besides those in identity files.
+    struct Authority: Equatable {
+        var pem: String
+        var site: SiteID?
+    }
+
+    var authorities: [Authority] = []
+    /// Oldest first.
+    var revocations: [TLS::Revocation] = []
+
+    /// Revocations in one reply; the older ones come with the log.
+    private static let replyLimit = 1000
+
+    /// Fingerprints of the authorities of sites that were removed once.
+    var removed: Set<String> {
+        Set(
+            revocations.compactMap { revocation in
+                guard case .identity(let name, _) = revocation else { return nil }
+                return ClusterState::Revocation.Subject.identity(name).authority
+            }
+        )
+    }
+}
+
+extension Trust {
+    init(_ state: ClusterState) {
+        authorities = state.authorities.map { Authority(pem: $0.pem, site: $0.site) }
+        revocations = state.revocations.map { revocation in
+            switch revocation.subject {
+            case .certificate(let serial, _): .serial(serial)
+            case .identity(let identity): .identity(identity, issuedUntil: revocation.time)
+            }
+        }
+    }
+
+    init(_ wire: WireTrustFetchReply) {
+        authorities = wire.authorities.prefix(TrustRecords.authorityLimit).map {
+            Authority(pem: $0.pem, site: $0.site.isEmpty ? nil : SiteID(rawValue: $0.site))
+        }
+        revocations = wire.revocations.suffix(Self.replyLimit).map {
+            $0.identity.isEmpty
+                ? .serial($0.serial) : .identity($0.identity, issuedUntil: Timestamp(rawValue: $0.timeUnixNanoseconds))
+        }
+    }
+
+    var wire: WireTrustFetchReply {
+        var wire = WireTrustFetchReply()
+        wire.authorities = authorities.map { authority in
+            .with { ($0.pem, $0.site) = (authority.pem, authority.site?.rawValue ?? "") }
+        }
+        wire.revocations = revocations.suffix(Self.replyLimit).map { revocation in
+            switch revocation {
+            case .serial(let serial): .with { $0.serial = serial }
+            case .identity(let uri, let time): .with { ($0.identity, $0.timeUnixNanoseconds) = (uri, time.rawValue) }
+            }
+        }
+        return wire
+    }
+}

@@ -1,0 +1,63 @@
+package import AgentConfiguration
+import ClusterModel
+import ClusterState
+import ControlMessages
+import Methods
+import NIO
+package import Peers
+import Raft
+import Replication
+import SwiftProtobuf
+import Transport
+
+/// Whom an agent asks about authorities when it hears no leader.
+///
+/// The log says who is trusted, and comes only from a leader who is. The way out of that circle is the word of a voter,
+/// who could write the log anyway, or for a newcomer that of the agent which its administrator told it to join.
+package struct TrustSources: Sendable {
+    private let seeds: [PeerAddress]
+    private let directory: PeerDirectory
+    private let link: any PeerLink
+
+    private static let timeout = Duration.seconds(2)
+
+    package init(seeds: [PeerAddress], directory: PeerDirectory, link: any PeerLink) {
+        (self.seeds, self.directory, self.link) = (seeds, directory, link)
+    }
+
+    /// Asks the one whose turn it is for what came after an index; nil when it knows no more, or does not answer.
+    func ask(turn: Int, after index: LogIndex, _ status: ReplicaStatus) async -> WireTrustFetchReply? {
+        let voters = status.membership.voters.filter { $0 != status.member }.compactMap(directory.node(of:)).sorted()
+        let request = WireTrustFetchRequest.with { $0.index = index }
+        var reply: WireTrustFetchReply?
+        if !status.membership.contains(status.member), !seeds.isEmpty {
+            let bytes = try? await link.call(
+                Method.trustFetch.facts,
+                payload: ByteBuffer(message: request),
+                at: seeds[turn % seeds.count],
+                until: .now + Self.timeout
+            )
+            reply = try? bytes.map { try WireTrustFetchReply(serializedBytes: Array($0.readableBytesView)) }
+        } else if !voters.isEmpty {
+            reply = try? await link.call(.trustFetch, request, on: voters[turn % voters.count], timeout: Self.timeout)
+        }
+        guard let reply, reply.index > index, reply.lineage == directory.lineage ?? reply.lineage else { return nil }
+        return reply
+    }
+
+    /// Answers the same question of others, with what is committed only.
+    static func route(_ replica: Replica) -> Route {
+        Route(.trustFetch) { request, _ in
+            let (state, applied) = await replica.stateForTrust(settled: .max)
+            guard applied > request.index else { return WireTrustFetchReply() }
+            var reply = Trust(state).wire
+            (reply.index, reply.lineage) = (applied, state.lineage)
+            return reply
+        }
+    }
+}
+
+extension Method<WireTrustFetchRequest, WireTrustFetchReply> {
+    /// Asks whom the cluster trusts; a newcomer does so before it is a member.
+    static let trustFetch = Self(.trustFetch, place: .here, right: .node, on: .cluster, lane: .cluster)
+}
