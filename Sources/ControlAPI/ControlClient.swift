@@ -23,7 +23,7 @@ package final class ControlClient: Sendable {
     ///
     /// Without a `group` one event loop serves all clients of the process, and never ends. Throws the only agent's
     /// failure, or one that names each agent's; a refusal (`forbidden`, `unimplemented`) ends the search, since the
-    /// next agent of the cluster would say the same.
+    /// next agent of the cluster would say the same. An agent that is known to be revoked is passed over.
     package static func connect(
         _ credentials: Credentials,
         software: String,
@@ -35,25 +35,28 @@ package final class ControlClient: Sendable {
             software: software,
             connectTimeout: .nanoseconds(connectTimeout.nanosecondsClamped)
         )
-        return ControlClient(try await firstAnswer(credentials.agents, tls, configuration, group ?? sharedLoop), tls)
+        return ControlClient(try await firstAnswer(credentials, tls, configuration, group ?? sharedLoop), tls)
     }
 
     private static func firstAnswer(
-        _ agents: [AgentAddress],
+        _ credentials: Credentials,
         _ tls: TLSContext,
         _ configuration: RPCClientConfiguration,
         _ group: any EventLoopGroup
     ) async throws -> RPCClient {
         var failures: [RPCFailure] = []
-        for agent in agents {
+        for agent in credentials.agents {
             do {
-                return try await RPCClient.connect(
+                let client = try await RPCClient.connect(
                     host: agent.host,
                     port: agent.port,
                     tls: tls,
                     configuration: configuration,
                     group: group
                 )
+                guard let objection = await credentials.revocations?.objection(to: client) else { return client }
+                await client.close()
+                failures.append(objection)
             } catch let failure as RPCFailure where failure.code == .unavailable {
                 failures.append(failure)
             }

@@ -7,6 +7,8 @@ package struct Credentials: Sendable {
     package let identity: IdentityBundle
     /// Tried in this order.
     package let agents: [AgentAddress]
+    /// Which agents are known to be revoked; nil remembers none.
+    package var revocations: RevocationFile?
 
     package init(identity: IdentityBundle, agents: [AgentAddress]) { (self.identity, self.agents) = (identity, agents) }
 
@@ -30,10 +32,12 @@ package struct Credentials: Sendable {
                 "no identity file: $HOME is not set; name the file with --identity or in $GODWIT_IDENTITY"
             )
         }
-        return Credentials(
+        var credentials = Credentials(
             identity: try IdentityBundle.load(path),
             agents: try addresses(agents, environment, folder)
         )
+        credentials.revocations = .of(identity: path, cluster: credentials.identity.identity.cluster, else: folder)
+        return credentials
     }
 
     private static func folder(_ environment: (String) -> String?) throws -> String? {

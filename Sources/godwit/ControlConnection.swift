@@ -10,21 +10,18 @@ struct ControlConnection: AgentConnection {
     private let client: ControlClient
     /// What the user said a call may take; nil means what each method needs.
     private let timeout: Duration?
+    private let revocations: RevocationFile?
 
     /// The longest time for the way to an agent: name, TCP, TLS, hello.
     private static let connectLimit = Duration.seconds(10)
 
     /// Connects to the first agent that answers.
     static func open(_ request: ConnectionRequest) async throws -> any AgentConnection {
-        let credentials: Credentials
-        do {
-            credentials = try Credentials.load(identityPath: request.identity, agents: request.agents)
-        } catch let error as TLSError {
-            throw CommandFailure(.failure, error.message)
-        } catch let failure as RPCFailure {
-            throw CommandFailure(.usage, failure.message)
-        }
+        var loaded = try Self.credentials(for: request)
         let limit = min(request.timeout ?? connectLimit, connectLimit)
+        // News of revocations must not use up the time of the command itself.
+        loaded.revocations?.patience = limit / 5
+        let credentials = loaded
         let client = try await translating {
             try await withLimit(limit, to: credentials.agents) {
                 try await ControlClient.connect(
@@ -34,7 +31,18 @@ struct ControlConnection: AgentConnection {
                 )
             }
         }
-        return ControlConnection(client: client, timeout: request.timeout)
+        return ControlConnection(client: client, timeout: request.timeout, revocations: credentials.revocations)
+    }
+
+    /// Reads the identity, and finds the agents.
+    static func credentials(for request: ConnectionRequest) throws -> Credentials {
+        do {
+            return try Credentials.load(identityPath: request.identity, agents: request.agents)
+        } catch let error as TLSError {
+            throw CommandFailure(.failure, error.message)
+        } catch let failure as RPCFailure {
+            throw CommandFailure(.usage, failure.message)
+        }
     }
 
     /// Gives up after the limit, with a failure that says whom it waited for.
@@ -67,7 +75,12 @@ struct ControlConnection: AgentConnection {
     }
 
     func call<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) async throws -> Reply {
-        try await Self.translating { try await client.call(method, request, timeout: timeout) }
+        let reply = try await Self.translating { try await client.call(method, request, timeout: timeout) }
+        // The very next command may go to the agent that this one has revoked.
+        if [.certificateRevoke, .nodeRemove].contains(method.facts.number) {
+            await revocations?.learn(from: client.rpc)
+        }
+        return reply
     }
 
     func follow<Request, Reply>(

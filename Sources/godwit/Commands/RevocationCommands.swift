@@ -1,8 +1,10 @@
 import ArgumentParser
 import ClusterModel
+import ControlAPI
 import ControlMessages
 import Methods
 import TLS
+import Transport
 
 /// `godwit ca revoke`.
 struct AuthorityRevoke: GodwitCommand {
@@ -93,12 +95,32 @@ struct AuthorityRevocations: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "revocations",
         abstract: "List what is refused although its authority vouches for it.",
-        discussion: "JSON: RevocationListReply."
+        discussion: """
+            Every command remembers which agents were revoked, and who said so, and does not talk to them any more. \
+            JSON: RevocationListReply.
+            """
     )
+
+    @Option(
+        help: ArgumentHelp(
+            "Set aside, on this machine and for good, what this node's agent says is revoked.",
+            valueName: "node"
+        )
+    )
+    var disbelieve: [String] = []
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
+    func validate() throws {
+        for node in disbelieve where !isLabel(node) { throw ValidationError("'\(node)' is not the name of a node") }
+    }
+
     func run(in surroundings: Surroundings) async throws -> ExitStatus {
+        for node in disbelieve {
+            let request = ConnectionRequest(agents: options.agents, identity: options.identity)
+            let file = try ControlConnection.credentials(for: request).revocations
+            do { try file?.disbelieve(NodeID(rawValue: node)) } catch { throw CommandFailure(.failure, error.message) }
+        }
         let reply = try await options.withConnection(in: surroundings) {
             try await $0.call(.revocationList)
         }

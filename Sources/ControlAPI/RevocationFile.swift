@@ -1,0 +1,104 @@
+package import ClusterModel
+import ControlMessages
+import Glibc
+import TLS
+package import Transport
+
+/// Where a client remembers which agents were revoked.
+///
+/// A connection costs one look at the file; the list is asked for only when the agent's hello says that it has changed.
+/// Lines are appended in one write, so commands that run side by side lose nothing.
+package struct RevocationFile: Sendable {
+    let path: String
+
+    /// Several times what one agent can fill.
+    private static let limitBytes = 32 << 20
+    /// How long a command is held up for the list; the next one asks again.
+    package var patience = Duration.seconds(2)
+
+    /// Beside the identity file when its folder is the user's own, else in `folder`; nil without either.
+    static func of(identity path: String, cluster: ClusterID, else folder: String?) -> RevocationFile? {
+        let beside = Self.folder(of: path)
+        var status = stat()
+        if unsafe stat(beside, &status) == 0, status.st_uid == geteuid(), status.st_mode & S_IWOTH == 0,
+            unsafe access(beside, W_OK) == 0
+        {
+            return RevocationFile(path: path + ".revoked")
+        }
+        return folder.map { RevocationFile(path: "\($0)/\(cluster).revoked") }
+    }
+
+    /// Why nothing is to be said to an agent; nil for one that is not known to be revoked, whose news is taken in.
+    func objection(to agent: RPCClient) async -> RPCFailure? {
+        guard let certificate = agent.certificate, let node = agent.peer.node else { return nil }
+        let heard = HeardRevocations(read())
+        let witnesses = heard.witnesses(against: certificate)
+        if let first = witnesses.first {
+            return RPCFailure(
+                .forbidden,
+                "the certificate of node \(node) was revoked, on the word of "
+                    + "\(witnesses.map(\.rawValue).joined(separator: " and ")) (kept in \(path)): ask another agent, or "
+                    + "have an administrator give it a new one with `godwit ca issue`; if that word is false, set it "
+                    + "aside with `godwit ca revocations --disbelieve \(first)`"
+            )
+        }
+        if heard.isNews(agent.revocationsDigest, from: node) { await learn(from: agent) }
+        return nil
+    }
+
+    /// Asks an agent for the revocations and remembers them; when that fails, the next connection tries again.
+    package func learn(from agent: RPCClient) async {
+        guard let node = agent.peer.node,
+            let reply: WireRevocationListReply = try? await agent.call(
+                .revocationList,
+                WireRevocationListRequest(),
+                timeout: patience
+            )
+        else { return }
+        let now = Double(unsafe time(nil) + 1)
+        let told = reply.revocations.compactMap { revocation -> Revocation? in
+            if revocation.identity.isEmpty { return Revocation(serial: revocation.serial) }
+            guard revocation.timeUnixSeconds > 0 else { return nil }
+            // Nobody can revoke what will be issued tomorrow: a new certificate is always a way back in.
+            return .identity(revocation.identity, issuedUntil: Timestamp(seconds: min(revocation.timeUnixSeconds, now)))
+        }
+        guard agent.revocationsDigest != 0 || told.contains(where: \.mayConcernNode) else { return }
+        let text = read()
+        // The other half is room for the longest answer, and for disbelieving.
+        guard text.count < Self.limitBytes / 2 else { return }
+        try? append(HeardRevocations(text).lines(for: told, digest: agent.revocationsDigest, from: node))
+    }
+
+    /// Sets aside what one agent has told and will tell.
+    package func disbelieve(_ node: NodeID) throws(RPCFailure) {
+        try append([HeardRevocations.line(disbelieving: node)])
+    }
+
+    private func read() -> [UInt8] {
+        let descriptor = unsafe open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
+        guard descriptor >= 0 else { return [] }
+        defer { close(descriptor) }
+        var bytes = [UInt8](repeating: 0, count: min(max(0, lseek(descriptor, 0, SEEK_END)), Self.limitBytes))
+        let count = unsafe bytes.withUnsafeMutableBytes { unsafe pread(descriptor, $0.baseAddress, $0.count, 0) }
+        return Array(bytes.prefix(max(0, count)))
+    }
+
+    private func append(_ lines: [String]) throws(RPCFailure) {
+        guard !lines.isEmpty else { return }
+        // A new account has neither ~/.config nor our folder in it.
+        let folder = Self.folder(of: path)
+        for missing in [Self.folder(of: folder), folder] { unsafe mkdir(missing, 0o700) }
+        let descriptor = unsafe open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0o600)
+        defer { if descriptor >= 0 { close(descriptor) } }
+        // On a line of their own, even after a write that was cut.
+        let bytes = Array("\n\(lines.joined(separator: "\n"))\n".utf8)
+        guard descriptor >= 0, unsafe write(descriptor, bytes, bytes.count) == bytes.count else {
+            let reason = unsafe String(cString: strerror(errno))
+            throw RPCFailure(.invalid, "cannot write \(path): \(reason); check the file and the space on its disk")
+        }
+    }
+
+    private static func folder(of path: String) -> String {
+        path.lastIndex(of: "/").map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
+    }
+}

@@ -1,0 +1,59 @@
+import ClusterModel
+import TLS
+import Testing
+
+@testable import ControlAPI
+
+/// What one agent can and cannot do to a client's memory of revocations.
+struct HeardRevocationsTests {
+    private let honest = NodeID(rawValue: "knot")
+    private let liar = NodeID(rawValue: "ruff")
+    private var lines = ["knot ident"]
+    private var heard: HeardRevocations { HeardRevocations(lines.joined(separator: "\n").utf8) }
+
+    private mutating func tell(_ revocations: [Revocation], from node: NodeID, digest: UInt64 = 1) {
+        lines += heard.lines(for: revocations, digest: digest, from: node)
+    }
+
+    private func witnesses(_ serial: String, issued: Double = 0) throws -> [NodeID] {
+        let identity = try PeerIdentity(uri: "spiffe://flock/site/coast/node/stint", organizationalUnit: "worker")
+        return heard.witnesses(
+            against: CertificateSummary(
+                identity: identity,
+                serial: serial,
+                issued: Timestamp(seconds: issued),
+                notAfter: .epoch
+            )
+        )
+    }
+
+    @Test mutating func `Neither silence nor a flood takes anything back, or keeps others from being heard`() throws {
+        tell([.serial("aa")], from: liar)
+        tell([], from: liar, digest: 2)
+        tell((0...HeardRevocations.lineLimit).map { .serial("\($0)") }, from: liar)
+        #expect(lines.count == HeardRevocations.lineLimit + 1)
+        tell([.serial("aa")], from: honest)
+        #expect(try witnesses("aa") == [honest, liar])
+    }
+
+    @Test mutating func `Disbelieving one agent leaves what another has said`() throws {
+        tell([.serial("aa"), .serial("bb")], from: liar)
+        tell([.serial("aa")], from: honest)
+        lines.append(HeardRevocations.line(disbelieving: liar))
+        tell([.serial("cc")], from: liar)
+        #expect(try ["aa", "bb", "cc"].map { try witnesses($0) } == [[honest], [], []])
+    }
+
+    @Test mutating func `An agent is asked once for each change`() {
+        tell([], from: liar, digest: 7)
+        #expect(!heard.isNews(7, from: liar) && heard.isNews(8, from: liar))
+        #expect(heard.isNews(7, from: honest) && !heard.isNews(0, from: honest))
+    }
+
+    @Test mutating func `Only names of nodes are kept, and a later certificate is good`() throws {
+        let names = ["spiffe://flock/site/coast/node/stint", "spiffe://flock/user/ada", "x\nknot disbelieved\n"]
+        tell(names.map { .identity($0, issuedUntil: Timestamp(seconds: 10)) }, from: honest)
+        #expect(lines.count == 3)
+        #expect(try witnesses("aa", issued: 10) == [honest] && witnesses("aa", issued: 11).isEmpty)
+    }
+}
