@@ -10,6 +10,7 @@ let scenarios: [any Scenario.Type] = [
     DeadlineBesideNeighbours.self, CheckpointKillRestore.self, EveryEndHasASentence.self, ResizeWithoutRestart.self,
     RunsAsItsUser.self, LogsAreKept.self, RestartOfTheAgent.self, CrashOfTheMachine.self, DamagedCheckpoint.self,
     WhoMayDoWhat.self, FullDisk.self, RestartAmongOthers.self, RollingUpgrade.self, ManyNodes.self, ClusterLife.self,
+    TrustAtStart.self,
     CheckpointOutlivesNode.self, Migration.self, NetworkedContainers.self, DeadlinesAreSaved.self,
     MigrationUnderFaults.self, KillNine.self, Partitions.self,
     EverythingAtOnce.self, LeastRights.self,

@@ -46,7 +46,7 @@ struct AgentCluster: Sendable {
     }
 
     /// Takes agents as they are; the first founds the cluster.
-    init(_ run: ScenarioRun, agents: [AgentProcess], network: ScenarioNetwork) {
+    init(_ run: ScenarioRun, agents: [AgentProcess], network: ScenarioNetwork?) {
         (self.run, self.agents, self.network) = (run, agents, network)
     }
 

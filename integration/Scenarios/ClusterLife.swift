@@ -401,7 +401,11 @@ private struct Administration {
         try await work.finish()
         let moved = try await expectMoved(loss, from: agent)
         try await cluster.expectStatus("\(agent.name) is shut out", "revoked", "node remove", asking: n(2))
-        try await cluster.expectStatus("problems", "it was revoked", "ca issue", asking: agent)
+        try await cluster.refused("status", asking: agent, because: "was revoked", "ca issue")
+        _ = try await run.eventually("word of \(agent.name) on why it is alone", every: pause) {
+            let problems = try await agent.ask { try await $0.call(.status) }.problems
+            return problems.contains { $0.contains("it was revoked") } ? true : nil
+        }
         chapter(
             "\(agent.name) was shut out \(alone.text) after it was revoked, and its \(loss.jobs.count) lasting jobs ran elsewhere after \(moved.text)"
         )
