@@ -50,7 +50,7 @@ let package = Package(
         .target(name: "TrustRules", dependencies: ["ClusterModel", "StateCore"]),
         .target(name: "AccessRules", dependencies: ["ClusterModel", "StateCore"]),
         .target(name: "NodeRules", dependencies: ["ClusterModel", "StateCore"]),
-        .target(name: "JobRules", dependencies: ["ClusterModel", "StateCore", "NodeRules"]),
+        .target(name: "JobRules", dependencies: ["ClusterModel", "StateCore", "AccessRules", "NodeRules"]),
         .target(
             name: "ClusterState",
             dependencies: ["ClusterModel", "StateCore", "TrustRules", "AccessRules", "NodeRules", "JobRules"]
@@ -77,7 +77,7 @@ let package = Package(
         .target(name: "Storage", dependencies: ["ClusterModel", grdb]),
         .target(
             name: "Containers",
-            dependencies: ["LinuxSystem", "Checkpointing", "ClusterModel", "ResourceSamples", yams]
+            dependencies: ["LinuxSystem", "AccessRules", "Checkpointing", "ClusterModel", "ResourceSamples", yams]
         ),
         .target(
             name: "ImageStore",
@@ -256,7 +256,7 @@ let package = Package(
         .testTarget(name: "StorageTests", dependencies: ["Storage", "ClusterModel", grdb, sqlite]),
         .testTarget(
             name: "ContainersTests",
-            dependencies: ["Containers", "LinuxSystem", "Checkpointing", "ClusterModel", "godwit-shim"],
+            dependencies: ["Containers", "AccessRules", "LinuxSystem", "Checkpointing", "ClusterModel", "godwit-shim"],
             exclude: ["Recorded"]
         ),
         .testTarget(name: "ImageStoreTests", dependencies: ["ImageStore", "Checkpointing", "ClusterModel"]),

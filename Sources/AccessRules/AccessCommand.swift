@@ -5,17 +5,27 @@ import StateCore
 package enum AccessCommand: CapabilityCommand {
     /// Closes gates, or opens them again; `by` is nil when a new cluster begins closed.
     case setGates([AccessGate], closed: Bool, by: UserID?, time: Timestamp)
+    /// Allows a path, instead of what was said of it for the same user.
+    case allowPath(AllowedPath, by: UserID, time: Timestamp)
+    /// Takes back what was said of a path for one user, or for all.
+    case withdrawPath(String, user: UserID?, by: UserID, time: Timestamp)
+    /// Says which account a user's name stands for; nil for none.
+    case setAccount(Account?, user: UserID, by: UserID, time: Timestamp)
+    /// Says which nodes may vote; empty for any.
+    case allowVoters([NodeID], by: UserID, time: Timestamp)
 
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case setGates
+        case setGates, allowPath, withdrawPath, setAccount, allowVoters
     }
 
     package var requiredVersion: Int { 8 }
 
     package var time: Timestamp? {
         switch self {
-        case .setGates(_, _, _, let time): time
+        case .setGates(_, _, _, let time), .allowPath(_, _, let time), .withdrawPath(_, _, _, let time),
+            .setAccount(_, _, _, let time), .allowVoters(_, _, let time):
+            time
         }
     }
 }

@@ -28,6 +28,11 @@ extension ClusterState {
     /// Every address that a job has or has asked for, and that nobody else may have.
     package var usedAddresses: Set<IPv4Address> { jobTable.usedAddresses }
 
+    /// What of a node a job may use now; nil for one that is bound to no account.
+    package func confinement(of job: JobRecord) -> Confinement? {
+        job.account.map { access.confinement(of: job.submitter, boundTo: $0) }
+    }
+
     /// The record of a job.
     package func job(_ id: JobID) -> JobRecord? { jobTable.job(id) }
 

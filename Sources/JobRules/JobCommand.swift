@@ -1,3 +1,4 @@
+package import AccessRules
 package import ClusterModel
 package import StateCore
 
@@ -51,6 +52,7 @@ package enum JobCommand: CapabilityCommand {
 
     package var requiredVersion: Int {
         switch self {
+        case .submit(let submission) where submission.account != nil: 8
         case .submit(let submission) where !submission.specification.arguments.isEmpty: 7
         // In this order, as version 6 has it: a submission with both may stand in a log as accepted at version 5.
         case .submit(let submission) where submission.specification.network != nil: 5
@@ -131,6 +133,8 @@ package struct Submission: Sendable, Codable, Equatable {
     /// At most 64 characters.
     package var idempotencyKey: String?
     package var admission: AdmissionSummary?
+    /// With whose rights it uses paths of a node; nil when it uses none, or is free to use any; version 8.
+    package var account: Account?
 
     /// Takes the values as they are; `apply(_:)` checks them.
     package init(
@@ -139,7 +143,8 @@ package struct Submission: Sendable, Codable, Equatable {
         submitter: UserID,
         time: Timestamp,
         idempotencyKey: String? = nil,
-        admission: AdmissionSummary? = nil
+        admission: AdmissionSummary? = nil,
+        account: Account? = nil
     ) {
         self.id = id
         self.specification = specification
@@ -147,6 +152,7 @@ package struct Submission: Sendable, Codable, Equatable {
         self.time = time
         self.idempotencyKey = idempotencyKey
         self.admission = admission
+        self.account = account
     }
 }
 

@@ -1,3 +1,4 @@
+package import AccessRules
 package import ClusterModel
 
 /// Everything the cluster knows about one job: what was asked for, where it stands, and what it has behind it.
@@ -14,6 +15,8 @@ package struct JobRecord: Sendable, Codable, Equatable {
     package let idempotencyKey: String?
     /// What admission control said when the job came; nil when nobody asked.
     package let admission: AdmissionSummary?
+    /// With whose rights it uses paths of a node; nil when it uses none, or is free to use any.
+    package let account: Account?
 
     package internal(set) var state: JobState = .queued
     package internal(set) var stateSince: Timestamp
@@ -102,6 +105,7 @@ package struct JobRecord: Sendable, Codable, Equatable {
         submitted = submission.time
         idempotencyKey = submission.idempotencyKey
         admission = submission.admission
+        account = submission.account
         stateSince = submission.time
     }
 }

@@ -1,0 +1,25 @@
+/// Whom a user's name stands for on the nodes: by numbers, since names may differ from node to node.
+package struct Account: Sendable, Codable, Hashable, CustomStringConvertible {
+    /// Most further groups of one account.
+    package static let groupLimit = 64
+
+    package let uid: UInt32
+    package let gid: UInt32
+    /// Further groups, sorted.
+    package let groups: [UInt32]
+
+    /// Sorts the groups.
+    package init(uid: UInt32, gid: UInt32, groups: [UInt32] = []) {
+        (self.uid, self.gid, self.groups) = (uid, gid, Set(groups).sorted())
+    }
+
+    /// Whether it is root, or in root's group.
+    package var isRoot: Bool { numbers.contains(0) }
+
+    /// To the kernel the greatest number means "leave it as it is", which is root; runc takes 31 bits.
+    var isValid: Bool { groups.count <= Self.groupLimit && numbers.allSatisfy { $0 <= Int32.max } }
+
+    private var numbers: [UInt32] { [uid, gid] + groups }
+
+    package var description: String { "\(uid):\(gid)" }
+}
