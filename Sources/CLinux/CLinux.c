@@ -12,6 +12,7 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/fsuid.h>
 #include <sys/ioctl.h>
 #include <sys/mount.h>
 #include <sys/prctl.h>
@@ -303,4 +304,15 @@ int godwit_frame_socket(const char *interface) {
         return -1;
     }
     return packets;
+}
+
+int godwit_set_file_rights(uid_t user, gid_t group, const gid_t *groups, size_t count) {
+    // The C library's setgroups would change all threads.
+    if (syscall(SYS_setgroups, count, groups) != 0) return -1;
+    setfsgid(group);
+    setfsuid(user);
+    // Neither tells of a failure; a number that nobody has only asks.
+    if ((gid_t)setfsgid((gid_t)-1) == group && (uid_t)setfsuid((uid_t)-1) == user) return 0;
+    errno = EPERM;
+    return -1;
 }

@@ -1,3 +1,4 @@
+internal import AccessRules
 internal import ClusterModel
 internal import LinuxSystem
 
@@ -12,6 +13,8 @@ struct BundleBuilder {
     var limitsSwap = false
     /// Whether programs are to run below godwit-init.
     var hasInit = false
+    /// As whom it runs, without a way to become another; nil leaves that to the job and its image.
+    var account: Account?
 
     /// Everything but what a restore changes; checks what can be checked before runc would fail on it.
     func specification(for request: StartRequest) throws -> RuntimeSpecification {
@@ -28,7 +31,7 @@ struct BundleBuilder {
                 remedy: "Give the job a `command`."
             )
         }
-        var (user, home) = try ImageUsers(image).resolve(request.user ?? image.user)
+        var (user, home) = try user(of: request)
         let devices = try DeviceEdits(request.devices)
         if !devices.groups.isEmpty {
             user.additionalGids = devices.groups.union(user.additionalGids ?? []).sorted()
@@ -41,17 +44,20 @@ struct BundleBuilder {
                 remedy: "Write it from the container's root."
             )
         }
-        let capabilities = user.uid == 0 ? Self.capabilities : []
+        let bounding = account == nil ? Self.capabilities : []
+        let capabilities = user.uid == 0 ? bounding : []
         let mounts = try standardMounts(request) + Self.nested(request.mounts.map(bind) + devices.mounts)
         let environment = environment(request, home: home, devices: devices.environment)
         let words =
             hasInit
-            ? try InitProcess.arguments(
-                for: arguments,
-                searchPath: environment.first { $0.hasPrefix("PATH=") }.map { String($0.dropFirst(5)) } ?? "",
-                directory: directory,
-                in: ContainerFiles(root: image.rootFolder, mounts: mounts, user: user)
-            ) : arguments
+            ? try looking(into: image) { root in
+                try InitProcess.arguments(
+                    for: arguments,
+                    searchPath: environment.first { $0.hasPrefix("PATH=") }.map { String($0.dropFirst(5)) } ?? "",
+                    directory: directory,
+                    in: ContainerFiles(root: root, mounts: mounts, user: user)
+                )
+            } : arguments
         // The init is none of the processes that a job may have.
         let processLimit = request.processLimit + (words.first == InitProcess.path ? 1 : 0)
         return RuntimeSpecification(
@@ -61,7 +67,7 @@ struct BundleBuilder {
                 env: environment,
                 cwd: directory,
                 capabilities: .init(
-                    bounding: Self.capabilities,
+                    bounding: bounding,
                     effective: capabilities,
                     permitted: capabilities,
                     inheritable: [],
@@ -86,6 +92,22 @@ struct BundleBuilder {
                 readonlyPaths: Self.readonlyPaths
             )
         )
+    }
+
+    private func user(of request: StartRequest) throws -> (user: RuntimeSpecification.Process.User, home: String) {
+        guard let account else { return try ImageUsers(request.image).resolve(request.user ?? request.image.user) }
+        return (.init(uid: account.uid, gid: account.gid, additionalGids: account.groups), "/")
+    }
+
+    /// Looks at the container's files with no more rights than it will have: what is found is told in errors.
+    private func looking(into image: PreparedImage, _ body: (_ root: String) throws -> [String]) throws -> [String] {
+        guard let account else { return try body(image.rootFolder) }
+        // Read once, and the account may not be able to.
+        _ = ContainerFiles.own
+        if image.key.isOfFolder { return try account.withRights { try body(image.rootFolder) } }
+        // The folders above an unpacked image are closed.
+        let root = try HeldFile(image.rootFolder)
+        return try withExtendedLifetime(root) { try account.withRights { try body(root.path) } }
     }
 
     /// Fits a dumped container's configuration to its new folder and cgroup, without limits.

@@ -15,6 +15,8 @@ package struct ContainerError: Error, Equatable, Sendable, CustomStringConvertib
         case programInvalid
         /// User, working directory, mount or environment cannot be had in this image or on this node.
         case settingInvalid
+        /// The job may not use a path of the node, or not so; that may change.
+        case pathRefused
         /// A GPU device was asked for that this node cannot give to a container.
         case deviceMissing
         /// runc, umoci, skopeo, tar or criu is missing on this node.

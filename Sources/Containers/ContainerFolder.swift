@@ -11,6 +11,10 @@ struct ContainerFolder: Sendable, Equatable {
 
     var bundle: String { "\(path)/bundle" }
     var configuration: String { "\(path)/bundle/config.json" }
+    /// What runc is given instead of the bundle when the job has mounts; see ``HeldPaths``.
+    var stagedBundle: String { "\(path)/staged" }
+    /// The script through which CRIU waits for an ``AccountInspection``.
+    var inspection: String { "\(path)/inspection" }
     var rootMount: String { "\(path)/bundle/rootfs" }
     var upper: String { "\(path)/layer/upper" }
     var work: String { "\(path)/layer/work" }

@@ -328,6 +328,12 @@ extension ContainerRuntime {
             networkPath: networkPath
         )
         try BundleBuilder.requireMountSources(specification, in: folder)
+        // The others are those of its devices, which the node chose.
+        let named = request.mounts.map(\.source)
+        let mounts = specification.nodeMounts(beside: folder).filter {
+            request.confinement == nil || named.contains($0.source)
+        }
+        let paths = try HeldPaths(image: request.image, mounts: mounts, by: pathGuard(request.confinement))
         return try await undoing(request.id) {
             try folder.create(image: request.image, hostname: specification.hostname, network: request.network)
             // What arrives before its sockets are there would be answered with a reset.
@@ -335,7 +341,7 @@ extension ContainerRuntime {
             if FileSystem.exists("\(request.folder)/layer.tar") {
                 try await unpackLayer("\(request.folder)/layer.tar", into: folder.upper)
             }
-            try folder.mountRoot(image: request.image)
+            try paths.mountRoot(of: request.image, in: folder)
             let record = ContainerFolder.Record(
                 image: request.image,
                 cgroupPath: cgroup.path,
@@ -343,9 +349,11 @@ extension ContainerRuntime {
                 network: request.network
             )
             try folder.write(record, specification, criuOptions: criuOptions)
+            defer { stage(of: request.id).clear() }
+            try paths.stage(specification, of: folder, on: stage(of: request.id))
             try prepareOpenFiles("\(request.folder)/images/files.img", specification)
             let running: RunningContainer
-            do { running = try await launchRestore(request, folder, cgroup) } catch {
+            do { running = try await restoreInspected(request, as: paths.account, folder, cgroup) } catch {
                 if CRIULog.mayHaveResumed("\(folder.criuWork)/restore.log") { noteRun(of: request.id) }
                 throw error
             }
@@ -420,7 +428,7 @@ extension ContainerRuntime {
     /// Says what runc's last error means.
     func failure(of operation: Operation, _ folder: ContainerFolder, shimSaid: String) -> ContainerError {
         let log = (try? FileSystem.readText(folder.runtimeLog, limit: 1 << 20)) ?? ""
-        let message = RuntimeLog.lastError(in: log) ?? shimSaid
+        let message = folder.withNamedSources(RuntimeLog.lastError(in: log) ?? shimSaid)
         switch operation {
         case .start(let request): return RuntimeLog.explain(message, request)
         case .restore:

@@ -67,6 +67,8 @@ package final class ContainerRuntime: Sendable {
         var bundle = BundleBuilder(folder: folder, cgroupPath: cgroup.path)
         if request.network != nil { bundle.networkPath = NetworkNamespace.path(try newLink(request.id).namespace) }
         (bundle.limitsSwap, bundle.hasInit) = (slice.limitsSwap, hasInit)
+        let paths = try HeldPaths(image: request.image, mounts: request.mounts, by: pathGuard(request.confinement))
+        bundle.account = paths.account
         let specification = try bundle.specification(for: request)
         return try await undoing(request.id) {
             try folder.create(image: request.image, hostname: request.hostname, network: request.network)
@@ -74,7 +76,7 @@ package final class ContainerRuntime: Sendable {
                 try InitProcess.install(initProgram, in: folder.upper)
             }
             try await makeNetwork(request.network, of: request.id, isHeld: false)
-            try folder.mountRoot(image: request.image)
+            try paths.mountRoot(of: request.image, in: folder)
             let record = ContainerFolder.Record(
                 image: request.image,
                 cgroupPath: cgroup.path,
@@ -83,14 +85,19 @@ package final class ContainerRuntime: Sendable {
                 network: request.network
             )
             try folder.write(record, specification, criuOptions: criuOptions)
+            defer { stage(of: request.id).clear() }
+            try paths.stage(specification, of: folder, on: stage(of: request.id))
             let running = try await launch(
                 request.id,
                 folder,
                 cgroup,
-                ["run", "--detach"],
+                paths.account == nil ? ["run", "--detach"] : ["create"],
                 operation: .start(request),
                 isFenced: request.isFenced
             )
+            if let account = paths.account {
+                try await startInspected(running, as: account, specification.process.user)
+            }
             // runc converts v1's shares to v2's weight by another rule than ours.
             if cgroup.hierarchy.mode == .v2 { try? cgroup.setCPUWeight(request.cpuAllocation) }
             return running
@@ -113,9 +120,10 @@ package final class ContainerRuntime: Sendable {
         isFenced: Bool,
         fetching fetch: PageFetch? = nil
     ) async throws -> RunningContainer {
+        let bundle = FileSystem.exists(folder.stagedBundle) ? folder.stagedBundle : folder.bundle
         let command =
             [runc.path] + runcArguments(log: folder.runtimeLog) + verb
-            + ["--pid-file", "init.pid", "--bundle", folder.bundle, id.rawValue]
+            + ["--pid-file", "init.pid", "--bundle", bundle, id.rawValue]
         var lines = command.map { "command \($0)" }
         lines.append("search-path \(searchPath)")
         lines.append("process-file init.pid")
@@ -194,6 +202,8 @@ package final class ContainerRuntime: Sendable {
             // What goes on elsewhere must not hear of the end of its connections here.
             try? await cutNetwork(of: id)
             _ = try? await cgroup(of: id).kill(timeout: .seconds(2))
+            // The shim of one that was refused after its launch still writes into the folder.
+            if (try? cgroup(of: id).processes())?.isEmpty == true { _ = await watches.withLock { $0[id] }?.value }
             _ = try? await deleteRuntimeState(id)
             _ = try? await removeNetwork(of: id)
             _ = try? folder.remove()
@@ -281,6 +291,7 @@ package final class ContainerRuntime: Sendable {
             try await cgroup.kill()
             if let shim = folder.readShim(), shim.isAlive { _ = await watch(id, folder).value }
         }
+        stage(of: id).clear()
         try await deleteRuntimeState(id)
         if cgroup.exists { try await cgroup.remove() }
         if case .code = folder.readExit()?.cause { await lingerNetwork(of: id) }
@@ -359,8 +370,11 @@ package final class ContainerRuntime: Sendable {
                 try await Task.sleep(for: .milliseconds(10))
             }
         }
+        stage(of: id).clear()
         if let exit = folder.readExit() {
             found.state = .exited(exit)
+        } else if awaitsInspection(id) {
+            try await kill(id)
         } else if let process = folder.readProcess() {
             if let exit = try await endWithoutMemory(id, folder, process.identity) {
                 found.state = .exited(exit)

@@ -6,6 +6,8 @@ package struct ContainersConfiguration: Sendable, Equatable {
     package var stateFolder: String
     /// runc's own state, gone after a boot; best on tmpfs.
     package var runtimeFolder: String
+    /// What no job may use besides these two folders, nor a folder above it.
+    package var privatePaths: [String] = []
     /// An absolute path, or a name that is looked for in `PATH`.
     package var runc: String
     /// Unpacks OCI images; as `runc`.

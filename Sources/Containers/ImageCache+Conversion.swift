@@ -98,7 +98,12 @@ extension ImageCache {
     /// `reference` is `NAME:TAG` or `TAG` of the image that is meant; nil takes the only one, or the one tagged
     /// `latest`. `folder` holds the files of the tar, and the layout afterwards. Its layers are not compressed, and
     /// stay so: what a compressor makes of them may differ between nodes, and with it the image's key.
-    func layoutOfDockerArchive(_ path: String, reference: String?, in folder: String) async throws -> OCILayout {
+    func layoutOfDockerArchive(
+        _ file: HeldFile,
+        named path: String,
+        reference: String?,
+        in folder: String
+    ) async throws -> OCILayout {
         let index = try OCILayout.indexInDockerArchive(folder, reference: reference, name: path)
         // skopeo ends the path at the first colon.
         let (archive, layout) = ("\(folder)/archive.tar", "\(folder)/layout")
@@ -107,13 +112,13 @@ extension ImageCache {
             // out of the folder.
             try FileSystem.removeAll(folder)
             try FileSystem.createFolder(folder, mode: 0o700)
-            try FileSystem.link(archive, to: path)
+            try FileSystem.link(archive, to: file.path)
         }
         // `docker save | gzip`, which Debian's skopeo cannot read.
-        if (try? FileSystem.readHead(path, count: 2)) == [0x1F, 0x8B] {
+        if (try? FileSystem.readHead(file.path, count: 2)) == [0x1F, 0x8B] {
             let plain = archive + ".plain"
             let command = #"exec gzip --decompress --stdout <"$1" >"$2""#
-            let result = try await Tool("sh").run(["-c", command, "sh", path, plain], timeout: timeout)
+            let result = try await Tool("sh").run(["-c", command, "sh", file.path, plain], timeout: timeout)
             guard result.isSuccess else {
                 throw saysDiskIsFull(result.complaint) ? diskFull("unpacking \(path)") : damaged(path, result.complaint)
             }

@@ -1,3 +1,4 @@
+package import AccessRules
 package import ClusterModel
 internal import FoundationEssentials
 internal import LinuxSystem
@@ -11,11 +12,19 @@ package actor ImageCache {
     let timeout: Duration
     private let umoci: String
     let skopeo: String
-    private var preparing: [String: Task<PreparedImage, any Error>] = [:]
+    private let configuration: ContainersConfiguration
+    private var preparing: [Preparation: Task<PreparedImage, any Error>] = [:]
     private var lastTemporary = 0
+
+    /// Only who has the same rights shares the work.
+    private struct Preparation: Hashable {
+        var source: [UInt8]
+        var confinement: Confinement?
+    }
 
     /// Removes what an interrupted unpacking left.
     package init(_ configuration: ContainersConfiguration) throws {
+        self.configuration = configuration
         folder = configuration.imagesFolder
         timeout = configuration.imageTimeout
         (umoci, skopeo) = (configuration.umoci, configuration.skopeo)
@@ -33,12 +42,14 @@ package actor ImageCache {
     ///   - source: where the image comes from.
     ///   - pinned: the only image that will do; nil takes what the source holds now. For restores: a tag that has moved
     ///     meanwhile must not give a checkpoint other files than those that it was dumped on.
+    ///   - confinement: the paths that may be read, and with whose rights; nil means all but Godwit's own.
     /// - Returns: the image, unpacked.
     /// - Throws: ``ContainerError`` with what is wrong with the image and what to do; `imageMissing` too when neither
     ///   the node nor the source has the pinned image any more.
     package func prepare(
         _ source: JobSpecification.ImageSource,
-        pinned: PinnedImage? = nil
+        pinned: PinnedImage? = nil,
+        under confinement: Confinement? = nil
     ) async throws -> PreparedImage {
         if let pinned, let image = stored(pinned.key) {
             // An agent before this one did not keep the digest with the image.
@@ -48,11 +59,11 @@ package actor ImageCache {
         for digest in pinned?.digests ?? [] {
             guard let exact = Self.exactReference(source, digest) else { continue }
             do {
-                let image = try await makeOnce(.registry(reference: exact))
+                let image = try await makeOnce(.registry(reference: exact), confinement)
                 if image.key == pinned?.key { return image }
             } catch let error as ContainerError where error.code == .imageMissing {}
         }
-        let image = try await makeOnce(source)
+        let image = try await makeOnce(source, confinement)
         guard let pinned, image.key != pinned.key else { return image }
         throw ContainerError(
             .imageMissing,
@@ -61,10 +72,15 @@ package actor ImageCache {
         )
     }
 
-    private func makeOnce(_ source: JobSpecification.ImageSource) async throws -> PreparedImage {
-        let identity = "\(source)"
+    private func makeOnce(
+        _ source: JobSpecification.ImageSource,
+        _ confinement: Confinement?
+    ) async throws -> PreparedImage {
+        var identity = Preparation(source: Array("\(source)".utf8), confinement: confinement)
+        if case .registry = source { identity.confinement = nil }
+        let pathGuard = PathGuard(configuration: configuration, confinement: confinement)
         if let running = preparing[identity] { return try await running.value }
-        let task = Task(name: "prepare image") { try await make(source) }
+        let task = Task(name: "prepare image") { try await make(source, by: pathGuard) }
         preparing[identity] = task
         defer { preparing[identity] = nil }
         return try await task.value
@@ -164,47 +180,70 @@ package actor ImageCache {
 
     // MARK: Sources
 
-    private func make(_ source: JobSpecification.ImageSource) async throws -> PreparedImage {
+    private func make(_ source: JobSpecification.ImageSource, by pathGuard: PathGuard) async throws -> PreparedImage {
+        // To know the key of another's image is no right to read it.
+        let owner = pathGuard.confinement.map { "-of-\($0.account.uid)" } ?? ""
         switch source {
         case .rootFolder(let path):
-            let status = try existing(path, "root file system folder")
+            let (file, status) = try existing(path, "root file system folder", by: pathGuard)
+            defer { withExtendedLifetime(file) {} }
             guard status.kind == .folder else { throw wrongKind(path, "a folder") }
-            try requireRootFileSystem(path, name: path)
+            try requireRootFileSystem(file.path, name: path)
             return PreparedImage(key: ImageKey(rawValue: "folder-\(fingerprint(path))"), rootFolder: path)
         case .rootArchive(let path):
-            let status = try existing(path, "root file system tar")
+            let (file, status) = try existing(path, "root file system tar", by: pathGuard)
+            defer { withExtendedLifetime(file) {} }
             guard status.kind == .file else { throw wrongKind(path, "a tar file") }
-            let key = ImageKey(rawValue: "tar-\(fingerprint(identity(of: path, status)))")
+            let key = ImageKey(rawValue: "tar-\(fingerprint(identity(of: path, status)))\(owner)")
             if let image = stored(key) { return image }
             return try await store(key) { root, _ in
-                try await unpackTar(path, into: root)
+                try await unpackTar(file, named: path, into: root)
                 try requireRootFileSystem(root, name: path)
                 return PreparedImage(key: key, rootFolder: root)
             }
         case .ociFolder(let path, let reference):
-            let status = try existing(path, "OCI image layout")
+            let (_, status) = try existing(path, "OCI image layout", by: pathGuard)
             guard status.kind == .folder else { throw wrongKind(path, "a folder; for a tar use `image.ociArchive`") }
-            return try await unpack(OCILayout(folder: path, name: path), reference: reference)
+            guard pathGuard.confinement != nil else {
+                return try await unpack(OCILayout(folder: path, name: path), reference: reference)
+            }
+            return try await inTemporaryFolder { temporary in
+                let mirror = LayoutMirror(of: path, in: temporary, by: pathGuard)
+                defer { withExtendedLifetime(mirror) {} }
+                let layout = try OCILayout(folder: temporary, name: path, provide: mirror.provide)
+                return try await unpack(layout, reference: reference, owner: owner)
+            }
         case .ociArchive(let path, let reference):
-            let status = try existing(path, "OCI image tar")
+            let (file, status) = try existing(path, "OCI image tar", by: pathGuard)
+            defer { withExtendedLifetime(file) {} }
             guard status.kind == .file else { throw wrongKind(path, "a tar file; for a folder use `image.ociLayout`") }
-            let note = "\(folder)/archive-\(fingerprint(identity(of: path, status) + "#" + (reference ?? "")))"
+            let note = "\(folder)/archive-\(fingerprint(identity(of: path, status) + "#" + (reference ?? "")))\(owner)"
             if let known = try? FileSystem.readLine(note), let image = stored(ImageKey(rawValue: known)) {
                 return image
             }
             let image = try await inTemporaryFolder { temporary in
-                try await unpackTar(path, into: temporary)
+                try await unpackTar(file, named: path, into: temporary)
                 guard OCILayout.isDockerArchive(temporary) else {
-                    return try await unpack(OCILayout(folder: temporary, name: path), reference: reference)
+                    return try await unpack(
+                        OCILayout(unpacked: temporary, name: path),
+                        reference: reference,
+                        owner: owner
+                    )
                 }
-                let layout = try await layoutOfDockerArchive(path, reference: reference, in: temporary)
-                return try await unpack(layout, reference: nil)
+                let layout = try await layoutOfDockerArchive(file, named: path, reference: reference, in: temporary)
+                return try await unpack(layout, reference: nil, owner: owner)
             }
             try explaining("noting the image of \(path)") { () throws(SystemError) in
                 try FileSystem.writeAtomically(image.key.rawValue, to: note)
             }
             return image
         case .registry(let reference):
+            // Other transports name a path after the colon.
+            if !reference.hasPrefix("docker://"), let path = reference.split(separator: ":").dropFirst().first,
+                path.hasPrefix("/")
+            {
+                _ = try pathGuard.open(String(path), for: .image)
+            }
             let digest = Self.digest(in: reference)
             let image = try await inTemporaryFolder { temporary in
                 // As it is written otherwise: a signature may have to be of that tag.
@@ -291,9 +330,9 @@ package actor ImageCache {
         )
     }
 
-    private func unpack(_ layout: OCILayout, reference: String?) async throws -> PreparedImage {
+    private func unpack(_ layout: OCILayout, reference: String?, owner: String = "") async throws -> PreparedImage {
         let found = try layout.image(reference)
-        let key = ImageKey(rawValue: found.digest.split(separator: ":").joined(separator: "-"))
+        let key = ImageKey(rawValue: found.digest.split(separator: ":").joined(separator: "-") + owner)
         if let image = stored(key) { return image }
         let umoci = try Tool(umoci, package: "umoci")
         return try await store(key) { root, scratch in
@@ -323,13 +362,14 @@ package actor ImageCache {
         return image
     }
 
-    private func unpackTar(_ path: String, into root: String) async throws {
+    private func unpackTar(_ file: HeldFile, named path: String, into root: String) async throws {
         try explaining("making a folder for \(path)") { () throws(SystemError) in
             try FileSystem.createReadableFolder(root)
         }
         let result = try await Tool("tar").run(
             [
-                "--extract", "--file", path, "--directory", root, "--numeric-owner", "--same-permissions", "--xattrs",
+                "--extract", "--file", file.path, "--directory", root, "--numeric-owner", "--same-permissions",
+                "--xattrs",
                 "--xattrs-include=*",
             ],
             forContainers: true,
@@ -356,7 +396,11 @@ package actor ImageCache {
         }
     }
 
-    private func existing(_ path: String, _ what: String) throws -> FileSystem.Status {
+    private func existing(
+        _ path: String,
+        _ what: String,
+        by pathGuard: PathGuard
+    ) throws -> (HeldFile, FileSystem.Status) {
         guard path.hasPrefix("/") else {
             throw ContainerError(
                 .imageMissing,
@@ -364,9 +408,9 @@ package actor ImageCache {
                 remedy: "Write the \(what)'s full path on the node."
             )
         }
-        if let status = FileSystem.status(path, followingLinks: true) {
-            if status.kind == .file { try refuseSIF(path) }
-            return status
+        if let file = try pathGuard.open(path, for: .image), let status = file.status {
+            if status.kind == .file { try refuseSIF(file, named: path) }
+            return (file, status)
         }
         throw ContainerError(
             .imageMissing,
@@ -378,8 +422,8 @@ package actor ImageCache {
 
     /// Tells of an Apptainer or Singularity image, whatever it is called: `SIF_MAGIC` follows its 32 bytes of launch
     /// script.
-    private func refuseSIF(_ path: String) throws {
-        let head = (try? FileSystem.readHead(path, count: 41)) ?? []
+    private func refuseSIF(_ file: HeldFile, named path: String) throws {
+        let head = (try? FileSystem.readHead(file.path, count: 41)) ?? []
         guard head.dropFirst(32).elementsEqual("SIF_MAGIC".utf8) else { return }
         throw ContainerError(
             .imageInvalid,

@@ -168,7 +168,8 @@ struct ContainerFiles {
         head.count >= 20 && head[..<5] == own[..<5] && head[18..<20] == own[18..<20]
     }
 
-    private static let own: [UInt8] = {
+    /// The first bytes of this program.
+    static let own: [UInt8] = {
         let head = (try? FileSystem.readHead("/proc/self/exe", count: 20)) ?? []
         return head.count == 20 ? head : [UInt8](repeating: 0, count: 20)
     }()

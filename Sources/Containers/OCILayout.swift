@@ -14,10 +14,13 @@ struct OCILayout {
     let folder: String
     /// What users call the image: the folder or the tar it came from.
     let name: String
+    /// Called with the name of each file in the folder before it is used.
+    private let provide: @Sendable (String) throws -> Void
 
     /// Checks that the folder is a layout.
-    init(folder: String, name: String) throws {
-        (self.folder, self.name) = (folder, name)
+    init(folder: String, name: String, provide: @escaping @Sendable (String) throws -> Void = { _ in }) throws {
+        (self.folder, self.name, self.provide) = (folder, name, provide)
+        for file in ["index.json", "oci-layout", "manifest.json"] { try provide(file) }
         guard FileSystem.exists("\(folder)/index.json"), FileSystem.exists("\(folder)/oci-layout") else {
             if Self.isDockerArchive(folder) {
                 throw ContainerError(
@@ -168,7 +171,9 @@ struct OCILayout {
             parts.count == 2
             && parts.allSatisfy { !$0.isEmpty && $0.utf8.allSatisfy { Character(UnicodeScalar($0)).isHexOrLetter } }
         guard isSound else { throw damaged("digest \"\(digest)\"") }
-        return "\(folder)/blobs/\(parts[0])/\(parts[1])"
+        let file = "blobs/\(parts[0])/\(parts[1])"
+        try provide(file)
+        return "\(folder)/\(file)"
     }
 
     func decode<Document: Decodable>(_ type: Document.Type, at path: String, _ what: String) throws -> Document {

@@ -3,10 +3,13 @@ package import ClusterModel
 /// Names one image by what it contains, so that a restored container gets exactly the files that it was dumped on.
 ///
 /// `sha256-HEX` is an OCI manifest; `tar-HEX` a root file system tar, by path, size, time and inode; `folder-HEX` a
-/// folder, by path.
+/// folder, by path. What was unpacked for an account ends in `-of-UID`.
 package struct ImageKey: Identifier {
     package let rawValue: String
     package init(rawValue: String) { self.rawValue = rawValue }
+
+    /// Whether the image is a folder of the node, used as it is.
+    var isOfFolder: Bool { rawValue.hasPrefix("folder-") }
 }
 
 /// The one image that will do for a job or a checkpoint, as those remember it.

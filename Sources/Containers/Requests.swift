@@ -1,3 +1,4 @@
+package import AccessRules
 package import Checkpointing
 package import ClusterModel
 package import LinuxSystem
@@ -52,6 +53,8 @@ package struct StartRequest: Sendable {
     package var network: ContainerNetwork?
     /// Whether it must end when the node's lease does (`ContainersConfiguration.leaseFile`), with or without an agent.
     package var isFenced = false
+    /// What of the node it may use, and as whom; nil means all but Godwit's own, as anybody.
+    package var confinement: Confinement?
 
     package init(id: ContainerID, image: PreparedImage) {
         (self.id, self.image) = (id, image)
@@ -124,10 +127,14 @@ package struct RestoreRequest: Sendable {
     package var staysLocked = false
     /// Whether it must end when the node's lease does; see ``StartRequest/isFenced``.
     package var isFenced = false
+    /// What of the node it may use, and as whom; nil means all but Godwit's own, as anybody.
+    package var confinement: Confinement?
     /// Where the memory comes from that is not in the folder; nil when all of it is there.
     ///
     /// The container then runs before it has arrived: see ``ContainerRuntime/arrival(of:)``.
     package var pages: (any PageSource)?
+    /// The mounts that the job names; needed with a confinement.
+    package var mounts: [JobSpecification.Mount] = []
 
     package init(id: ContainerID, image: PreparedImage, folder: String) {
         (self.id, self.image, self.folder) = (id, image, folder)

@@ -1,5 +1,6 @@
 package import Checkpointing
 package import ClusterModel
+import ClusterState
 package import struct Containers.HeldFrames
 package import Copies
 package import ResourceSamples
@@ -36,6 +37,8 @@ package struct ContainerPlan: Sendable, Equatable {
     var staysLocked = false
     /// Whether it must end when the node has been out of touch with the cluster's leader for too long; see `LeaseFile`.
     var isFenced: Bool
+    /// What of the node it may use, and as whom; nil for a job that is bound to no account.
+    var confinement: Confinement?
 
     init(
         key: ContainerKey,
@@ -45,7 +48,8 @@ package struct ContainerPlan: Sendable, Equatable {
         memoryLimit: ByteCount?,
         devices: [Int] = [],
         network: ContainerNetwork? = nil,
-        isFenced: Bool = false
+        isFenced: Bool = false,
+        confinement: Confinement? = nil
     ) {
         self.key = key
         self.specification = specification
@@ -55,6 +59,7 @@ package struct ContainerPlan: Sendable, Equatable {
         self.devices = devices
         self.network = network
         self.isFenced = isFenced
+        self.confinement = confinement
     }
 }
 

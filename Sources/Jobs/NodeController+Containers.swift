@@ -143,7 +143,8 @@ extension NodeController {
         return settings.devices.filter { !used.contains($0) }
     }
 
-    func plan(_ record: JobRecord, _ key: ContainerKey) -> ContainerPlan {
+    func plan(_ record: JobRecord, _ key: ContainerKey) async -> ContainerPlan {
+        let confinement = record.account == nil ? nil : await replica.state.confinement(of: record)
         // An agent that was restarted between the decision and the start knows of no promise yet.
         let claim = claims[key.job] ?? claim(key.job, record.specification, memoryLimit: record.memoryLimit)
         return ContainerPlan(
@@ -154,7 +155,8 @@ extension NodeController {
             memoryLimit: record.memoryLimit,
             devices: claim.devices,
             network: record.address.map { ContainerNetwork(address: $0, gateway: settings.network?.gateway) },
-            isFenced: record.specification.onPartition == .stop
+            isFenced: record.specification.onPartition == .stop,
+            confinement: confinement
         )
     }
 

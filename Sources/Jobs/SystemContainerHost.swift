@@ -1,6 +1,7 @@
 package import AgentConfiguration
 package import Checkpointing
 package import ClusterModel
+import ClusterState
 package import Containers
 package import ControlMessages
 package import Copies
@@ -72,6 +73,11 @@ package final class SystemContainerHost: ContainerHost, LogSource {
             stateFolder: configuration.folders.state,
             runtimeFolder: configuration.folders.runtime
         )
+        let identity = configuration.identity
+        // The last is where `godwit ca init` puts the authority when root runs it.
+        containers.privatePaths = [
+            identity.bundle, identity.issuer, configuration.checkpoints.tmpfs, "/root/.config/godwit",
+        ].filter { !$0.isEmpty }
         containers.runc = configuration.programs.runc
         containers.umoci = configuration.programs.umoci
         containers.skopeo = configuration.programs.skopeo
@@ -136,6 +142,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     package func missing(of paths: [String]) async -> String? { await pathSearch.missing(of: paths) }
 
     package func start(_ plan: ContainerPlan) async throws {
+        try plan.confinement?.check(plan.specification)
         let image = try await prepareImage(plan)
         var request = StartRequest(
             id: id(plan.key),
@@ -148,6 +155,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.memoryLimit = plan.memoryLimit
         request.network = plan.network
         request.isFenced = plan.isFenced
+        request.confinement = plan.confinement
         do { _ = try await runtime.start(request) } catch let error as ContainerError where error.code == .fenced {
             throw StartFenced()
         }
@@ -160,6 +168,9 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         layer: String?,
         pages: (any PageSource)?
     ) async throws {
+        do { try plan.confinement?.check(plan.specification) } catch {
+            throw RestoreProblem.unavailable(reason: "\(error)")
+        }
         let root = FileSystem.parent(of: folder)
         let pinned = PinnedImage(text: try FileSystem.readText("\(folder)/\(Self.imageKeyName)"))
         let image: PreparedImage
@@ -184,6 +195,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         (request.network, request.staysLocked) = (plan.network, plan.staysLocked)
         request.isFenced = plan.isFenced
         request.pages = pages
+        (request.confinement, request.mounts) = (plan.confinement, plan.specification.mounts)
         do { _ = try await runtime.restore(request) } catch let error as ContainerError {
             // It may be quicker with all of its memory in place.
             if pages != nil, error.code == .timedOut { throw RestoreProblem.refused(reason: "\(error)") }
@@ -211,7 +223,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
 
     /// The image of a checkpoint, which alone fits to it.
     private func prepareImage(_ plan: ContainerPlan, pinned: PinnedImage) async throws -> PreparedImage {
-        let image = try await images.prepare(plan.specification.image, pinned: pinned)
+        let image = try await images.prepare(plan.specification.image, pinned: pinned, under: plan.confinement)
         note(pinned.completed(by: image.pin), of: plan.key.job, isStored: image.size > .zero)
         return image
     }
@@ -220,7 +232,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     /// program.
     private func prepareImage(_ plan: ContainerPlan) async throws -> PreparedImage {
         if let known = jobImages.image(of: plan.key.job), let image = await images.image(known.key) { return image }
-        let image = try await images.prepare(plan.specification.image)
+        let image = try await images.prepare(plan.specification.image, under: plan.confinement)
         note(image.pin, of: plan.key.job, isStored: image.size > .zero)
         if image.size > .zero { await collectImages() }
         return image

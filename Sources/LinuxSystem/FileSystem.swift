@@ -214,6 +214,16 @@ package enum FileSystem {
         )
     }
 
+    /// Where a symbolic link leads; nil when there is none.
+    package static func linkTarget(_ path: String) -> String? {
+        var buffer = [UInt8](repeating: 0, count: 4096)
+        let count = unsafe buffer.withUnsafeMutableBytes { bytes in
+            guard let base = bytes.baseAddress else { return -1 }
+            return unsafe readlink(path, base.assumingMemoryBound(to: CChar.self), bytes.count)
+        }
+        return count > 0 ? String(decoding: buffer[..<count], as: UTF8.self) : nil
+    }
+
     /// Whether something is at a path, links followed.
     package static func exists(_ path: String) -> Bool { unsafe access(path, F_OK) == 0 }
 

@@ -49,9 +49,14 @@ package enum Mounts {
         _ = try retrying("mount tmpfs on", target) { unsafe godwit_mount("tmpfs", target, "tmpfs", flags, options) }
     }
 
-    /// Shows a file or folder at a second place, with all mounts below it.
-    package static func bind(_ source: String, to target: String, isReadOnly: Bool = false) throws(SystemError) {
-        let flags = GODWIT_MS_BIND | GODWIT_MS_REC
+    /// Shows a file or folder at a second place, with all mounts below it if `isRecursive`.
+    package static func bind(
+        _ source: String,
+        to target: String,
+        isReadOnly: Bool = false,
+        isRecursive: Bool = true
+    ) throws(SystemError) {
+        let flags = GODWIT_MS_BIND | (isRecursive ? GODWIT_MS_REC : 0)
         _ = try retrying("bind \(source) to", target) { unsafe godwit_mount(source, target, nil, flags, nil) }
         guard isReadOnly else { return }
         // The kernel ignores MS_RDONLY on the first call: a bind mount becomes read-only by a remount (mount(2)).

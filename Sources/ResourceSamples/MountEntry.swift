@@ -3,6 +3,8 @@ package struct MountEntry: Sendable, Equatable {
     package var id: UInt64
     /// `id` of the mount on which it is mounted; for the topmost one that of no mount in the list.
     package var parent: UInt64
+    /// `MAJOR:MINOR`; the same for all mounts of one file system.
+    package var device: String
     /// The folder of the mounted file system that shows at `mountPoint`.
     package var root: String
     /// Where it shows, from the root of the process that was asked; blanks and the like are no longer escaped.
@@ -36,7 +38,8 @@ package struct MountEntry: Sendable, Equatable {
 
     private init?(_ text: Span<UInt8>, _ line: Range<Int>) {
         var words = WordCursor(line)
-        guard let id = words.unsigned(in: text), let parent = words.unsigned(in: text), words.next(in: text) != nil,
+        guard let id = words.unsigned(in: text), let parent = words.unsigned(in: text),
+            let device = words.string(in: text),
             let root = words.string(in: text), let point = words.string(in: text), let options = words.string(in: text)
         else { return nil }
         // Zero or more optional fields, then a single hyphen.
@@ -45,7 +48,7 @@ package struct MountEntry: Sendable, Equatable {
             if text.equals(word, "-") { break }
         }
         guard let type = words.string(in: text), let source = words.string(in: text) else { return nil }
-        (self.id, self.parent) = (id, parent)
+        (self.id, self.parent, self.device) = (id, parent, device)
         (self.root, mountPoint) = (Self.unescape(root), Self.unescape(point))
         self.options = options.split(separator: ",").map(String.init)
         (fileSystem, self.source) = (type, Self.unescape(source))

@@ -1,5 +1,6 @@
 import Checkpointing
 import ClusterModel
+import ClusterState
 import struct Containers.HeldFrames
 import ImageStore
 import LinuxSystem
@@ -551,6 +552,7 @@ extension ContainerHost {
     func prepareArrival(
         _ specification: JobSpecification,
         of job: JobID,
-        _ facts: MigrationFacts
+        _ facts: MigrationFacts,
+        under confinement: Confinement?
     ) async throws {}
 }

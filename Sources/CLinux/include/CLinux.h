@@ -73,6 +73,9 @@ int godwit_spawn_change_folder(
 /// How many CPUs the scheduler lets this process use; -1 with errno on failure.
 int godwit_usable_cpu_count(void);
 
+/// Sets with whose rights the calling thread alone uses files (setfsuid(2), setgroups(2)); -1 with errno on failure.
+int godwit_set_file_rights(uid_t user, gid_t group, const gid_t *_Nullable groups, size_t count);
+
 // ---- descriptors
 
 /// fcntl(F_DUPFD_CLOEXEC): a copy that is at least `minimum`.

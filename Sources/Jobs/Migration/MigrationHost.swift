@@ -1,5 +1,6 @@
 package import Checkpointing
 package import ClusterModel
+package import ClusterState
 package import Copies
 
 /// What moving a container needs of its host.
@@ -34,6 +35,7 @@ package protocol MigrationHost: Sendable {
     func prepareArrival(
         _ specification: JobSpecification,
         of job: JobID,
-        _ facts: MigrationFacts
+        _ facts: MigrationFacts,
+        under confinement: Confinement?
     ) async throws
 }

@@ -221,7 +221,12 @@ extension NodeController {
             let preparing = Task(name: "migration.prepare") {
                 let facts = try await factsOfSource(job, migration)
                 await learn(width: facts.width, of: job)
-                try await host.prepareArrival(record.specification, of: job, facts)
+                try await host.prepareArrival(
+                    record.specification,
+                    of: job,
+                    facts,
+                    under: replica.state.confinement(of: record)
+                )
             }
             await offerGivingUp(of: job) { _ in preparing.cancel() }
             await follow(job) { record in if record?.migration?.number != number { preparing.cancel() } }

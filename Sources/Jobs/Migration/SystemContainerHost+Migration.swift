@@ -1,5 +1,6 @@
 package import Checkpointing
 package import ClusterModel
+package import ClusterState
 import Containers
 package import Copies
 import LinuxSystem
@@ -99,9 +100,12 @@ extension SystemContainerHost: MigrationHost {
     package func prepareArrival(
         _ specification: JobSpecification,
         of job: JobID,
-        _ facts: MigrationFacts
+        _ facts: MigrationFacts,
+        under confinement: Confinement?
     ) async throws {
         try runtime.requireRestorable()
+        try confinement?.check(specification)
+        try runtime.requireMounts(specification.mounts, under: confinement)
         for mount in specification.mounts where !FileSystem.exists(mount.source) {
             throw ContainerError(
                 .settingInvalid,
@@ -117,7 +121,7 @@ extension SystemContainerHost: MigrationHost {
                 remedy: "Free memory, or give checkpoints.tmpfs more room."
             )
         }
-        let prepared = try await images.prepare(specification.image, pinned: facts.image)
+        let prepared = try await images.prepare(specification.image, pinned: facts.image, under: confinement)
         note(facts.image?.completed(by: prepared.pin) ?? prepared.pin, of: job, isStored: prepared.size > .zero)
     }
 }

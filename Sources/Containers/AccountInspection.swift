@@ -1,0 +1,80 @@
+internal import AccessRules
+internal import Glibc
+internal import LinuxSystem
+
+/// Looks whether a process that has not run yet was given more than its account could have taken.
+///
+/// runc and CRIU prepare it as root, by names that the job's user controls: they enter its working directory, look its
+/// groups up in the image, and open its files again.
+struct AccountInspection {
+    private let account: Account
+    private let process: String
+    private let root: HeldFile
+    private let mounts: Set<UInt64>
+
+    init(of pid: Int32, as account: Account) throws {
+        (self.account, process) = (account, "/proc/\(pid)")
+        root = try HeldFile("\(process)/root")
+        let lines = try FileSystem.readText("\(process)/mountinfo").split(separator: "\n")
+        mounts = Set(lines.compactMap { UInt64($0.prefix { $0 != " " }) })
+    }
+
+    /// Refuses other numbers than those that runc was told, which takes a group named "44" for the group 44.
+    func requireIdentity(_ user: RuntimeSpecification.Process.User) throws {
+        let lines = try FileSystem.readText("\(process)/status").split(separator: "\n")
+        func numbers(_ key: String) -> Set<UInt32>? {
+            lines.first { $0.hasPrefix(key) }.map {
+                Set($0.split(whereSeparator: \.isWhitespace).compactMap { UInt32($0) })
+            }
+        }
+        guard numbers("Uid:") == [user.uid], numbers("Gid:") == [user.gid],
+            numbers("Groups:")?.isSubset(of: [user.gid] + (user.additionalGids ?? [])) == true
+        else {
+            throw ContainerError(
+                .pathRefused,
+                "The image would give the job another user or group than those of the account \(account).",
+                remedy: "Take names that are numbers out of its /etc/passwd and /etc/group."
+            )
+        }
+    }
+
+    /// Refuses a working directory that the account cannot reach.
+    func requireDirectory() throws { try require("\(process)/cwd", F_OK) }
+
+    /// Refuses open and mapped files that the account could not open so.
+    func requireFiles() throws {
+        try require("\(process)/exe", F_OK)
+        for folder in ["\(process)/fd", "\(process)/map_files"] {
+            for link in try FileSystem.list(folder).map({ "\(folder)/\($0)" }) {
+                // The mode of the link says how the file was opened (proc(5)).
+                let mode = FileSystem.status(link)?.mode ?? 0o600
+                try require(link, (mode & 0o400 == 0 ? 0 : R_OK) | (mode & 0o200 == 0 ? 0 : W_OK))
+            }
+        }
+    }
+
+    private func require(_ link: String, _ rights: Int32) throws {
+        let name = FileSystem.linkTarget(link) ?? link
+        // Pipes, sockets and the like have no path.
+        guard name.utf8.first == UInt8(ascii: "/"), try !isPermitted(HeldFile(link), named: name, rights) else {
+            return
+        }
+        throw ContainerError(
+            .pathRefused,
+            "The job would have \(name) open, which the account \(account) cannot open in its container.",
+            remedy: "Its owner can allow that; if it has taken the place of one of the job's files, put that one back."
+        )
+    }
+
+    private func isPermitted(_ file: HeldFile, named name: String, _ rights: Int32) throws -> Bool {
+        guard let status = file.status, let mount = file.mount else { return false }
+        if status.kind == .file && file.isNameless || status.kind == .other && name == "/dev/null" { return true }
+        guard mounts.contains(mount) else { return false }
+        // An owner could change the mode.
+        if status.user == account.uid { return true }
+        return try account.withRights {
+            guard let found = try? HeldFile(root.path + name), let same = found.status else { return false }
+            return (same.device, same.inode) == (status.device, status.inode) && (try? found.require(rights)) != nil
+        }
+    }
+}

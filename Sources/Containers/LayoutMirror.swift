@@ -1,0 +1,55 @@
+internal import AccessRules
+internal import LinuxSystem
+internal import Synchronization
+
+/// An image layout as an account can read it: a folder of links to files that were opened with its rights.
+///
+/// umoci and skopeo run as root, and would follow any link in the layout itself.
+final class LayoutMirror: Sendable {
+    /// Most files of one image; each takes a descriptor.
+    private static let fileLimit = 512
+
+    private let source: String
+    private let folder: String
+    private let pathGuard: PathGuard
+    private let files = Mutex<[String: HeldFile]>([:])
+
+    init(of source: String, in folder: String, by pathGuard: PathGuard) {
+        (self.source, self.folder, self.pathGuard) = (source, folder, pathGuard)
+    }
+
+    /// Makes a file of the layout appear in the mirror, if there is one.
+    func provide(_ name: String) throws {
+        try files.withLock { files in
+            guard files[name] == nil, let file = try pathGuard.open("\(source)/\(name)", for: .image),
+                file.status?.kind == .file
+            else { return }
+            guard files.count < Self.fileLimit else {
+                throw ContainerError(
+                    .imageInvalid,
+                    "The image in \(source) has more than \(Self.fileLimit) files.",
+                    remedy: "Build it with fewer layers."
+                )
+            }
+            try FileSystem.createFolder(FileSystem.parent(of: "\(folder)/\(name)"), mode: 0o700)
+            try FileSystem.link("\(folder)/\(name)", to: file.path)
+            files[name] = file
+        }
+    }
+}
+
+extension OCILayout {
+    /// The layout that was unpacked from an archive; a link that leads out of it, or a device, is damage.
+    init(unpacked folder: String, name: String) throws {
+        let inside = NodePath(try HeldFile(folder).realPath ?? folder)
+        try self.init(folder: folder, name: name) { part in
+            guard let file = try? HeldFile("\(folder)/\(part)") else { return }
+            if file.status?.kind == .file, let real = file.realPath, inside.contains(NodePath(real)) { return }
+            throw ContainerError(
+                .imageInvalid,
+                "\(name) is damaged: \(part) is not a file of the archive.",
+                remedy: "Pack the files themselves instead of links to them."
+            )
+        }
+    }
+}
