@@ -64,4 +64,6 @@ package enum LeaderStep: Sendable {
     case declareLost(NodeID)
     /// Changes who is in the group or who votes.
     case changeMembers(MembershipChange, reason: String)
+    /// Makes another voter the leader.
+    case handOver(to: RaftMemberID)
 }

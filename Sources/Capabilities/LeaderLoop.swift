@@ -120,6 +120,7 @@ package actor LeaderLoop: Service {
             switch step {
             case .propose(let command, let notice, let metadata): proposals.append((command, notice, metadata))
             case .declareLost(let node): try await reign.declareLost(node, in: term)
+            case .handOver(let heir): if await replica.leadingTerm == term { await replica.handOver(to: heir) }
             case .changeMembers(let change, let reason):
                 do {
                     _ = try await replica.changeMembership(change, in: term)

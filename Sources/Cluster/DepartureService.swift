@@ -85,6 +85,10 @@ package final class DepartureService: Service {
                 "node \(node) has nobody to leave the cluster to: stop its agent instead"
             )
         }
+        let heirs = others.filter { known.access.mayVote($0.node) }
+        guard !heirs.isEmpty else {
+            throw RPCFailure(.conflict, "no node but \(node) may vote: name another with `godwit access voters` first")
+        }
         let jobs = known.jobsLeft(on: node)
         guard jobs.isEmpty else {
             throw RPCFailure(
@@ -97,7 +101,7 @@ package final class DepartureService: Service {
         let cordons = await replica.status.isLeader && !record.isCordoned
         if cordons { try await accepted(.node(.cordon(node: node, by: user, time: now()))) }
         do {
-            try await handOver(to: others)
+            try await handOver(to: heirs)
             try await accepted(
                 .node(.nodeLeft(NodeDeparture(node: node, abandonsCheckpoints: abandonsCheckpoints, time: now())))
             )

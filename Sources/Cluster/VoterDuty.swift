@@ -16,6 +16,10 @@ struct VoterDuty: LeaderDuty {
     /// A member that has not answered Raft for so long does not answer: four heartbeats of a learner.
     private let answerLimit: Duration = .seconds(2)
 
+    /// Nothing is accepted during a handover, so one that fails is not tried again at once.
+    private let handOverPause: Duration = .seconds(10)
+    private var lastHandOver: ContinuousClock.Instant?
+
     init(cluster: ClusterID, plan: VoterPlan) { (self.cluster, self.plan) = (cluster, plan) }
 
     mutating func steps(_ view: LeaderView) -> [LeaderStep] {
@@ -44,11 +48,18 @@ struct VoterDuty: LeaderDuty {
                     isCaughtUp: member == status.member || peer.map { $0.match + 1000 >= status.lastIndex } ?? false,
                     isAnswering: peer.map { $0.contact.duration(to: moment) < answerLimit } ?? false,
                     mayVote: record?.label(NodeOffer.noVote.key) != NodeOffer.noVote.value
+                        && record.map { state.access.mayVote($0.node) } ?? state.access.voters.isEmpty
                 )
             )
         }
         seen = seen.filter { number, _ in status.membership.contains(number) }
-        let advice = plan.next(members, leader: status.member.rawValue)
+        var advice = plan.next(members, leader: status.member.rawValue)
+        // A leader keeps its vote, so one that may not vote makes way for another, which then takes the vote away.
+        if !state.access.mayVote(view.node), let heir = plan.heir(among: members, leader: status.member.rawValue) {
+            if heir.isVoter { return handOver(to: heir, at: moment) }
+            advice.step = .promote([heir.member])
+            advice.reason = "Node \(heir.node) becomes a voter: node \(view.node), which leads, may not vote."
+        }
         guard let step = advice.step else { return [] }
         let change: MembershipChange =
             switch step {
@@ -58,6 +69,12 @@ struct VoterDuty: LeaderDuty {
             case .remove(let member): MembershipChange([.remove(RaftMemberID(rawValue: member))])
             }
         return [.changeMembers(change, reason: advice.reason)]
+    }
+
+    private mutating func handOver(to heir: VoterMember, at moment: ContinuousClock.Instant) -> [LeaderStep] {
+        if let lastHandOver, lastHandOver.duration(to: moment) < handOverPause { return [] }
+        lastHandOver = moment
+        return [.handOver(to: RaftMemberID(rawValue: heir.member))]
     }
 
     private func identity(of record: NodeRecord) -> PeerIdentity {

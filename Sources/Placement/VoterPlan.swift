@@ -121,6 +121,15 @@ package struct VoterPlan: Sendable, Equatable {
             ?? demotion(members, target, leader) ?? VoterAdvice(reason: rest(members, voters, target, leader))
     }
 
+    /// Who takes over from a leader that may not vote: a voter if one can, else a learner, which needs a vote first.
+    ///
+    /// nil when nobody can now.
+    package func heir(among members: [VoterMember], leader: UInt64) -> VoterMember? {
+        let able = members.filter { $0.member != leader && $0.mayVote && $0.standing.isLive && $0.isCaughtUp }
+            .sorted { $0.member < $1.member }
+        return able.first(where: \.isVoter) ?? able.first { isStable($0, leader) }
+    }
+
     // MARK: Who should vote
 
     private func isLive(_ member: VoterMember, _ leader: UInt64) -> Bool {

@@ -54,9 +54,9 @@ extension Replica {
     }
 
     /// Hands leadership to another voter, as before a planned stop; returns when it is handed over or cannot be.
-    package func handOver() async {
+    package func handOver(to heir: RaftMemberID? = nil) async {
         guard node.isLeader, node.membership.voters.count > 1 else { return }
-        do throws(TransferError) { try node.transferLeadership(now: clock()) } catch { return }
+        do throws(TransferError) { try node.transferLeadership(to: heir, now: clock()) } catch { return }
         pump()
         let deadline = clock() + raft.electionTimeout * 2
         // A task of its own: in one that is cancelled a sleep is none, and the messages that hand it over would not be
