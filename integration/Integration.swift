@@ -8,7 +8,8 @@ import Glibc
 
 let scenarios: [any Scenario.Type] = [
     DeadlineBesideNeighbours.self, CheckpointKillRestore.self, EveryEndHasASentence.self, ResizeWithoutRestart.self,
-    RunsAsItsUser.self, LogsAreKept.self, RestartOfTheAgent.self, CrashOfTheMachine.self, DamagedCheckpoint.self,
+    RunsAsItsUser.self, SubmitIsNotRoot.self, LogsAreKept.self, RestartOfTheAgent.self, CrashOfTheMachine.self,
+    DamagedCheckpoint.self,
     WhoMayDoWhat.self, FullDisk.self, RestartAmongOthers.self, RollingUpgrade.self, ManyNodes.self, ClusterLife.self,
     TrustAtStart.self,
     CheckpointOutlivesNode.self, Migration.self, NetworkedContainers.self, DeadlinesAreSaved.self,

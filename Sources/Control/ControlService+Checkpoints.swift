@@ -251,6 +251,7 @@ extension ControlService {
         _ request: WireCheckpointImportRequest,
         _ call: RPCCall
     ) async throws -> WireCheckpointImportReply {
+        try await admitImport(call)
         guard let checkpoints else { throw Self.noCheckpoints(node.node) }
         do {
             let (received, archive) = try await checkpoints.uploads.take(

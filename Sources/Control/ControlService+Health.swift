@@ -95,7 +95,7 @@ extension ControlService {
         health.joiningNodes = nodes.filter { $0.state == .joining }.map(\.node.rawValue)
         health.drainingNodes = there.filter(\.isDraining).map(\.node.rawValue)
         health.cordonedNodes = there.filter { $0.isCordoned && !$0.isDraining }.map(\.node.rawValue)
-        health.futureVoters = Self.futureVoters(there, group.membership)
+        health.futureVoters = Self.futureVoters(there.filter { state.access.mayVote($0.node) }, group.membership)
         let away = Set(health.suspectNodes + health.lostNodes)
         health.revokedNodes = nodes.filter { record in
             let identity = PeerIdentity.node(

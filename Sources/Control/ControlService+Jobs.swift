@@ -15,16 +15,19 @@ import Transport
 extension ControlService {
     func submit(_ request: WireJobSubmitRequest, _ call: RPCCall) async throws -> WireJobSubmitReply {
         let specification = try specification(request.document)
+        let account = try await admit(specification, call)
         if await replica.state.nodes.isEmpty, let impossible = await controller.impossibility(specification) {
             throw RPCFailure(.invalid, "job '\(specification.name)' can never run here: \(impossible)")
         }
         // A job without an objective is promised nothing, so nobody needs to see it first, and many share one write.
         var reply =
             specification.objective == nil
-            ? try await submit(specification, request, by: user(call))
-            : try await controller.submissions.run { try await submit(specification, request, by: user(call)) }
+            ? try await submit(specification, request, by: user(call), as: account)
+            : try await controller.submissions.run {
+                try await submit(specification, request, by: user(call), as: account)
+            }
         // Taken all the same, as programs of earlier releases expect it.
-        reply.missing = await missingPath(specification, on: reply.node) ?? ""
+        if account == nil { reply.missing = await missingPath(specification, on: reply.node) ?? "" }
         return reply
     }
 
@@ -32,7 +35,8 @@ extension ControlService {
     private func submit(
         _ specification: JobSpecification,
         _ request: WireJobSubmitRequest,
-        by user: UserID
+        by user: UserID,
+        as account: Account?
     ) async throws -> WireJobSubmitReply {
         let moment = now()
         let forecast = await forecast(for: specification, at: moment)
@@ -45,7 +49,9 @@ extension ControlService {
         }
         if !request.allowInfeasible, !isRepeated {
             let isInfeasible = admission.verdict == .infeasible
-            let lack = isInfeasible || !request.refuseMissing ? nil : await lack(specification, on: forecast.node)
+            // The search is root's, and would tell of folders that an account cannot enter.
+            let searches = request.refuseMissing && account == nil
+            let lack = isInfeasible || !searches ? nil : await lack(specification, on: forecast.node)
             if let reason = isInfeasible ? Placement.refusal(for: admission.reason) : lack {
                 // More time helps only where time is what is missing.
                 let remedy = isInfeasible && forecast.isLate ? "Allow more time, or submit it" : "Submit it"
@@ -62,7 +68,8 @@ extension ControlService {
             submitter: user,
             time: moment,
             idempotencyKey: request.idempotencyKey.isEmpty ? nil : request.idempotencyKey,
-            admission: admission
+            admission: admission,
+            account: account
         )
         // Submission and first start are one write to the disk when there is room at once.
         var commands: [Command] = [.job(.submit(submission))]
@@ -164,6 +171,8 @@ extension ControlService {
 
     func plan(_ request: WireJobPlanRequest, _ call: RPCCall) async throws -> WireJobPlanReply {
         let specification = try specification(request.document)
+        let maySubmit = (try? call.require(.submit)) != nil
+        let account = maySubmit ? try await admit(specification, call) : nil
         let moment = now()
         let forecast = await forecast(for: specification, at: moment)
         var admission = forecast.admission
@@ -177,7 +186,7 @@ extension ControlService {
         reply.name = specification.name
         reply.node = forecast.node?.rawValue ?? ""
         // Who may submit nothing learns nothing of this node's files.
-        if (try? call.require(.submit)) != nil, let lack = await lack(specification, on: forecast.node) {
+        if maySubmit, account == nil, let lack = await lack(specification, on: forecast.node) {
             (admission.verdict, admission.reason) = (.infeasible, lack)
         }
         reply.admission = admission.wire

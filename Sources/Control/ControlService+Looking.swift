@@ -6,6 +6,7 @@ import ControlMessages
 import Jobs
 import Methods
 import Peers
+import Raft
 import Replication
 import Transport
 
@@ -42,6 +43,8 @@ extension ControlService {
         reply.allocatedVcpus = allocated(held, standings)
         if !group.isAlone { reply.health = await health(state, group, survey) }
         reply.problems = await problems(state, survey)
+        reply.voters = group.membership.voters.compactMap { name(of: $0, state) }.sorted()
+        reply.warnings = Self.warnings(state, voters: reply.voters)
         reply.uptimeSeconds = node.startedAt.duration(to: .now).inSeconds
         return reply
     }

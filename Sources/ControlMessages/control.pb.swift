@@ -127,6 +127,21 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
   /// AuthorityListRequest -> AuthorityListReply
   case authorityList // = 41
 
+  /// AccessShowRequest -> AccessReply
+  case accessShow // = 42
+
+  /// AccessGatesRequest -> AccessReply
+  case accessGates // = 43
+
+  /// AccessPathRequest -> AccessReply
+  case accessPath // = 44
+
+  /// AccessAccountRequest -> AccessReply
+  case accessAccount // = 45
+
+  /// AccessVotersRequest -> AccessReply
+  case accessVoters // = 46
+
   /// CheckpointListRequest -> CheckpointListReply
   case checkpointList // = 48
 
@@ -229,6 +244,11 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case 39: self = .authorityAdd
     case 40: self = .authorityRemove
     case 41: self = .authorityList
+    case 42: self = .accessShow
+    case 43: self = .accessGates
+    case 44: self = .accessPath
+    case 45: self = .accessAccount
+    case 46: self = .accessVoters
     case 48: self = .checkpointList
     case 49: self = .checkpointShow
     case 50: self = .checkpointVerify
@@ -288,6 +308,11 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case .authorityAdd: return 39
     case .authorityRemove: return 40
     case .authorityList: return 41
+    case .accessShow: return 42
+    case .accessGates: return 43
+    case .accessPath: return 44
+    case .accessAccount: return 45
+    case .accessVoters: return 46
     case .checkpointList: return 48
     case .checkpointShow: return 49
     case .checkpointVerify: return 50
@@ -347,6 +372,11 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     .authorityAdd,
     .authorityRemove,
     .authorityList,
+    .accessShow,
+    .accessGates,
+    .accessPath,
+    .accessAccount,
+    .accessVoters,
     .checkpointList,
     .checkpointShow,
     .checkpointVerify,
@@ -625,6 +655,18 @@ package nonisolated struct WireStatusReply: @unchecked Sendable {
   package var jobsUnknown: UInt32 {
     get {_storage._jobsUnknown}
     set {_uniqueStorage()._jobsUnknown = newValue}
+  }
+
+  /// What is allowed and should not stay so, one line each with the remedy; the cluster is healthy all the same.
+  package var warnings: [String] {
+    get {_storage._warnings}
+    set {_uniqueStorage()._warnings = newValue}
+  }
+
+  /// node names; they are trusted like the authority
+  package var voters: [String] {
+    get {_storage._voters}
+    set {_uniqueStorage()._voters = newValue}
   }
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -1709,6 +1751,157 @@ package nonisolated struct WireAuthority: Sendable {
 
   /// connected to the agent that answered with certificates of it
   package var nodes: [String] = []
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+/// What administrators allow; every change answers with all that holds after it.
+package nonisolated struct WireAccessShowRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+package nonisolated struct WireAccessReply: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// "unsigned-acts", "paths"
+  package var closedGates: [String] = []
+
+  package var openGates: [String] = []
+
+  package var paths: [WireAllowedPath] = []
+
+  package var accounts: [WireAccount] = []
+
+  /// node names; empty: any node may vote
+  package var allowedVoters: [String] = []
+
+  /// Names of jobs that have not ended and use paths without an account: those of administrators, and those that were accepted
+  /// while the gate was open. At most 1,000.
+  package var unconfinedJobs: [String] = []
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+package nonisolated struct WireAllowedPath: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var path: String = String()
+
+  package var isWritable: Bool = false
+
+  /// empty: every user who has an account
+  package var user: String = String()
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+package nonisolated struct WireAccount: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var user: String = String()
+
+  package var uid: UInt32 = 0
+
+  package var gid: UInt32 = 0
+
+  package var groups: [UInt32] = []
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+package nonisolated struct WireAccessGatesRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// empty closes all, and opens none
+  package var gates: [String] = []
+
+  package var `open`: Bool = false
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+package nonisolated struct WireAccessPathRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var path: WireAllowedPath {
+    get {_path ?? WireAllowedPath()}
+    set {_path = newValue}
+  }
+  /// Returns true if `path` has been explicitly set.
+  package var hasPath: Bool {self._path != nil}
+  /// Clears the value of `path`. Subsequent reads from it will return its default value.
+  package mutating func clearPath() {self._path = nil}
+
+  package var remove: Bool = false
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _path: WireAllowedPath? = nil
+}
+
+package nonisolated struct WireAccessAccountRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var account: WireAccount {
+    get {_account ?? WireAccount()}
+    set {_account = newValue}
+  }
+  /// Returns true if `account` has been explicitly set.
+  package var hasAccount: Bool {self._account != nil}
+  /// Clears the value of `account`. Subsequent reads from it will return its default value.
+  package mutating func clearAccount() {self._account = nil}
+
+  package var remove: Bool = false
+
+  /// without it the number 0 is refused, as user and as group
+  package var allowRoot: Bool = false
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _account: WireAccount? = nil
+}
+
+package nonisolated struct WireAccessVotersRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var nodes: [String] = []
+
+  /// instead of nodes
+  package var anyNode: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -3251,7 +3444,7 @@ package nonisolated struct WireJobMigration: Sendable {
 fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireMethod: SwiftProtobuf._ProtoNameProviding {
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0METHOD_UNSPECIFIED\0\u{1}METHOD_STATUS\0\u{1}METHOD_NODE_LIST\0\u{1}METHOD_NODE_SHOW\0\u{1}METHOD_NODE_CORDON\0\u{1}METHOD_NODE_DRAIN\0\u{1}METHOD_NODE_UNDRAIN\0\u{1}METHOD_NODE_REMOVE\0\u{1}METHOD_NODE_LEAVE\0\u{1}METHOD_NODE_LOGS\0\u{2}\u{7}METHOD_JOB_SUBMIT\0\u{1}METHOD_JOB_PLAN\0\u{1}METHOD_JOB_LIST\0\u{1}METHOD_JOB_SHOW\0\u{1}METHOD_JOB_WATCH\0\u{1}METHOD_JOB_EXPLAIN\0\u{1}METHOD_JOB_LOGS\0\u{1}METHOD_JOB_CHECKPOINT\0\u{1}METHOD_JOB_RESTORE\0\u{1}METHOD_JOB_RESIZE\0\u{1}METHOD_JOB_CANCEL\0\u{1}METHOD_JOB_MIGRATE\0\u{2}\u{5}METHOD_CLUSTER_MEMBERS\0\u{1}METHOD_CLUSTER_VOTERS\0\u{1}METHOD_CLUSTER_EVENTS\0\u{1}METHOD_KEYRING_LIST\0\u{1}METHOD_KEYRING_ROTATE\0\u{1}METHOD_CERTIFICATE_REVOKE\0\u{1}METHOD_REVOCATION_LIST\0\u{1}METHOD_AUTHORITY_ADD\0\u{1}METHOD_AUTHORITY_REMOVE\0\u{1}METHOD_AUTHORITY_LIST\0\u{2}\u{7}METHOD_CHECKPOINT_LIST\0\u{1}METHOD_CHECKPOINT_SHOW\0\u{1}METHOD_CHECKPOINT_VERIFY\0\u{1}METHOD_CHECKPOINT_EXPORT\0\u{1}METHOD_CHECKPOINT_IMPORT\0\u{1}METHOD_CHECKPOINT_REMOVE\0\u{2}\u{b}METHOD_ECHO\0\u{2}$METHOD_RAFT\0\u{1}METHOD_PROPOSE\0\u{1}METHOD_JOIN\0\u{2}\u{2}METHOD_GOSSIP_EXCHANGE\0\u{1}METHOD_PEER_PING\0\u{1}METHOD_FORWARD\0\u{1}METHOD_RENEW\0\u{1}METHOD_COPY_FETCH\0\u{1}METHOD_COPY_CHECK\0\u{1}METHOD_MIGRATION_FETCH\0\u{1}METHOD_MIGRATION_PAGES\0\u{1}METHOD_MIGRATION_FRAMES\0\u{1}METHOD_COPY_OFFER\0\u{2}\u{7}METHOD_TRUST_FETCH\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0METHOD_UNSPECIFIED\0\u{1}METHOD_STATUS\0\u{1}METHOD_NODE_LIST\0\u{1}METHOD_NODE_SHOW\0\u{1}METHOD_NODE_CORDON\0\u{1}METHOD_NODE_DRAIN\0\u{1}METHOD_NODE_UNDRAIN\0\u{1}METHOD_NODE_REMOVE\0\u{1}METHOD_NODE_LEAVE\0\u{1}METHOD_NODE_LOGS\0\u{2}\u{7}METHOD_JOB_SUBMIT\0\u{1}METHOD_JOB_PLAN\0\u{1}METHOD_JOB_LIST\0\u{1}METHOD_JOB_SHOW\0\u{1}METHOD_JOB_WATCH\0\u{1}METHOD_JOB_EXPLAIN\0\u{1}METHOD_JOB_LOGS\0\u{1}METHOD_JOB_CHECKPOINT\0\u{1}METHOD_JOB_RESTORE\0\u{1}METHOD_JOB_RESIZE\0\u{1}METHOD_JOB_CANCEL\0\u{1}METHOD_JOB_MIGRATE\0\u{2}\u{5}METHOD_CLUSTER_MEMBERS\0\u{1}METHOD_CLUSTER_VOTERS\0\u{1}METHOD_CLUSTER_EVENTS\0\u{1}METHOD_KEYRING_LIST\0\u{1}METHOD_KEYRING_ROTATE\0\u{1}METHOD_CERTIFICATE_REVOKE\0\u{1}METHOD_REVOCATION_LIST\0\u{1}METHOD_AUTHORITY_ADD\0\u{1}METHOD_AUTHORITY_REMOVE\0\u{1}METHOD_AUTHORITY_LIST\0\u{1}METHOD_ACCESS_SHOW\0\u{1}METHOD_ACCESS_GATES\0\u{1}METHOD_ACCESS_PATH\0\u{1}METHOD_ACCESS_ACCOUNT\0\u{1}METHOD_ACCESS_VOTERS\0\u{2}\u{2}METHOD_CHECKPOINT_LIST\0\u{1}METHOD_CHECKPOINT_SHOW\0\u{1}METHOD_CHECKPOINT_VERIFY\0\u{1}METHOD_CHECKPOINT_EXPORT\0\u{1}METHOD_CHECKPOINT_IMPORT\0\u{1}METHOD_CHECKPOINT_REMOVE\0\u{2}\u{b}METHOD_ECHO\0\u{2}$METHOD_RAFT\0\u{1}METHOD_PROPOSE\0\u{1}METHOD_JOIN\0\u{2}\u{2}METHOD_GOSSIP_EXCHANGE\0\u{1}METHOD_PEER_PING\0\u{1}METHOD_FORWARD\0\u{1}METHOD_RENEW\0\u{1}METHOD_COPY_FETCH\0\u{1}METHOD_COPY_CHECK\0\u{1}METHOD_MIGRATION_FETCH\0\u{1}METHOD_MIGRATION_PAGES\0\u{1}METHOD_MIGRATION_FRAMES\0\u{1}METHOD_COPY_OFFER\0\u{2}\u{7}METHOD_TRUST_FETCH\0")
 }
 
 nonisolated extension WireFailure: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
@@ -3429,7 +3622,7 @@ nonisolated extension WireStatusRequest: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension WireStatusReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".StatusReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}cluster\0\u{3}agent_version\0\u{1}leader\0\u{1}term\0\u{3}node_count\0\u{3}jobs_running\0\u{3}jobs_queued\0\u{3}jobs_at_risk\0\u{3}capacity_vcpus\0\u{3}allocated_vcpus\0\u{1}problems\0\u{3}uptime_seconds\0\u{3}jobs_suspended\0\u{3}jobs_ended\0\u{1}health\0\u{3}age_seconds\0\u{3}jobs_unknown\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}cluster\0\u{3}agent_version\0\u{1}leader\0\u{1}term\0\u{3}node_count\0\u{3}jobs_running\0\u{3}jobs_queued\0\u{3}jobs_at_risk\0\u{3}capacity_vcpus\0\u{3}allocated_vcpus\0\u{1}problems\0\u{3}uptime_seconds\0\u{3}jobs_suspended\0\u{3}jobs_ended\0\u{1}health\0\u{3}age_seconds\0\u{3}jobs_unknown\0\u{1}warnings\0\u{1}voters\0")
 
   fileprivate class _StorageClass {
     var _cluster: String = String()
@@ -3449,6 +3642,8 @@ nonisolated extension WireStatusReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
     var _health: WireClusterHealth? = nil
     var _ageSeconds: Double = 0
     var _jobsUnknown: UInt32 = 0
+    var _warnings: [String] = []
+    var _voters: [String] = []
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -3476,6 +3671,8 @@ nonisolated extension WireStatusReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
       _health = source._health
       _ageSeconds = source._ageSeconds
       _jobsUnknown = source._jobsUnknown
+      _warnings = source._warnings
+      _voters = source._voters
     }
   }
 
@@ -3511,6 +3708,8 @@ nonisolated extension WireStatusReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
         case 15: try { try decoder.decodeSingularMessageField(value: &_storage._health) }()
         case 16: try { try decoder.decodeSingularDoubleField(value: &_storage._ageSeconds) }()
         case 17: try { try decoder.decodeSingularUInt32Field(value: &_storage._jobsUnknown) }()
+        case 18: try { try decoder.decodeRepeatedStringField(value: &_storage._warnings) }()
+        case 19: try { try decoder.decodeRepeatedStringField(value: &_storage._voters) }()
         default: break
         }
       }
@@ -3574,6 +3773,12 @@ nonisolated extension WireStatusReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
       if _storage._jobsUnknown != 0 {
         try visitor.visitSingularUInt32Field(value: _storage._jobsUnknown, fieldNumber: 17)
       }
+      if !_storage._warnings.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._warnings, fieldNumber: 18)
+      }
+      if !_storage._voters.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._voters, fieldNumber: 19)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -3600,6 +3805,8 @@ nonisolated extension WireStatusReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
         if _storage._health != rhs_storage._health {return false}
         if _storage._ageSeconds != rhs_storage._ageSeconds {return false}
         if _storage._jobsUnknown != rhs_storage._jobsUnknown {return false}
+        if _storage._warnings != rhs_storage._warnings {return false}
+        if _storage._voters != rhs_storage._voters {return false}
         return true
       }
       if !storagesAreEqual {return false}
@@ -5677,6 +5884,318 @@ nonisolated extension WireAuthority: SwiftProtobuf.Message, SwiftProtobuf._Messa
     if lhs.timeUnixSeconds != rhs.timeUnixSeconds {return false}
     if lhs.by != rhs.by {return false}
     if lhs.nodes != rhs.nodes {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireAccessShowRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".AccessShowRequest"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap()
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    // Load everything into unknown fields
+    while try decoder.nextFieldNumber() != nil {}
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireAccessShowRequest, rhs: WireAccessShowRequest) -> Bool {
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireAccessReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".AccessReply"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}closed_gates\0\u{3}open_gates\0\u{1}paths\0\u{1}accounts\0\u{3}allowed_voters\0\u{3}unconfined_jobs\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedStringField(value: &self.closedGates) }()
+      case 2: try { try decoder.decodeRepeatedStringField(value: &self.openGates) }()
+      case 3: try { try decoder.decodeRepeatedMessageField(value: &self.paths) }()
+      case 4: try { try decoder.decodeRepeatedMessageField(value: &self.accounts) }()
+      case 5: try { try decoder.decodeRepeatedStringField(value: &self.allowedVoters) }()
+      case 6: try { try decoder.decodeRepeatedStringField(value: &self.unconfinedJobs) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.closedGates.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.closedGates, fieldNumber: 1)
+    }
+    if !self.openGates.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.openGates, fieldNumber: 2)
+    }
+    if !self.paths.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.paths, fieldNumber: 3)
+    }
+    if !self.accounts.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.accounts, fieldNumber: 4)
+    }
+    if !self.allowedVoters.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.allowedVoters, fieldNumber: 5)
+    }
+    if !self.unconfinedJobs.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.unconfinedJobs, fieldNumber: 6)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireAccessReply, rhs: WireAccessReply) -> Bool {
+    if lhs.closedGates != rhs.closedGates {return false}
+    if lhs.openGates != rhs.openGates {return false}
+    if lhs.paths != rhs.paths {return false}
+    if lhs.accounts != rhs.accounts {return false}
+    if lhs.allowedVoters != rhs.allowedVoters {return false}
+    if lhs.unconfinedJobs != rhs.unconfinedJobs {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireAllowedPath: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".AllowedPath"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}path\0\u{3}is_writable\0\u{1}user\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.path) }()
+      case 2: try { try decoder.decodeSingularBoolField(value: &self.isWritable) }()
+      case 3: try { try decoder.decodeSingularStringField(value: &self.user) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.path.isEmpty {
+      try visitor.visitSingularStringField(value: self.path, fieldNumber: 1)
+    }
+    if self.isWritable != false {
+      try visitor.visitSingularBoolField(value: self.isWritable, fieldNumber: 2)
+    }
+    if !self.user.isEmpty {
+      try visitor.visitSingularStringField(value: self.user, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireAllowedPath, rhs: WireAllowedPath) -> Bool {
+    if lhs.path != rhs.path {return false}
+    if lhs.isWritable != rhs.isWritable {return false}
+    if lhs.user != rhs.user {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireAccount: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".Account"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}user\0\u{1}uid\0\u{1}gid\0\u{1}groups\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.user) }()
+      case 2: try { try decoder.decodeSingularUInt32Field(value: &self.uid) }()
+      case 3: try { try decoder.decodeSingularUInt32Field(value: &self.gid) }()
+      case 4: try { try decoder.decodeRepeatedUInt32Field(value: &self.groups) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.user.isEmpty {
+      try visitor.visitSingularStringField(value: self.user, fieldNumber: 1)
+    }
+    if self.uid != 0 {
+      try visitor.visitSingularUInt32Field(value: self.uid, fieldNumber: 2)
+    }
+    if self.gid != 0 {
+      try visitor.visitSingularUInt32Field(value: self.gid, fieldNumber: 3)
+    }
+    if !self.groups.isEmpty {
+      try visitor.visitPackedUInt32Field(value: self.groups, fieldNumber: 4)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireAccount, rhs: WireAccount) -> Bool {
+    if lhs.user != rhs.user {return false}
+    if lhs.uid != rhs.uid {return false}
+    if lhs.gid != rhs.gid {return false}
+    if lhs.groups != rhs.groups {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireAccessGatesRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".AccessGatesRequest"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gates\0\u{1}open\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedStringField(value: &self.gates) }()
+      case 2: try { try decoder.decodeSingularBoolField(value: &self.`open`) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.gates.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.gates, fieldNumber: 1)
+    }
+    if self.`open` != false {
+      try visitor.visitSingularBoolField(value: self.`open`, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireAccessGatesRequest, rhs: WireAccessGatesRequest) -> Bool {
+    if lhs.gates != rhs.gates {return false}
+    if lhs.`open` != rhs.`open` {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireAccessPathRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".AccessPathRequest"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}path\0\u{1}remove\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularMessageField(value: &self._path) }()
+      case 2: try { try decoder.decodeSingularBoolField(value: &self.remove) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    try { if let v = self._path {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
+    } }()
+    if self.remove != false {
+      try visitor.visitSingularBoolField(value: self.remove, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireAccessPathRequest, rhs: WireAccessPathRequest) -> Bool {
+    if lhs._path != rhs._path {return false}
+    if lhs.remove != rhs.remove {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireAccessAccountRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".AccessAccountRequest"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}account\0\u{1}remove\0\u{3}allow_root\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularMessageField(value: &self._account) }()
+      case 2: try { try decoder.decodeSingularBoolField(value: &self.remove) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.allowRoot) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    try { if let v = self._account {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
+    } }()
+    if self.remove != false {
+      try visitor.visitSingularBoolField(value: self.remove, fieldNumber: 2)
+    }
+    if self.allowRoot != false {
+      try visitor.visitSingularBoolField(value: self.allowRoot, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireAccessAccountRequest, rhs: WireAccessAccountRequest) -> Bool {
+    if lhs._account != rhs._account {return false}
+    if lhs.remove != rhs.remove {return false}
+    if lhs.allowRoot != rhs.allowRoot {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireAccessVotersRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".AccessVotersRequest"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}nodes\0\u{3}any_node\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedStringField(value: &self.nodes) }()
+      case 2: try { try decoder.decodeSingularBoolField(value: &self.anyNode) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.nodes.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.nodes, fieldNumber: 1)
+    }
+    if self.anyNode != false {
+      try visitor.visitSingularBoolField(value: self.anyNode, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireAccessVotersRequest, rhs: WireAccessVotersRequest) -> Bool {
+    if lhs.nodes != rhs.nodes {return false}
+    if lhs.anyNode != rhs.anyNode {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -42,7 +42,7 @@ struct Godwit: ParsableCommand {
         version: version,
         subcommands: [
             JobGroup.self, CheckpointGroup.self, NodeGroup.self, ClusterGroup.self, StatusCommand.self, TopCommand.self,
-            AuthorityGroup.self,
+            AuthorityGroup.self, AccessGroup.self,
             CompletionsCommand.self,
         ]
     )

@@ -76,6 +76,19 @@ final class ClusterBench: Sendable {
         await bench.end()
     }
 
+    /// A store for an agent that was in use before there were gates, so that they are open.
+    static func upgradedStore(_ name: String) async throws -> any StateStoring {
+        let store = InMemoryStateStore()
+        let earlier = try await Replica(
+            store: store,
+            metrics: AgentMetrics(registry: MetricsRegistry()),
+            logger: Logger(label: "earlier") { _ in CapturedLog() }
+        )
+        try await earlier.propose(.trust(.auditEntry(by: "ada", what: "It was in use.", time: .epoch)))
+        await earlier.close()
+        return store
+    }
+
     /// Starts an agent on a store of its own, or on the one that an agent of this name left.
     ///
     /// `host` has the containers that an agent before it left there.

@@ -57,6 +57,10 @@ struct AgentBase: Sendable {
         await replica.listen { [hub] jobs in hub.publish(jobs) }
         directory.lineage = await replica.lineage
         guard isAlone else { return }
+        // Before any other command, so that a crash leaves it closed or new; earlier releases stored a key at once.
+        if await replica.state == ClusterState() {
+            try await replica.propose(.access(.setGates(AccessGate.allCases, closed: true, by: nil, time: now())))
+        }
         if await replica.state.limits != settings.limits {
             try await replica.propose(.job(.configure(settings.limits)))
         }

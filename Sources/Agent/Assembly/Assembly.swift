@@ -52,6 +52,7 @@ struct Assembly: Sendable {
             .gossip(gossip),
             parts.upkeep(),
             trust.map(parts.certificates),
+            .access(of: base.node, replica: base.replica, now: base.now),
             .nodeLogs(base.recentLines, of: base.node, replica: base.replica),
         ]
         let others = listed.compactMap(\.self)

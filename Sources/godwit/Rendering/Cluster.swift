@@ -16,6 +16,10 @@ extension Presentation {
             reply.leader.isEmpty ? .bad : .plain
         )
         if verdict != nil { fields.add("voters", ClusterVerdict.voters(reply.health)) }
+        if !reply.voters.isEmpty {
+            let names = reply.voters.joined(separator: ", ")
+            fields.add(verdict == nil ? "voters" : "", "\(names): trusted like the authority")
+        }
         let teller = reply.health.answeredBy.isEmpty ? "" : "\(reply.health.answeredBy) answers: "
         fields.add("agent", "\(teller)\(reply.agentVersion), up \(length(reply.uptimeSeconds))")
         fields.add(
@@ -41,6 +45,9 @@ extension Presentation {
             fields.add(index == 0 ? "problems" : "", problem, index == 0 && verdict?.tone == .bad ? .bad : .warning)
         }
         if problems.isEmpty { fields.add("problems", "none", .good) }
+        for (index, warning) in reply.warnings.enumerated() {
+            fields.add(index == 0 ? "warnings" : "", warning, .warning)
+        }
         return fields.lines(self)
     }
 

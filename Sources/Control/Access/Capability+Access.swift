@@ -1,0 +1,25 @@
+package import Capabilities
+package import ClusterModel
+import Methods
+package import Replication
+
+extension Capability {
+    /// Lets administrators say what jobs may use and which nodes may vote.
+    package static func access(
+        of node: NodeID,
+        replica: Replica,
+        now: @escaping @Sendable () -> Timestamp
+    ) -> Capability {
+        let service = AccessService(node: node, replica: replica, now: now)
+        return Capability(
+            "access",
+            routes: [
+                Route(.accessAccount, service.setAccount),
+                Route(.accessGates, service.setGates),
+                Route(.accessPath, service.setPath),
+                Route(.accessShow) { _, _ in await service.show() },
+                Route(.accessVoters, service.setVoters),
+            ]
+        )
+    }
+}

@@ -1,0 +1,28 @@
+import ControlMessages
+
+extension Presentation {
+    /// What administrators allow.
+    func access(_ reply: WireAccessReply) -> [String] {
+        var fields = FieldList()
+        func add(_ title: String, names: [String], _ tone: Tone) {
+            if !names.isEmpty { fields.add(title, names.joined(separator: ", "), tone) }
+        }
+        func add(_ title: String, lines: [String]) {
+            fields.add(title, lines.first ?? "none")
+            for line in lines.dropFirst() { fields.add("", line) }
+        }
+        add("closed gates", names: reply.closedGates, .good)
+        add("open gates", names: reply.openGates, .warning)
+        let paths = reply.paths.map {
+            "\($0.path) (\($0.isWritable ? "writable" : "read-only"), for \($0.user.isEmpty ? "all users" : $0.user))"
+        }
+        add("paths", lines: paths)
+        let accounts = reply.accounts.map { account in
+            "\(account.user) is \(account.uid):\(account.gid)" + account.groups.map { ", group \($0)" }.joined()
+        }
+        add("accounts", lines: accounts)
+        add("may vote", names: reply.allowedVoters.isEmpty ? ["any node"] : reply.allowedVoters, .plain)
+        add("unconfined jobs", names: reply.unconfinedJobs, .plain)
+        return fields.lines(self)
+    }
+}

@@ -1,0 +1,17 @@
+import Testing
+
+@testable import godwit
+
+/// `godwit access`.
+struct AccessCommandsTests {
+    @Test func whatIsHalfSaidIsNotSent() async {
+        let agent = ScriptedAgent()
+        let runs = await [
+            execute("access", "open", agent: agent), execute("access", "close", "doors", agent: agent),
+            execute("access", "voters", agent: agent), execute("access", "voters", "n1", "--any", agent: agent),
+            execute("access", "accounts", "set", "bob", "1000", agent: agent),
+            execute("access", "paths", "add", "/data", "--user", "", agent: agent),
+        ]
+        for run in runs { #expect(run.status == .usage) }
+    }
+}
