@@ -55,7 +55,7 @@ package struct RevocationFile: Sendable {
                 timeout: patience
             )
         else { return }
-        let now = Double(unsafe time(nil) + 1)
+        let now = Double(time(nil) + 1)
         let told = reply.revocations.compactMap { revocation -> Revocation? in
             if revocation.identity.isEmpty { return Revocation(serial: revocation.serial) }
             guard revocation.timeUnixSeconds > 0 else { return nil }
