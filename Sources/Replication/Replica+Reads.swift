@@ -1,4 +1,4 @@
-package import ClusterModel
+import ClusterModel
 import CoreMetrics
 package import Raft
 

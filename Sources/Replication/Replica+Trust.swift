@@ -1,4 +1,4 @@
-package import ClusterModel
+import ClusterModel
 package import ClusterState
 package import Raft
 
