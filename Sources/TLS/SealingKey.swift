@@ -1,0 +1,86 @@
+import COpenSSL
+
+/// A key pair for which anybody can seal a short message that only its owner opens.
+///
+/// X25519 (RFC 7748) with a key that is drawn for each message, HKDF with SHA-256 (RFC 5869) and AES-256-GCM.
+package struct SealingKey: Sendable, CustomReflectable {
+    /// Bytes of either half.
+    package static let byteCount = 32
+
+    /// The half that everybody may know.
+    package let publicKey: [UInt8]
+    private let secret: [UInt8]
+
+    /// Shows no children.
+    package var customMirror: Mirror { Mirror(self, children: []) }
+
+    /// Makes the pair of `byteCount` random bytes.
+    package init(secret: [UInt8]) throws(TLSError) {
+        LibSSL.enter()
+        let key = unsafe EVP_PKEY_new_raw_private_key(NID_X25519, nil, secret, secret.count)
+        defer { unsafe EVP_PKEY_free(key) }
+        var (bytes, count) = ([UInt8](repeating: 0, count: Self.byteCount), Self.byteCount)
+        guard unsafe key != nil, unsafe EVP_PKEY_get_raw_public_key(key, &bytes, &count) == 1 else {
+            throw TLSError.library("reading a sealing key")
+        }
+        (self.secret, publicKey) = (secret, bytes)
+    }
+
+    /// Seals a message for the owner of a public key; it opens only for the same `purpose`.
+    package static func seal(_ message: [UInt8], for recipient: [UInt8], purpose: String) throws(TLSError) -> [UInt8] {
+        let passing = try SealingKey(secret: SecureRandom.bytes(byteCount))
+        let key = try passing.agree(with: recipient, salt: passing.publicKey + recipient)
+        return try passing.publicKey + SealedMessage.seal(message, under: key, purpose: purpose)
+    }
+
+    /// The message; nil unless exactly this was sealed for this key and purpose.
+    package func open(_ box: [UInt8], purpose: String) -> [UInt8]? {
+        let passing = Array(box.prefix(Self.byteCount))
+        guard let key = try? agree(with: passing, salt: passing + publicKey) else { return nil }
+        return SealedMessage.open(Array(box.dropFirst(Self.byteCount)), under: key, purpose: purpose)
+    }
+
+    private func agree(with other: [UInt8], salt: [UInt8]) throws(TLSError) -> [UInt8] {
+        LibSSL.enter()
+        let own = unsafe EVP_PKEY_new_raw_private_key(NID_X25519, nil, secret, secret.count)
+        defer { unsafe EVP_PKEY_free(own) }
+        let peer = unsafe EVP_PKEY_new_raw_public_key(NID_X25519, nil, other, other.count)
+        defer { unsafe EVP_PKEY_free(peer) }
+        guard unsafe own != nil, unsafe peer != nil, let context = unsafe EVP_PKEY_CTX_new(own, nil) else {
+            throw TLSError.library("reading a sealing key")
+        }
+        defer { unsafe EVP_PKEY_CTX_free(context) }
+        var (shared, count) = ([UInt8](repeating: 0, count: Self.byteCount), Self.byteCount)
+        // libcrypto refuses points of small order here.
+        guard unsafe EVP_PKEY_derive_init(context) == 1, unsafe EVP_PKEY_derive_set_peer(context, peer) == 1,
+            unsafe EVP_PKEY_derive(context, &shared, &count) == 1
+        else { throw TLSError.library("agreeing on a key") }
+        // One HMAC that is keyed with the salt: the extraction step.
+        return try KeyDerivation.expand(salt, info: shared)
+    }
+}
+
+/// A message under a key that is derived for one purpose: a random nonce, the sealed bytes and their tag.
+package enum SealedMessage {
+    /// Seals a message; `key` is uniformly random.
+    package static func seal(_ message: [UInt8], under key: [UInt8], purpose: String) throws(TLSError) -> [UInt8] {
+        let nonce = try SecureRandom.bytes(AuthenticatedCipher.nonceByteCount)
+        var box = nonce + message
+        try cipher(key, purpose).seal(&box, from: nonce.count, nonce: nonce, additional: [])
+        return box
+    }
+
+    /// The message; nil unless exactly this was sealed under this key for this purpose.
+    package static func open(_ box: [UInt8], under key: [UInt8], purpose: String) -> [UInt8]? {
+        let start = AuthenticatedCipher.nonceByteCount
+        var bytes = box
+        guard box.count >= start, let cipher = try? cipher(key, purpose),
+            cipher.open(&bytes, from: start, nonce: Array(box[..<start]), additional: [])
+        else { return nil }
+        return Array(bytes[start...])
+    }
+
+    private static func cipher(_ key: [UInt8], _ purpose: String) throws(TLSError) -> AuthenticatedCipher {
+        try AuthenticatedCipher(key: KeyDerivation.expand(key, info: Array(purpose.utf8)))
+    }
+}
