@@ -8,6 +8,7 @@ package final class InMemoryStateStore: StateStoring {
         var decisions: [UInt64: Decision] = [:]
         var samples: [JobID: [Timestamp: JobSample]] = [:]
         var statistics = StorageStatistics()
+        var erasure = 0
         var isClosed = false
         var failures: [StorageError] = []
     }
@@ -112,6 +113,10 @@ package final class InMemoryStateStore: StateStoring {
             }
         }
     }
+
+    package func erase(noting number: Int) async throws { try writing { $0.erasure = number } }
+
+    package func lastErasure() async throws -> Int { try reading { $0.erasure } }
 
     package func statistics() async throws -> StorageStatistics {
         try reading { contents in

@@ -105,8 +105,7 @@ extension StateStore {
         return statistics
     }
 
-    private func reading<Value: Sendable>(_ body: @Sendable @escaping (Database) throws -> Value) async throws -> Value
-    {
+    func reading<Value: Sendable>(_ body: @Sendable @escaping (Database) throws -> Value) async throws -> Value {
         do {
             return try await pool.read(body)
         } catch {

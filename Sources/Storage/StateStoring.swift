@@ -36,6 +36,12 @@ package protocol StateStoring: Sendable {
     /// Thins old samples by `SampleBand.all` and bounds the decisions kept for each job.
     func maintain(now: Timestamp) async throws
 
+    /// Rewrites the files so that nothing is left in them of what was deleted, and then notes the number.
+    func erase(noting number: Int) async throws
+
+    /// The number that the last erasure noted; 0 before the first.
+    func lastErasure() async throws -> Int
+
     /// Sizes and counts, for metrics and `godwit status`.
     func statistics() async throws -> StorageStatistics
 

@@ -48,6 +48,8 @@ final class HeldStateStore: StateStoring {
         try await store.samples(of: job, from: from, limit: limit)
     }
     func maintain(now: Timestamp) async throws { try await store.maintain(now: now) }
+    func erase(noting number: Int) async throws { try await store.erase(noting: number) }
+    func lastErasure() async throws -> Int { try await store.lastErasure() }
     func statistics() async throws -> StorageStatistics { try await store.statistics() }
     func close() async throws { try await store.close() }
 }
