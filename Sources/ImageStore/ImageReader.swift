@@ -47,7 +47,7 @@ final class ImageReader: Sendable {
     let index: ImageIndex
     /// How the files are sealed; nil when they are not.
     let seal: ImageSeal?
-    /// Of the image's own data; nil when it is not sealed.
+    /// Of the image's own data; nil when it is not sealed, or only its outline is known.
     let sealing: ImageSealing?
     let place: CheckpointPlace
     /// The image's own data, then that of each source.
@@ -57,7 +57,8 @@ final class ImageReader: Sendable {
     /// More than any index that we write needs: 2 GiB of index would describe terabytes of images.
     private static let indexByteLimit = 1 << 31
 
-    init(_ place: CheckpointPlace, keychain: CheckpointKeychain) throws {
+    /// With `orOutline` an image whose key is not here is opened too, and can only be checked.
+    init(_ place: CheckpointPlace, keychain: CheckpointKeychain, orOutline: Bool = false) throws {
         self.place = place
         var bytes: [UInt8]
         do throws(SystemError) {
@@ -67,15 +68,16 @@ final class ImageReader: Sendable {
         }
         if ImageSealing.isSealed(bytes) {
             let digest = try ImageSealing.digest(of: bytes)
-            (sealing, bytes) = try ImageSealing.open(index: bytes, of: place, keychain: keychain)
-            seal = sealing.map { ImageSeal(key: $0.key, digest: digest) }
+            let opened = try ImageSealing.open(index: bytes, of: place, keychain: keychain, orOutline: orOutline)
+            (sealing, bytes) = (opened.sealing, opened.index)
+            seal = ImageSeal(key: opened.key, digest: digest)
         } else {
             (sealing, seal) = (nil, nil)
         }
         do throws(ImageIndexError) { index = try ImageIndex.decode(bytes.span) } catch {
             throw ImageStoreError.undecodable(place, error)
         }
-        guard index.isSealed == (sealing != nil) else {
+        guard index.isSealed == (seal != nil) else {
             throw ImageStoreError.damaged(place, "its index and its data are not sealed alike")
         }
         guard index.job == place.job, index.generation == place.generation else {
@@ -93,7 +95,11 @@ final class ImageReader: Sendable {
         } catch {
             throw Self.unreadable(place, error)
         }
-        for source in index.sources { seals.append(try Self.sealing(of: source, place, keychain)) }
+        for source in index.sources {
+            // Not from the keychain again: a key that was lent for something else may be gone by now.
+            let isAlike = sealing == nil || source.key == sealing?.key
+            seals.append(try isAlike ? sealing?.sealing(of: source) : Self.sealing(of: source, place, keychain))
+        }
         (data, sealings) = (files, seals)
         try checkData(data[0], DataFileHeader(of: index), length: index.dataLength)
         for (file, source) in zip(data.dropFirst(), index.sources) {
@@ -118,7 +124,7 @@ final class ImageReader: Sendable {
         _ keychain: CheckpointKeychain
     ) throws -> ImageSealing? {
         guard source.key != 0 else { return nil }
-        guard let key = keychain.bytes(source.key) else {
+        guard let key = keychain.bytes(source.key, for: place.job) else {
             throw ImageStoreError.damaged(
                 place,
                 "data that it shares with generation \(source.generation) is sealed under checkpoint key \(source.key), which this cluster "
@@ -187,7 +193,7 @@ final class ImageReader: Sendable {
             let file = self.index.files[chunk.file]
             for number in chunk.regions where file.regions[number].encoding != .zero {
                 let region = file.regions[number]
-                do { _ = try unsafe self.content(of: number, in: file, with: tool) } catch let error as ImageStoreError
+                do { try self.check(number, in: file, with: tool) } catch let error as ImageStoreError
                     where error.code == .damaged
                 {
                     let damaged = DamagedRegion(
@@ -245,6 +251,15 @@ final class ImageReader: Sendable {
                 if pause > .zero { usleep(UInt32(clamping: Int64(pause / .microseconds(1)))) }
             }
         )
+    }
+
+    /// Opens and decodes a region; without the key, holds its stored bytes against their checksums.
+    private func check(_ number: Int, in file: ImageFile, with tool: Tool) throws {
+        if seal != nil, sealing == nil {
+            for extent in file.regions[number].extents { _ = try unsafe packed(extent, of: (number, file), with: tool) }
+        } else {
+            _ = try unsafe content(of: number, in: file, with: tool)
+        }
     }
 
     /// Makes what one thread needs to read regions of this image.
@@ -320,8 +335,11 @@ final class ImageReader: Sendable {
             let region = file.regions[number]
             // Zeros need no writing: the file has its length, so they are a hole.
             if region.encoding == .zero { continue }
+            guard let output else {
+                try check(number, in: file, with: tool)
+                continue
+            }
             let present = try unsafe content(of: number, in: file, with: tool)
-            guard let output else { continue }
             try unsafe region.spread(present, over: output)
         }
     }

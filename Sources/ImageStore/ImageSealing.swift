@@ -1,32 +1,5 @@
 internal import COpenSSL
 internal import Checkpointing
-internal import Synchronization
-
-/// The cluster's checkpoint keys, as far as this node knows them.
-///
-/// Whoever hears of a change replaces them; a store seals with the newest and opens with the one that an image names.
-package final class CheckpointKeychain: Sendable {
-    /// Bytes of a key.
-    package static let keyByteCount = 32
-
-    private let keys = Mutex<[UInt64: [UInt8]]>([:])
-
-    /// Knows these keys, by their numbers.
-    package init(_ keys: [UInt64: [UInt8]] = [:]) { replace(with: keys) }
-
-    /// Knows these keys from now on; each must have `keyByteCount` random bytes and a number other than 0.
-    package func replace(with new: [UInt64: [UInt8]]) {
-        precondition(new.allSatisfy { $0.key != 0 && $0.value.count == Self.keyByteCount })
-        keys.withLock { $0 = new }
-    }
-
-    /// The key to seal with; nil while the cluster has none.
-    var newest: (number: UInt64, bytes: [UInt8])? {
-        keys.withLock { keys in keys.max { $0.key < $1.key }.map { ($0.key, $0.value) } }
-    }
-
-    func bytes(_ number: UInt64) -> [UInt8]? { keys.withLock { $0[number] } }
-}
 
 /// What seals one image: a key that no other image has.
 ///
@@ -39,27 +12,31 @@ struct ImageSealing: Sendable {
     let key: UInt64
     let salt: [UInt8]
     private let imageKey: [UInt8]
+    /// What the image's key is derived from; data that it shares is sealed under the same.
+    private let parent: [UInt8]
+    private var hasOutline = false
 
     /// Bytes before the sealed index in its file.
     static let prefixByteCount = 56
     private static let saltByteCount = 32
     static let magic = Array("GODWITSX".utf8)
-    private static let version: UInt16 = 1
+    private static let forms: (bare: UInt8, outlined: UInt8) = (1, 2)
     /// No region lies there.
     private static let indexNonce = [UInt8](repeating: 0xFF, count: ImageCipher.nonceByteCount)
 
     /// For a new image.
-    init(key: UInt64, _ bytes: [UInt8]) throws {
+    init(_ key: CheckpointKeychain.Key) throws {
         var salt = [UInt8](repeating: 0, count: Self.saltByteCount)
         guard unsafe RAND_bytes(&salt, Int32(Self.saltByteCount)) == 1 else {
             throw ImageStoreError(.system, "The kernel gives no random bytes to seal a checkpoint with.")
         }
-        try self.init(key: key, salt: salt, bytes)
+        try self.init(key: key.number, salt: salt, key.bytes)
+        hasOutline = key.isPerJob
     }
 
     /// For the data of an image that was sealed before.
     init(key: UInt64, salt: [UInt8], _ bytes: [UInt8]) throws {
-        (self.key, self.salt) = (key, salt)
+        (self.key, self.salt, parent) = (key, salt, bytes)
         let info = Array("godwit image".utf8) + salt + [1]
         var derived = [UInt8](repeating: 0, count: CheckpointKeychain.keyByteCount)
         var count = 0
@@ -83,6 +60,11 @@ struct ImageSealing: Sendable {
         imageKey = derived
     }
 
+    /// How the data of an earlier generation is sealed that this image shares.
+    func sealing(of source: DataSource) throws -> ImageSealing {
+        try ImageSealing(key: key, salt: source.salt, parent)
+    }
+
     /// A cipher for one thread.
     func cipher() throws -> ImageCipher { try ImageCipher(key: imageKey) }
 
@@ -95,55 +77,68 @@ struct ImageSealing: Sendable {
 
     // MARK: The index
 
-    /// The index file: magic, version (2), zero (6), the key's number (8), the salt (32), all little-endian; then the
+    /// The index file: magic, form (2), zero (6), the key's number (8), the salt (32), all little-endian; then the
     /// sealed index and its tag.
-    func sealed(index: [UInt8]) throws -> [UInt8] {
+    ///
+    /// Form 2 has the outline with its length (8) before the sealed index, and ends with XXH64 of all the rest (8).
+    func sealed(index: ImageIndex) throws -> [UInt8] {
         var bytes = Self.magic
-        bytes += [UInt8(Self.version & 0xFF), UInt8(Self.version >> 8), 0, 0, 0, 0, 0, 0]
-        for shift in 0..<8 { bytes.append(UInt8(truncatingIfNeeded: key >> UInt64(8 * shift))) }
-        bytes += salt
+        bytes += Self.bytes(of: UInt64(hasOutline ? Self.forms.outlined : Self.forms.bare))
+        bytes += Self.bytes(of: key) + salt
+        if hasOutline {
+            let outline = index.outline.encoded()
+            bytes += Self.bytes(of: UInt64(outline.count)) + outline
+        }
         let prefix = bytes
-        bytes += index
+        bytes += index.encoded()
         bytes += [UInt8](repeating: 0, count: ImageCipher.tagByteCount)
         let cipher = try cipher()
         try unsafe bytes.withUnsafeMutableBytes { buffer in
-            let sealed = unsafe UnsafeMutableRawBufferPointer(rebasing: buffer[Self.prefixByteCount...])
+            let sealed = unsafe UnsafeMutableRawBufferPointer(rebasing: buffer[prefix.count...])
             try unsafe cipher.seal(sealed, nonce: Self.indexNonce, additional: prefix)
         }
-        return bytes
+        return hasOutline ? bytes + Self.bytes(of: XXHash64.hash(bytes.span)) : bytes
+    }
+
+    private static func bytes(of number: UInt64) -> [UInt8] {
+        (0..<8).map { UInt8(truncatingIfNeeded: number >> UInt64(8 * $0)) }
+    }
+
+    private static func number(in bytes: ArraySlice<UInt8>) -> UInt64 {
+        bytes.reversed().reduce(0) { $0 << 8 | UInt64($1) }
     }
 
     /// Whether a file begins as a sealed index does.
     static func isSealed(_ file: [UInt8]) -> Bool { file.starts(with: magic) }
 
-    /// Opens an index file.
+    /// Opens an index file; `orOutline`: without its key the outline will do, and then there is no sealing.
     /// - Throws: `ImageStoreError` with code `damaged` when it is not one that this cluster sealed.
     static func open(
         index file: [UInt8],
         of place: CheckpointPlace,
-        keychain: CheckpointKeychain
-    ) throws -> (sealing: ImageSealing, index: [UInt8]) {
+        keychain: CheckpointKeychain,
+        orOutline: Bool
+    ) throws -> (key: UInt64, sealing: ImageSealing?, index: [UInt8]) {
         func refuse(_ what: String) -> ImageStoreError { .damaged(place, what) }
-        guard file.count > prefixByteCount + ImageCipher.tagByteCount else { throw refuse("its index is cut off") }
-        let found = UInt16(file[8]) | UInt16(file[9]) << 8
-        guard found == version else {
-            throw refuse(
-                "its index is sealed in form \(found), which this release does not know; upgrade this node's agent"
-            )
-        }
-        var number: UInt64 = 0
-        for shift in 0..<8 { number |= UInt64(file[16 + shift]) << UInt64(8 * shift) }
-        guard let key = keychain.bytes(number) else {
+        let (outline, sealed) = try parts(of: file, at: place)
+        let number = number(in: file[16..<24])
+        guard let key = keychain.bytes(number, for: place.job) else {
+            if orOutline, let outline { return (number, nil, Array(file[outline])) }
+            if keychain.isWithheld(number) {
+                throw ImageStoreError(
+                    .unsuitable,
+                    "This node was not given the key of checkpoint \(place.generation) of job \(place.job)."
+                )
+            }
             throw refuse(
                 "it is sealed under checkpoint key \(number), which this cluster does not have, so it is of another cluster"
             )
         }
-        let prefix = Array(file[..<prefixByteCount])
-        let sealing = try ImageSealing(key: number, salt: Array(prefix[24...]), key)
+        let sealing = try ImageSealing(key: number, salt: Array(file[24..<prefixByteCount]), key)
         let cipher = try sealing.cipher()
-        var body = Array(file[prefixByteCount...])
+        var body = Array(file[sealed])
         let isGood = unsafe body.withUnsafeMutableBytes {
-            unsafe cipher.open($0, nonce: indexNonce, additional: prefix)
+            unsafe cipher.open($0, nonce: indexNonce, additional: Array(file[..<sealed.lowerBound]))
         }
         guard isGood else {
             throw refuse(
@@ -151,7 +146,29 @@ struct ImageSealing: Sendable {
             )
         }
         body.removeLast(ImageCipher.tagByteCount)
-        return (sealing, body)
+        return (number, sealing, body)
+    }
+
+    /// Where the outline and the sealed index lie in an index file.
+    private static func parts(
+        of file: [UInt8],
+        at place: CheckpointPlace
+    ) throws -> (outline: Range<Int>?, sealed: Range<Int>) {
+        func refuse(_ what: String) -> ImageStoreError { .damaged(place, what) }
+        guard file.count > prefixByteCount + ImageCipher.tagByteCount else { throw refuse("its index is cut off") }
+        let form = number(in: file[8..<10])
+        if form == forms.bare { return (nil, prefixByteCount..<file.count) }
+        guard form == forms.outlined else {
+            throw refuse(
+                "its index is sealed in form \(form), which this release does not know; upgrade this node's agent"
+            )
+        }
+        let (start, end) = (prefixByteCount + 8, file.count - 8)
+        let length = number(in: file[prefixByteCount..<start])
+        guard length <= end - start, number(in: file[end...]) == XXHash64.hash(file.span.extracting(first: end)) else {
+            throw refuse("its index does not open: it was changed, or is cut off")
+        }
+        return (start..<start + Int(length), start + Int(length)..<end)
     }
 
     /// SHA-256 in lower-case hexadecimal digits.
@@ -237,5 +254,16 @@ struct ImageSealing: Sendable {
             && EVP_DecryptFinal_ex(opening, text.map { unsafe $0 + count }, &written) == 1
         if !isGood { ERR_clear_error() }
         return isGood
+    }
+}
+
+extension ImageIndex {
+    /// What it takes to check the stored bytes: all but the hashes of the content, which would confirm a guess at it.
+    fileprivate var outline: ImageIndex {
+        var outline = self
+        for file in files.indices {
+            for region in files[file].regions.indices { outline.files[file].regions[region].contentHash = nil }
+        }
+        return outline
     }
 }

@@ -4,8 +4,8 @@ internal import Glibc
 internal import LinuxSystem
 internal import Synchronization
 
-// Copies of a checkpoint travel as the bytes of its two files, which are sealed: whoever has the cluster's keys can
-// tell a good copy from any other bytes, and nobody else can read it.
+// Copies of a checkpoint travel as the bytes of its two files, which are sealed: who keeps one checks it by its
+// outline, and only who has the job's key can read it.
 extension ImageStore {
     /// Opens a checkpoint for sending it to another node; it stays as it is until the result is let go.
     ///
@@ -62,7 +62,7 @@ package final class OutgoingImage: Sendable {
     private let data: [(file: PositionedFile, range: Range<UInt64>)]
 
     fileprivate init(_ store: ImageStore, _ place: CheckpointPlace, held: Set<CheckpointGeneration>) throws {
-        let reader = try ImageReader(place, keychain: store.keychain)
+        let reader = try ImageReader(place, keychain: store.keychain, orOutline: true)
         guard let seal = reader.seal else {
             throw ImageStoreError(
                 .unsuitable,
@@ -170,7 +170,7 @@ package final class IncomingImage: Sendable {
             guard try ImageSealing.digest(of: bytes) == seal.digest else {
                 throw ImageStoreError.damaged(place, "its index is not the one that the catalog knows")
             }
-            let opened = try ImageSealing.open(index: bytes, of: place, keychain: store.keychain)
+            let opened = try ImageSealing.open(index: bytes, of: place, keychain: store.keychain, orOutline: true)
             let index: ImageIndex
             do throws(ImageIndexError) { index = try ImageIndex.decode(opened.index.span) } catch {
                 throw ImageStoreError.undecodable(place, error)
@@ -281,7 +281,7 @@ package final class IncomingImage: Sendable {
         state.withLock { $0.early += UInt64(bytes.count) }
     }
 
-    /// Opens every region, makes the copy durable and gives it its name.
+    /// Checks every region, makes the copy durable and gives it its name.
     ///
     /// - Throws: `ImageStoreError` with code `damaged` when some byte is not as it was sealed; then the bytes are of no
     ///   use.
@@ -294,7 +294,7 @@ package final class IncomingImage: Sendable {
                 let file = try PositionedFile("\(place.partialPath)/index", O_WRONLY | O_CREAT | O_TRUNC)
                 try file.setMode(0o600)
                 try unsafe index.withUnsafeBytes { try unsafe file.write($0, at: 0) }
-                let reader = try ImageReader(place.partial, keychain: store.keychain)
+                let reader = try ImageReader(place.partial, keychain: store.keychain, orOutline: true)
                 try reader.decodeAll(into: nil, configuration: store.configuration, cancellation: cancellation)
                 for (part, _) in state.withLock({ $0.parts }) { try part.synchronize() }
                 try file.synchronize()

@@ -16,7 +16,7 @@ extension ImageStore {
         let place = try place(job, generation)
         return try await WorkerThreads.run { cancellation in
             try self.reading(place) {
-                let reader = try ImageReader(place, keychain: self.keychain)
+                let reader = try ImageReader(place, keychain: self.keychain, orOutline: true)
                 var configuration = self.configuration
                 if bytesPerSecond > 0 { configuration.workerThreads = 1 }
                 try reader.decodeAll(
@@ -44,7 +44,7 @@ extension ImageStore {
         return try await WorkerThreads.run { cancellation in
             try self.reading(place) {
                 do {
-                    let reader = try ImageReader(place, keychain: self.keychain)
+                    let reader = try ImageReader(place, keychain: self.keychain, orOutline: true)
                     var configuration = self.configuration
                     if bytesPerSecond > 0 { configuration.workerThreads = 1 }
                     return try reader.examine(

@@ -256,7 +256,7 @@ package final class ArchivedImage: Sendable {
         {
             throw Self.refuse("its data and its index are not of the same checkpoint")
         }
-        let sealing = try store.keychain.newest.map { try ImageSealing(key: $0.number, $0.bytes) }
+        let sealing = try store.keychain.newest(for: place.job).map { try ImageSealing($0) }
         let (cipher, tool) = (try sealing?.cipher(), try reader.makeTool())
         var index = old
         (index.job, index.generation, index.incarnation) = (place.job, place.generation, incarnation)
@@ -298,7 +298,7 @@ package final class ArchivedImage: Sendable {
         }
         index.dataLength = offset
         try file.synchronize()
-        let encoded = try sealing?.sealed(index: index.encoded()) ?? index.encoded()
+        let encoded = try sealing?.sealed(index: index) ?? index.encoded()
         let indexFile = try PositionedFile("\(place.partialPath)/index", O_WRONLY | O_CREAT | O_EXCL)
         try indexFile.setMode(0o600)
         try unsafe encoded.withUnsafeBytes { try unsafe indexFile.write($0, at: 0) }

@@ -166,7 +166,7 @@ private final class ImageWriter: Sendable {
         self.source = source
         self.place = place
         self.files = files
-        sealing = try store.keychain.newest.map { try ImageSealing(key: $0.number, $0.bytes) }
+        sealing = try store.keychain.newest(for: place.job).map { try ImageSealing($0) }
         regions = Mutex(Array(repeating: [], count: files.count))
         data = try PositionedFile("\(place.partialPath)/data", O_RDWR | O_CREAT | O_EXCL)
         try data.setMode(0o600)
@@ -193,7 +193,7 @@ private final class ImageWriter: Sendable {
         try data.synchronize()
         try store.observer?(.dataSynchronized)
         let index = try makeIndex(total: source.elapsed + began.duration(to: .now))
-        let bytes = try sealing?.sealed(index: index.encoded()) ?? index.encoded()
+        let bytes = try sealing?.sealed(index: index) ?? index.encoded()
         try writeIndex(bytes)
         var record = CheckpointRecord(index)
         record.seal = try sealing.map { ImageSeal(key: $0.key, digest: try ImageSealing.digest(of: bytes)) }

@@ -228,7 +228,7 @@ extension ImageStore {
             ledger: .zero
         )
         do {
-            let reader = try ImageReader(place, keychain: keychain)
+            let reader = try ImageReader(place, keychain: keychain, orOutline: true)
             record = CheckpointRecord(reader.index)
             record.seal = reader.seal
         } catch {

@@ -65,7 +65,7 @@ extension ImageStore {
     ) throws -> SharedBase? {
         let newest = try recordsNow(of: source.job).last { record in
             record.state == .complete && record.generation < place.generation
-                && record.seal?.key == keychain.newest?.number
+                && record.seal?.key == keychain.newest(for: source.job)?.number
         }
         guard let newest else { return nil }
         let origin = try self.place(source.job, newest.generation)

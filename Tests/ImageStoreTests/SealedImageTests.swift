@@ -42,6 +42,48 @@ struct SealedImageTests {
         return try await incoming.finish()
     }
 
+    @Test("under the key of a job, a node without it takes, checks and passes on a copy, and reads none")
+    func outline() async throws {
+        var sharing = plain
+        sharing.contentHashes = true
+        let home = try ImageStore(folder: scratch("home"), configuration: sharing)
+        let (keeper, next) = (try store("keeper", keys: [:]), try store("next", keys: [:]))
+        keeper.keychain.replace(with: [:], withheld: [1])
+        let key = CheckpointKeychain.Key(number: 1, bytes: Self.key, isPerJob: true)
+        let record = try await home.keychain.lending(key, to: job) {
+            _ = try await home.store(source(1, images: scratch("images")))
+            try scratch.write(noise(5000, seed: 6), to: "images/d.img")
+            return try await home.store(source(2, images: scratch("images")), sharing: true)
+        }
+        #expect(record.sharedBytes > .zero)
+        let seal = try #require(record.seal)
+        let changed = await storeError {
+            try await copy(2, from: home, to: keeper, seal: seal) { piece, _ in piece[piece.count - 1] ^= 1 }
+        }
+        #expect(changed?.code == .damaged)
+        #expect(try await copy(2, from: home, to: keeper, seal: seal) == record)
+        #expect(try await keeper.generations(of: job) == [record])
+        #expect(
+            try await keeper.verify(job, generation(2)).files.flatMap(\.regions).allSatisfy { $0.contentHash == nil }
+        )
+        let refusal = await keeper.keychain.lending(key, to: JobID(rawValue: "another")) {
+            await storeError { try await keeper.extract(job, generation(2), to: scratch("no"), layerArchive: nil) }
+        }
+        #expect(refusal?.code == .unsuitable, "which is no damage")
+        _ = try await copy(2, from: keeper, to: next, seal: seal)
+        _ = try await next.keychain.lending(key, to: job) {
+            try await next.extract(job, generation(2), to: scratch("out"), layerArchive: nil)
+        }
+        #expect(try Tree(scratch("out")) == Tree(scratch("images")))
+        for (file, words) in [("data", "d.img"), ("index", "its index")] {
+            let path = URL(filePath: scratch("keeper/\(job)/2/\(file)"))
+            var bytes = try Data(contentsOf: path)
+            bytes[bytes.count - 30] ^= 1
+            try bytes.write(to: path)
+            #expect(try await keeper.examine(job, generation(2)).problem?.contains(words) == true)
+        }
+    }
+
     @Test("what is sealed comes back as it was, and nothing of it can be read on the disk")
     func roundTrip() async throws {
         let marker = Array("a secret that nobody may see: 123456".utf8)
