@@ -116,10 +116,18 @@ let package = Package(
             ]
         ),
         .target(
+            name: "Secrets",
+            dependencies: [
+                "ClusterModel", "ClusterState", "Raft", "LinuxSystem", "TLS", "ControlMessages", "Transport", "Storage",
+                "Methods", "Replication", "Capabilities", "Peers", lifecycle, logging, protobuf,
+            ]
+        ),
+        .target(
             name: "Copies",
             dependencies: [
                 "ClusterModel", "Checkpointing", "ClusterState", "Placement", "LinuxSystem", "ControlMessages",
-                "Transport", "ImageStore", "Methods", "Telemetry", "Replication", "Capabilities", "Peers", lifecycle,
+                "Transport", "ImageStore", "Methods", "Telemetry", "Replication", "Capabilities", "Peers", "Secrets",
+                lifecycle,
                 logging, metrics, protobuf,
             ]
         ),
@@ -136,7 +144,8 @@ let package = Package(
             name: "Cluster",
             dependencies: [
                 "ClusterModel", "ClusterState", "Placement", "Raft", "AgentConfiguration", "LinuxSystem", "TLS",
-                "Transport", "Containers", "Replication", "Capabilities", "Peers", "Gossip", "Jobs", lifecycle, logging,
+                "Transport", "Containers", "Replication", "Capabilities", "Peers", "Gossip", "Secrets", "Jobs",
+                lifecycle, logging,
             ]
         ),
         .target(
@@ -152,7 +161,7 @@ let package = Package(
             dependencies: [
                 "ClusterModel", "Checkpointing", "ClusterState", "Placement", "SWIM", "Raft", "ResourceSamples",
                 "LinuxSystem", "TLS", "ControlMessages", "Transport", "Storage", "ImageStore", "GPU", "Methods",
-                "Telemetry", "Replication", "Capabilities", "Peers", "Gossip", "Copies", "Jobs", "Cluster",
+                "Telemetry", "Replication", "Capabilities", "Peers", "Gossip", "Secrets", "Copies", "Jobs", "Cluster",
                 "Certificates", lifecycle, logging, metrics, nio, protobuf, yams,
             ]
         ),
@@ -163,7 +172,8 @@ let package = Package(
             dependencies: [
                 "ClusterModel", "QoS", "ClusterState", "Placement", "Raft", "ResourceSamples", "AgentConfiguration",
                 "LinuxSystem", "TLS", "Transport", "Storage", "Containers", "ImageStore", "GPU", "Telemetry",
-                "Replication", "Capabilities", "Peers", "Gossip", "Copies", "Jobs", "Cluster", "Certificates",
+                "Replication", "Capabilities", "Peers", "Gossip", "Secrets", "Copies", "Jobs", "Cluster",
+                "Certificates",
                 "Control", lifecycle, logging, metrics, nio, unixSignals,
             ]
         ),
@@ -270,7 +280,8 @@ let package = Package(
             dependencies: [
                 "ClusterModel", "QoS", "Checkpointing", "ClusterState", "Placement", "SWIM", "Raft", "ResourceSamples",
                 "AgentConfiguration", "LinuxSystem", "TLS", "ControlMessages", "Transport", "Storage", "Containers",
-                "ImageStore", "GPU", "Methods", "Telemetry", "Replication", "Capabilities", "Peers", "Gossip", "Copies",
+                "ImageStore", "GPU", "Methods", "Telemetry", "Replication", "Capabilities", "Peers", "Gossip",
+                "Secrets", "Copies",
                 "Jobs", "Cluster", "Certificates", "Control", "Agent", "ControlAPI", "COpenSSL", lifecycle, logging,
                 metrics, nio,
                 protobuf,

@@ -11,7 +11,7 @@ let scenarios: [any Scenario.Type] = [
     RunsAsItsUser.self, SubmitIsNotRoot.self, LogsAreKept.self, RestartOfTheAgent.self, CrashOfTheMachine.self,
     DamagedCheckpoint.self,
     WhoMayDoWhat.self, FullDisk.self, RestartAmongOthers.self, RollingUpgrade.self, ManyNodes.self, ClusterLife.self,
-    TrustAtStart.self,
+    TrustAtStart.self, SecretsAreSealed.self,
     CheckpointOutlivesNode.self, Migration.self, NetworkedContainers.self, DeadlinesAreSaved.self,
     MigrationUnderFaults.self, KillNine.self, Partitions.self,
     EverythingAtOnce.self, LeastRights.self,

@@ -6,6 +6,7 @@ import LinuxSystem
 import NIO
 import Raft
 import Replication
+import Secrets
 import Storage
 import Transport
 
@@ -45,6 +46,9 @@ extension AgentProgram {
         let now = WallClock.now()
         write("The log of node \(recovery.node) is to begin a new cluster of one.\n")
         for line in recovery.summary(now: now) { write("  \(line)\n") }
+        if let lack = try OwnKeys(folder: folder).lack(in: recovery.state) {
+            write("This node did not vote: if a voter is left, recover that one instead. \(lack)\n")
+        }
         let answering = await agents(answeringAmong: recovery.others)
         guard answering.isEmpty else {
             let names = answering.map { "\($0.node) (\($0.address))" }.joined(separator: ", ")

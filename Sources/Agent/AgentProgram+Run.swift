@@ -13,6 +13,7 @@ import Metrics
 import NIO
 import Replication
 import ResourceSamples
+import Secrets
 import Storage
 import TLS
 import Telemetry
@@ -72,6 +73,7 @@ extension AgentProgram {
         let base = try await AgentBase(
             settings,
             store: store,
+            keys: try OwnKeys(folder: configuration.folders.state),
             registry: registry,
             logger: logger,
             recentLines: past.lines,

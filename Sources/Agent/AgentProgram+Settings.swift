@@ -13,6 +13,7 @@ import Placement
 import QoS
 import Replication
 import ResourceSamples
+import Secrets
 import Transport
 
 // What the configuration means to each part of the agent.
@@ -86,8 +87,11 @@ extension AgentProgram {
         return settings
     }
 
-    static func checkpointStore(_ configuration: AgentConfiguration, _ replica: Replica) throws -> SystemCheckpointStore
-    {
+    static func checkpointStore(
+        _ configuration: AgentConfiguration,
+        _ replica: Replica,
+        _ secrets: SecretKeeper
+    ) throws -> SystemCheckpointStore {
         let threads = configuration.checkpoints.compressionThreads
         return SystemCheckpointStore(
             store: try ImageStore(
@@ -100,6 +104,7 @@ extension AgentProgram {
             ),
             spaceLimit: configuration.checkpoints.spaceLimit,
             keys: { await replica.state.checkpointKeys },
+            openKey: { try await secrets.checkpointKey(of: $0, for: $1) },
             sharesData: {
                 let state = await replica.state
                 return state.nodes.isEmpty || state.version >= 6

@@ -34,7 +34,6 @@ struct SystemAgent: Sendable {
         group: any EventLoopGroup
     ) async throws {
         (self.configuration, self.base, self.group) = (configuration, base, group)
-        let images = try AgentProgram.checkpointStore(configuration, base.replica)
         let tls = try ReloadableTLSContext(path: configuration.identity.bundle)
         peers = PeerConnections(
             node: base.node,
@@ -51,6 +50,7 @@ struct SystemAgent: Sendable {
             }
         )
         let lateServer = LateServer()
+        let images = try AgentProgram.checkpointStore(configuration, base.replica, base.secrets(over: peers))
         let boundaries = Boundaries(
             host: host,
             output: host,

@@ -1,6 +1,7 @@
 package import Capabilities
 package import Peers
 package import Placement
+package import Secrets
 
 extension Capability {
     /// Makes this agent one of many: joining, voting, the right to run, and leaving.
@@ -8,12 +9,13 @@ extension Capability {
         _ node: ClusterNode,
         departure: DepartureService,
         voters: VoterPlan,
+        keys: OwnKeys,
         refusals: PeerRefusals
     ) -> Capability {
         Capability(
             "cluster",
             routes: GroupRoutes(delegate: node, directory: node.directory) { node.peers.heard(from: $0) }.routes,
-            duties: [AnnouncementDuty(), LossDuty(), VoterDuty(cluster: node.facts.cluster, plan: voters)],
+            duties: [AnnouncementDuty(), LossDuty(), VoterDuty(cluster: node.facts.cluster, plan: voters, keys: keys)],
             services: [node, departure],
             problems: { refusals.problems }
         )

@@ -344,16 +344,4 @@ package final class ClusterNode: CallRouting, Service {
         guard record.state.mayHaveContainer, let holder = record.node else { return .nobody }
         return holder == facts.node ? .here : .at(holder)
     }
-
-    package func holder(ofCheckpoint generation: UInt32, of reference: String) async -> JobHolder {
-        let state = await replica.state
-        guard let record = try? state.resolve(reference) else { return .unknown }
-        let entry =
-            generation == 0
-            ? record.newestGoodCheckpoint : record.checkpoint(CheckpointGeneration(rawValue: generation))
-        guard let holders = entry?.holders else { return .unknown }
-        if holders.contains(facts.node) { return .here }
-        let live = holders.first { state.node($0)?.state.isLive == true }
-        return live.map { .at($0) } ?? .nobody
-    }
 }

@@ -4,6 +4,7 @@ import ClusterState
 import Placement
 import Raft
 import Replication
+import Secrets
 import TLS
 
 /// Chooses who votes, by `VoterPlan`.
@@ -19,10 +20,13 @@ struct VoterDuty: LeaderDuty {
     /// Nothing is accepted during a handover, so one that fails is not tried again at once.
     private let handOverPause: Duration = .seconds(10)
     private var lastHandOver: ContinuousClock.Instant?
+    private let keys: OwnKeys
 
-    init(cluster: ClusterID, plan: VoterPlan) { (self.cluster, self.plan) = (cluster, plan) }
+    init(cluster: ClusterID, plan: VoterPlan, keys: OwnKeys) {
+        (self.cluster, self.plan, self.keys) = (cluster, plan, keys)
+    }
 
-    mutating func steps(_ view: LeaderView) -> [LeaderStep] {
+    mutating func steps(_ view: LeaderView) throws -> [LeaderStep] {
         let (status, state, moment) = (view.group, view.state, view.steady)
         guard !status.membership.isJoint, status.applied >= status.committed else { return [] }
         let gone = Set(state.nodes.filter { $0.state == .left }.map(\.member))
@@ -52,6 +56,11 @@ struct VoterDuty: LeaderDuty {
                 )
             )
         }
+        // Nothing can be sealed for a node before it has told its key.
+        let told = state.membersWithSealingKey
+        for index in members.indices where state.sealsSecrets && !told.contains(members[index].member) {
+            members[index].isCaughtUp = false
+        }
         seen = seen.filter { number, _ in status.membership.contains(number) }
         var advice = plan.next(members, leader: status.member.rawValue)
         // A leader keeps its vote, so one that may not vote makes way for another, which then takes the vote away.
@@ -61,6 +70,10 @@ struct VoterDuty: LeaderDuty {
             advice.reason = "Node \(heir.node) becomes a voter: node \(view.node), which leads, may not vote."
         }
         guard let step = advice.step else { return [] }
+        if case .promote(let chosen) = step {
+            let shares = try keys.steps(beforeVoteOf: chosen, in: state)
+            guard shares.isEmpty else { return shares }
+        }
         let change: MembershipChange =
             switch step {
             // Several at once go through a joint membership, which the leader leaves by itself.

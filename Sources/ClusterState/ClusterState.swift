@@ -24,6 +24,7 @@ package struct ClusterState: Sendable, Equatable {
     /// What administrators allow.
     package internal(set) var access = AccessPolicy()
     var keys = CheckpointKeys()
+    var sealing = SealingRecords()
     var auditLog = AuditLog()
     /// The last time that the cluster began again from one log; nil when it never did.
     package internal(set) var recovery: Recovery?
@@ -53,6 +54,7 @@ package struct ClusterState: Sendable, Equatable {
         case .checkpoint(let command): try jobTable.apply(command, in: surroundings)
         case .copy(let command): try jobTable.apply(command, in: surroundings)
         case .migration(let command): try jobTable.apply(command, in: surroundings)
+        case .sealing(let command): try accept(command)
         case .node(let command): try accept(command)
         case .access(let command): try access.apply(command, audit: &auditLog)
         case .trust(let command):
@@ -87,7 +89,7 @@ extension ClusterState: Codable {
         // From version 4.
         case checkpointKeys
         // From version 8.
-        case access, spentStamps
+        case access, spentStamps, sealing
         // Only after a recovery; a program that does not know it is not heard by the others then.
         case recovery
     }
@@ -119,6 +121,7 @@ extension ClusterState: Codable {
         access = try container.decodeIfPresent(AccessPolicy.self, forKey: .access) ?? AccessPolicy()
         auditLog = try container.decodeIfPresent(AuditLog.self, forKey: .audit) ?? AuditLog()
         keys = CheckpointKeys(try container.decodeIfPresent([CheckpointKey].self, forKey: .checkpointKeys) ?? [])
+        sealing = try container.decodeIfPresent(SealingRecords.self, forKey: .sealing) ?? SealingRecords()
         recovery = try container.decodeIfPresent(Recovery.self, forKey: .recovery)
     }
 
@@ -136,6 +139,7 @@ extension ClusterState: Codable {
         if access != AccessPolicy() { try container.encode(access, forKey: .access) }
         try container.encode(auditLog, forKey: .audit)
         if !keys.all.isEmpty { try container.encode(keys.all, forKey: .checkpointKeys) }
+        if sealing != SealingRecords() { try container.encode(sealing, forKey: .sealing) }
         try container.encodeIfPresent(recovery, forKey: .recovery)
     }
 }

@@ -14,6 +14,7 @@ package enum Command: Sendable, Equatable {
     case node(NodeCommand)
     case trust(TrustCommand)
     case access(AccessCommand)
+    case sealing(SealingCommand)
 
     /// What the capability's own rules are given.
     package var content: any CapabilityCommand {
@@ -26,6 +27,7 @@ package enum Command: Sendable, Equatable {
         case .node(let command): command
         case .trust(let command): command
         case .access(let command): command
+        case .sealing(let command): command
         }
     }
 
@@ -34,7 +36,7 @@ package enum Command: Sendable, Equatable {
         uniqueKeysWithValues: [
             reading(Self.attributed),
             reading(Self.job), reading(Self.checkpoint), reading(Self.copy), reading(Self.migration),
-            reading(Self.node), reading(Self.trust), reading(Self.access),
+            reading(Self.node), reading(Self.trust), reading(Self.access), reading(Self.sealing),
         ].joined()
     )
 

@@ -32,7 +32,7 @@ extension Capability {
                 Route(.jobPlan, service.plan),
                 Route(.jobResize, service.resize),
                 Route(.jobRestore, service.restore),
-                Route(.jobShow, service.show),
+                service.showRoute,
                 Route(.jobSubmit, service.submit),
                 Route(streaming: .jobWatch, service.watch),
                 Route(.keyringList, service.keyringList),

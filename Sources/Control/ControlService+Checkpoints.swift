@@ -195,13 +195,11 @@ extension ControlService {
     ) async throws {
         let job = try await ownJob(request.job, replies.call)
         let entry = try Self.entry(request.generation, of: job)
-        guard let checkpoints, entry.holders.contains(node.node) else {
-            throw RPCFailure(
-                .unavailable,
-                "checkpoint \(entry.generation) of '\(job.specification.name)' is on "
-                    + "\(entry.holders.map(\.rawValue).joined(separator: ", ")), which cannot be reached now; try again"
-            )
+        guard Self.showsSecrets(of: job, to: replies.call.request.peer) else {
+            throw RPCFailure(.forbidden, "a node may not export a checkpoint; ask the job's owner or an administrator")
         }
+        guard let checkpoints else { throw Self.noCheckpoints(node.node) }
+        try await fetch(entry, of: job, with: checkpoints.keeper)
         let description = ArchiveDescription(
             cluster: node.cluster.rawValue,
             job: job.id.rawValue,
@@ -221,7 +219,7 @@ extension ControlService {
                 job: job.id,
                 generation: entry.generation,
                 description: [UInt8](try encoder.encode(description)) + [0x0A],
-                document: Array(job.specification.document.jsonText.utf8) + [0x0A]
+                document: Array(try await unsealed(job).document.jsonText.utf8) + [0x0A]
             )
         } catch let error as ImageStoreError {
             throw RPCFailure(.unavailable, error.description)
@@ -244,6 +242,24 @@ extension ControlService {
             isFirst = false
             reply.data = Data(bytes)
             try await replies.send(reply)
+        }
+    }
+
+    /// Brings a checkpoint to the leader: those who keep it cannot read it.
+    private func fetch(_ entry: CatalogEntry, of job: JobRecord, with keeper: CopyKeeper) async throws {
+        guard !entry.holders.contains(node.node) else { return }
+        do {
+            guard await replica.leadingTerm != nil else {
+                throw RestoreProblem.unavailable(reason: "no leader answers")
+            }
+            try await keeper.obtain(job.id, entry.generation)
+        } catch let problem as RestoreProblem {
+            throw RPCFailure(
+                .unavailable,
+                "checkpoint \(entry.generation) of '\(job.specification.name)' is on "
+                    + "\(entry.holders.map(\.rawValue).joined(separator: ", ")), and node \(node.node) cannot fetch it now "
+                    + "(\(problem.reason)); try again"
+            )
         }
     }
 
@@ -326,6 +342,7 @@ extension ControlService {
             job = JobID.random(using: &generator)
             submission = Submission(id: job, specification: specification, submitter: user(call), time: moment)
         }
+        if let plain = submission { submission = try await sealed(plain) }
         let record = try await archive.adopt(as: job, generation, incarnation: incarnation)
         let entry = CatalogEntry(
             generation: generation,

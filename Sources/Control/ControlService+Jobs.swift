@@ -72,7 +72,7 @@ extension ControlService {
             account: account
         )
         // Submission and first start are one write to the disk when there is room at once.
-        var commands: [Command] = [.job(.submit(submission))]
+        var commands: [Command] = [.job(.submit(try await sealed(submission)))]
         let memory = specification.resources.memory
         if let place = forecast.place {
             commands.append(
@@ -95,7 +95,11 @@ extension ControlService {
         guard let id = outcome.acceptance?.submitted else {
             throw outcome.refusal ?? Refusal(.conflict, "Not accepted.")
         }
-        if id == submission.id { metrics.jobsSubmitted.increment() }
+        if id == submission.id {
+            metrics.jobsSubmitted.increment()
+        } else {
+            try await requireSameValues(specification, as: id)
+        }
         var reply = WireJobSubmitReply()
         reply.id = id.rawValue
         reply.name = specification.name

@@ -169,7 +169,7 @@ extension ControlService {
         var reply = WireJobShowReply()
         reply.ageSeconds = age
         reply.job = await summary(record)
-        reply.specificationJson = record.specification.document.jsonText
+        reply.specificationJson = await specification(of: record, for: call.request.peer).document.jsonText
         reply.checkpoints = record.catalog.filter { $0.state != .retiring }.map(\.wire)
         reply.recentDecisions = try await replica.decisions(of: record.id, after: 0, limit: 20).map {
             $0.wire(jobName: record.specification.name)

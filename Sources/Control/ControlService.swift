@@ -10,6 +10,7 @@ package import Jobs
 package import Logging
 package import Peers
 package import Replication
+package import Secrets
 package import Storage
 import TLS
 package import Telemetry
@@ -37,6 +38,8 @@ package struct ControlService: Sendable {
     let trust: TrustView?
     let departure: DepartureService?
     let checkpoints: CheckpointAccess?
+    /// Nil for an agent that seals nothing.
+    let secrets: SecretKeeper?
     /// The other agents; nil for one that has none to ask.
     let others: OtherNodes?
     let logger: Logger
@@ -61,6 +64,7 @@ package struct ControlService: Sendable {
         trust: TrustView? = nil,
         departure: DepartureService? = nil,
         checkpoints: CheckpointAccess? = nil,
+        secrets: SecretKeeper? = nil,
         others: OtherNodes? = nil,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
@@ -78,7 +82,7 @@ package struct ControlService: Sendable {
         self.gossip = gossip
         self.reported = reported
         (self.trust, self.departure, self.checkpoints) = (trust, departure, checkpoints)
-        self.others = others
+        (self.secrets, self.others) = (secrets, others)
         self.logger = logger
         self.now = now
     }

@@ -25,7 +25,6 @@ package protocol IncomingArchive: Sendable {
 }
 
 extension ExportedImage: OutgoingArchive {}
-extension ArchivedImage: IncomingArchive {}
 
 /// What the description in a tar says beside what its index does.
 package struct ArchiveDescription: Codable, Equatable {

@@ -45,7 +45,8 @@ package struct CheckpointKeyDuty: LeaderDuty {
         // be.
         let gossipKey = sending ?? GossipKeyring.firstNumber
         var steps: [LeaderStep] = []
-        if let number = state.nextCheckpointKey(gossipKey: gossipKey) {
+        // Sealed keys are made by the duty that seals them.
+        if !state.sealsSecrets, let number = state.nextCheckpointKey(gossipKey: gossipKey) {
             let secret = SecretBytes(try secret(CheckpointKeys.byteCount))
             let key = CheckpointKey(number: number, secret: secret, gossipKey: gossipKey, time: time)
             steps.append(

@@ -51,7 +51,8 @@ actor CopyFetch {
         metrics: CopyMetrics? = nil,
         onBlame: @escaping @Sendable (NodeID, String) async -> Void
     ) {
-        indexLimit = ImageIndex.encodedByteLimit(raw: raw)
+        // Its file may have the outline too.
+        indexLimit = 2 * ImageIndex.encodedByteLimit(raw: raw)
         core = CopyTransfer(sources: sources, limits: limits, now: .now)
         (self.sources, self.limits, self.arrival) = (sources, limits, arrival)
         (self.job, self.generation, self.seal, self.isUrgent) = (job, generation, seal, isUrgent)

@@ -1,6 +1,7 @@
 package import Checkpointing
 package import ClusterModel
 import ImageStore
+import Secrets
 
 /// Data of a checkpoint that another node reads: of one that is being written here, which gives what there is, or of a
 /// whole one.
@@ -33,7 +34,7 @@ package protocol IncomingCopy: Sendable {
     func begin(index: [UInt8], seal: ImageSeal) async throws -> UInt64
     /// Takes data; before the index that of a checkpoint that is still being written.
     func write(_ bytes: [UInt8], at offset: UInt64) async throws
-    /// Opens every region and makes the copy durable.
+    /// Checks every region and makes the copy durable.
     func finish() async throws -> CheckpointRecord
 }
 
@@ -72,17 +73,24 @@ package enum CopyProblem: Error, Equatable, CustomStringConvertible {
 /// Says of each error of an incoming copy what is wrong.
 struct TranslatedIncomingCopy: IncomingCopy {
     let copy: IncomingImage
+    let job: JobID
+    let generation: CheckpointGeneration
+    let keys: KeyLender
     var held: [CheckpointGeneration] { copy.held }
     var spared: UInt64 { copy.spared }
     var kept: UInt64 { copy.kept }
 
     func begin(index: [UInt8], seal: ImageSeal) async throws -> UInt64 {
-        try await translated { try await copy.begin(index: index, seal: seal) }
+        try await translated {
+            try await keys.with(job, .checking(generation)) { try await copy.begin(index: index, seal: seal) }
+        }
     }
     func write(_ bytes: [UInt8], at offset: UInt64) async throws {
         try await translated { try await copy.write(bytes, at: offset) }
     }
-    func finish() async throws -> CheckpointRecord { try await translated { try await copy.finish() } }
+    func finish() async throws -> CheckpointRecord {
+        try await translated { try await keys.with(job, .checking(generation)) { try await copy.finish() } }
+    }
 }
 
 /// Runs the body and throws a `CopyProblem` where it throws an error of the image store.

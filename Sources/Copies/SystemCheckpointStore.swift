@@ -3,6 +3,7 @@ package import ClusterModel
 package import ClusterState
 package import ImageStore
 import LinuxSystem
+package import Secrets
 
 /// The checkpoints on this node's disk.
 package struct SystemCheckpointStore: CheckpointStore {
@@ -10,8 +11,7 @@ package struct SystemCheckpointStore: CheckpointStore {
     package let disk: CheckpointDisk
     /// Bytes that all checkpoints together may take.
     private let spaceLimit: ByteCount
-    /// The cluster's keys, as this node knows them.
-    private let keys: @Sendable () async -> [CheckpointKey]
+    private let keys: KeyLender
     /// Whether every node can read checkpoints that share data with earlier ones.
     private let sharesData: @Sendable () async -> Bool
 
@@ -22,17 +22,13 @@ package struct SystemCheckpointStore: CheckpointStore {
         store: ImageStore,
         spaceLimit: ByteCount,
         keys: @escaping @Sendable () async -> [CheckpointKey] = { [] },
+        openKey: @escaping @Sendable (JobID, KeyUse) async throws -> CheckpointKey? = { _, _ in nil },
         sharesData: @escaping @Sendable () async -> Bool = { true }
     ) {
         self.sharesData = sharesData
         disk = CheckpointDisk(folder: store.folder)
-        (self.store, self.spaceLimit, self.keys) = (store, spaceLimit, keys)
-    }
-
-    /// Takes over the keys that the cluster has now.
-    private func refreshKeys() async {
-        let known = await keys().map { ($0.number, $0.secret.bytes) }
-        store.keychain.replace(with: Dictionary(known) { first, _ in first })
+        (self.store, self.spaceLimit) = (store, spaceLimit)
+        self.keys = KeyLender(keychain: store.keychain, known: keys, open: openKey)
     }
 
     package func store(
@@ -42,7 +38,6 @@ package struct SystemCheckpointStore: CheckpointStore {
         moment: CheckpointMoment,
         onGrowing: @escaping @Sendable () -> Void
     ) async throws -> CheckpointRecord {
-        await refreshKeys()
         if let absence = disk.absence() { throw ImageStoreError(.system, absence) }
         let used = try await store.totalStoredBytes()
         guard used < spaceLimit else {
@@ -52,28 +47,33 @@ package struct SystemCheckpointStore: CheckpointStore {
                     + "jobs keep fewer generations."
             )
         }
-        return try await store.store(
-            ImageSource(
-                job: request.job,
-                incarnation: request.incarnation,
-                generation: request.generation,
-                taken: moment.taken,
-                ledger: moment.ledger,
-                frozen: moment.frozen,
-                elapsed: moment.elapsed,
-                imagesFolder: folders.images,
-                layerArchive: hasLayer ? folders.layer : nil
-            ),
-            sharing: await sharesData(),
-            onGrowing: onGrowing
+        let source = ImageSource(
+            job: request.job,
+            incarnation: request.incarnation,
+            generation: request.generation,
+            taken: moment.taken,
+            ledger: moment.ledger,
+            frozen: moment.frozen,
+            elapsed: moment.elapsed,
+            imagesFolder: folders.images,
+            layerArchive: hasLayer ? folders.layer : nil
         )
+        return try await keys.with(request.job, .sealing) {
+            try await store.store(source, sharing: await sharesData(), onGrowing: onGrowing)
+        }
     }
 
     package func absence() async -> String? { disk.absence() }
 
-    /// Runs the body; what is not found because its disk is not there is told as that.
-    private func looking<Result: Sendable>(_ body: () async throws -> Result) async throws -> Result {
-        do { return try await body() } catch let error as ImageStoreError where error.code == .notFound {
+    /// Runs the body with the key; what is not found because its disk is not there is told as that.
+    private func looking<Result: Sendable>(
+        _ job: JobID,
+        _ use: KeyUse,
+        _ body: () async throws -> Result
+    ) async throws -> Result {
+        do { return try await keys.with(job, use, body) } catch let error as ImageStoreError
+            where error.code == .notFound
+        {
             guard let absence = disk.absence() else { throw error }
             throw ImageStoreError(.system, absence)
         }
@@ -84,13 +84,12 @@ package struct SystemCheckpointStore: CheckpointStore {
     }
 
     package func catalog() async throws -> [CheckpointRecord] {
-        await refreshKeys()
+        await keys.refresh()
         return try await store.allGenerations()
     }
 
     package func check(job: JobID, generation: CheckpointGeneration) async throws {
-        await refreshKeys()
-        try await judged { _ = try await store.inspect(job, generation) }
+        try await judged(job, generation) { _ = try await store.inspect(job, generation) }
     }
 
     package func extract(
@@ -99,9 +98,8 @@ package struct SystemCheckpointStore: CheckpointStore {
         into folders: CheckpointFolders,
         lazily: Bool
     ) async throws -> ExtractedImages {
-        await refreshKeys()
         var pages: StoredPages?
-        try await judged {
+        try await judged(job, generation) {
             if lazily {
                 pages = try await store.extractWithoutMemory(
                     job,
@@ -139,9 +137,10 @@ package struct SystemCheckpointStore: CheckpointStore {
     }
 
     package func verify(job: JobID, generation: CheckpointGeneration, bytesPerSecond: Int64) async throws {
-        await refreshKeys()
         try await translated {
-            _ = try await looking { try await store.verify(job, generation, bytesPerSecond: bytesPerSecond) }
+            _ = try await looking(job, .checking(generation)) {
+                try await store.verify(job, generation, bytesPerSecond: bytesPerSecond)
+            }
         }
     }
 
@@ -151,9 +150,8 @@ package struct SystemCheckpointStore: CheckpointStore {
         bytesPerSecond: Int64,
         progress: @escaping @Sendable (ReadingProgress) -> Void
     ) async throws -> ImageExamination {
-        await refreshKeys()
-        return try await translated {
-            try await looking {
+        try await translated {
+            try await looking(job, .checking(generation)) {
                 try await store.examine(job, generation, bytesPerSecond: bytesPerSecond, progress: progress)
             }
         }
@@ -164,8 +162,9 @@ package struct SystemCheckpointStore: CheckpointStore {
         generation: CheckpointGeneration,
         held: [CheckpointGeneration]
     ) async throws -> any OutgoingCopy {
-        await refreshKeys()
-        return try await translated { try await looking { try await store.outgoing(job, generation, held: held) } }
+        try await translated {
+            try await looking(job, .checking(generation)) { try await store.outgoing(job, generation, held: held) }
+        }
     }
 
     package func export(
@@ -174,14 +173,12 @@ package struct SystemCheckpointStore: CheckpointStore {
         description: [UInt8],
         document: [UInt8]
     ) async throws -> any OutgoingArchive {
-        await refreshKeys()
-        return try await looking {
+        try await looking(job, .reading(generation)) {
             try await store.export(job, generation, description: description, document: document)
         }
     }
 
     package func receiveArchive() async throws -> any IncomingArchive {
-        await refreshKeys()
         if let absence = disk.absence() { throw CopyProblem.unavailable(reason: absence) }
         let used = try await store.totalStoredBytes()
         guard used < spaceLimit else {
@@ -190,7 +187,7 @@ package struct SystemCheckpointStore: CheckpointStore {
                     "Checkpoints take \(used) on this node, and `checkpoints.spaceLimit` allows \(spaceLimit)."
             )
         }
-        return try await store.receiveArchive()
+        return SealingArchive(archive: try await store.receiveArchive(), keys: keys)
     }
 
     package func incoming(
@@ -198,7 +195,6 @@ package struct SystemCheckpointStore: CheckpointStore {
         generation: CheckpointGeneration,
         sharing: Bool
     ) async throws -> any IncomingCopy {
-        await refreshKeys()
         if let absence = disk.absence() { throw CopyProblem.unavailable(reason: absence) }
         let used = try await store.totalStoredBytes()
         guard used < copyLimit else {
@@ -210,7 +206,10 @@ package struct SystemCheckpointStore: CheckpointStore {
         return TranslatedIncomingCopy(
             copy: try await translated {
                 try await store.incoming(job, generation, sharing: sharing, room: copyLimit - used)
-            }
+            },
+            job: job,
+            generation: generation,
+            keys: keys
         )
     }
 
@@ -226,9 +225,10 @@ package struct SystemCheckpointStore: CheckpointStore {
     }
 
     /// Says of an error whether the images are at fault.
-    private func judged(_ body: () async throws -> Void) async throws {
+    private func judged(_ job: JobID, _ generation: CheckpointGeneration, _ body: () async throws -> Void) async throws
+    {
         do {
-            try await looking(body)
+            try await looking(job, .reading(generation), body)
         } catch let error as ImageStoreError {
             throw error.restoreProblem
         }

@@ -53,6 +53,7 @@ package enum JobCommand: CapabilityCommand {
     package var requiredVersion: Int {
         switch self {
         case .submit(let submission) where submission.account != nil: 8
+        case .submit(let submission) where submission.sealedEnvironment != nil: 8
         case .submit(let submission) where !submission.specification.arguments.isEmpty: 7
         // In this order, as version 6 has it: a submission with both may stand in a log as accepted at version 5.
         case .submit(let submission) where submission.specification.network != nil: 5
@@ -128,6 +129,8 @@ extension JobTable {
 package struct Submission: Sendable, Codable, Equatable {
     package var id: JobID
     package var specification: JobSpecification
+    /// The values that the specification lacks; version 8.
+    package var sealedEnvironment: SealedEnvironment?
     package var submitter: UserID
     package var time: Timestamp
     /// At most 64 characters.

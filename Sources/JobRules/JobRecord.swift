@@ -7,7 +7,10 @@ package import ClusterModel
 /// alone (`task`), so an agent that was killed at any moment reads it again and goes on.
 package struct JobRecord: Sendable, Codable, Equatable {
     package let id: JobID
-    package let specification: JobSpecification
+    /// The values of its environment are empty once there is a ``sealedEnvironment``.
+    package internal(set) var specification: JobSpecification
+    /// Nil for a job without variables, and before version 8.
+    package internal(set) var sealedEnvironment: SealedEnvironment?
     package let submitter: UserID
     package let submitted: Timestamp
     /// The submitter's own mark of the request: a second submission with the same mark finds this job instead of making
@@ -101,6 +104,7 @@ package struct JobRecord: Sendable, Codable, Equatable {
     init(_ submission: Submission) {
         id = submission.id
         specification = submission.specification
+        sealedEnvironment = submission.sealedEnvironment
         submitter = submission.submitter
         submitted = submission.time
         idempotencyKey = submission.idempotencyKey

@@ -18,7 +18,7 @@ package struct JobSurroundings: Sendable {
 /// All jobs, and the count of the decisions about them.
 package struct JobTable: Sendable, Equatable {
     package private(set) var limits: StateLimits
-    private(set) var records = RecordTable()
+    var records = RecordTable()
     /// The number of the newest decision.
     package private(set) var lastDecision: UInt64
 
@@ -97,8 +97,11 @@ extension JobTable {
         jobs.flatMap { job in job.catalog.filter { $0.state == .retiring }.map { (job.id, $0.generation) } }
     }
 
-    /// The numbers of the keys that some checkpoint is sealed under.
-    package func neededKeys() -> Set<UInt64> { Set(jobs.flatMap(\.catalog).compactMap(\.seal?.key)) }
+    /// The numbers of the keys that some checkpoint or environment is sealed under.
+    package func neededKeys() -> Set<UInt64> {
+        let all = records.values
+        return Set(all.flatMap(\.catalog).compactMap(\.seal?.key) + all.compactMap(\.sealedEnvironment?.key))
+    }
 }
 
 extension JobTable {
@@ -167,7 +170,7 @@ extension JobTable {
                 )
             }
             if let known = submissions[key], let record = records[known] {
-                guard record.specification == submission.specification else {
+                guard record.isRepeated(by: submission) else {
                     throw Refusal(
                         .conflict,
                         "The idempotency key '\(key.key)' was used for job '\(record.specification.name)' with another "

@@ -18,6 +18,11 @@ struct RecordTable: Sendable, Equatable {
     /// In no particular order: sort before the order matters.
     var values: [JobRecord] { boxes.values.map(\.record) }
 
+    /// In no particular order; copies only those that are chosen.
+    func filter(_ isChosen: (JobRecord) -> Bool) -> [JobRecord] {
+        boxes.values.filter { isChosen($0.record) }.map(\.record)
+    }
+
     /// The records of some jobs, or of all, by rising submission time.
     ///
     /// References are sorted, because a record is large.

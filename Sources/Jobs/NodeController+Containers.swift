@@ -9,6 +9,7 @@ import Placement
 import Replication
 import ResourceSamples
 import Telemetry
+import Transport
 
 // Starting, stopping, adopting and losing containers.
 extension NodeController {
@@ -166,10 +167,18 @@ extension NodeController {
             await decideNow()
             let plan = await plan(record, key)
             // A task of its own, so that a start that waits for an image can be given up.
-            let making = Task(name: "container.start") { try await host.start(plan) }
+            let making = Task(name: "container.start") {
+                var plan = plan
+                plan.specification.environment = try await unsealed(record).environment
+                try await host.start(plan)
+            }
             await offerGivingUp(of: key.job) { _ in making.cancel() }
             do {
                 try await making.value
+            } catch let failure as RPCFailure where failure.code == .unavailable {
+                // That no leader gave the environment is not the job's fault: the next look at it asks again.
+                logger.warning("job.start.postponed", metadata: ["job": "\(key.job)", "reason": "\(failure)"])
+                return
             } catch is StartFenced {
                 await startFailed(key, .fenced)
                 return

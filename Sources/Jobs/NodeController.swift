@@ -1,6 +1,6 @@
 import Checkpointing
 package import ClusterModel
-import ClusterState
+package import ClusterState
 package import Copies
 import CoreMetrics
 import ImageStore
@@ -83,6 +83,8 @@ package actor NodeController {
     let images: any CheckpointStore
     /// Where checkpoints come from that are on other nodes.
     let copies: any CopySource
+    /// A job's specification with the values of its environment.
+    let unsealed: @Sendable (JobRecord) async throws -> JobSpecification
     /// Where jobs come from that move here.
     let link: any MigrationLink
     /// Gives what is here of jobs that leave.
@@ -203,6 +205,7 @@ package actor NodeController {
         metrics: AgentMetrics,
         settings: NodeControllerSettings,
         copies: any CopySource = NoCopies(),
+        unsealed: @escaping @Sendable (JobRecord) async throws -> JobSpecification = { $0.specification },
         link: any MigrationLink = NoMigrations(),
         desk: MigrationDesk = MigrationDesk(bytesPerSecond: 0, facts: { _ in MigrationFacts() }),
         fence: any Fence = NoFence(),
@@ -214,7 +217,7 @@ package actor NodeController {
         self.replica = replica
         self.host = host
         self.images = images
-        self.copies = copies
+        (self.copies, self.unsealed) = (copies, unsealed)
         (self.link, self.desk) = (link, desk)
         self.qos = settings.policyMemory.recall(with: qos) ?? QoSController(configuration: qos)
         subscription = hub.subscribe()

@@ -35,22 +35,21 @@ extension Method<WireCheckpointVerifyRequest, WireCheckpointVerifyReply> {
 }
 
 extension Method<WireCheckpointExportRequest, WireCheckpointExportReply> {
-    /// A checkpoint as a tar.
+    /// A checkpoint as a tar; it takes a voter to open it.
     package static let checkpointExport = Self(
         .checkpointExport,
-        place: .checkpointHolder,
+        place: .leaderElseHere,
         right: .user(.submit),
         on: .ownJob,
-        flow: .replies,
-        subject: { MethodSubject($0.job.nameOrID, generation: $0.generation) }
+        flow: .replies
     )
 }
 
 extension Method<WireCheckpointImportRequest, WireCheckpointImportReply> {
-    /// One piece of a tar; all go to one agent, and with the last every region is checked, sealed and written.
+    /// One piece of a tar; all go to one leader, and with the last every region is checked, sealed and written.
     package static let checkpointImport = Self(
         .checkpointImport,
-        place: .here,
+        place: .leader,
         right: .user(.submit),
         on: .ownJob,
         since: 6,

@@ -35,8 +35,6 @@ package enum MethodPlace: Sendable, Equatable {
     /// A job that no node holds is for the leader. `elseHere`: when that node cannot be reached, the agent that was
     /// asked answers from what it has, instead of failing.
     case jobsNode(elseHere: Bool)
-    /// By a node that has the files of the checkpoint that the request names: it alone can read them.
-    case checkpointHolder
     /// By the node that the request names; `elseHere`: when it cannot be reached, by the agent that was asked.
     case namedNode(elseHere: Bool)
 }
@@ -108,8 +106,6 @@ package enum MethodLane: Sendable, Hashable, CaseIterable {
 package struct MethodSubject: Sendable, Equatable {
     /// A node's name, or a job's name or id; empty when the request names none.
     package var name: String
-    /// A checkpoint of the job; 0 is the newest good one.
-    package var generation: UInt32
 
-    package init(_ name: String, generation: UInt32 = 0) { (self.name, self.generation) = (name, generation) }
+    package init(_ name: String) { self.name = name }
 }

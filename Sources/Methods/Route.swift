@@ -14,6 +14,8 @@ package struct Route: Sendable {
     package var atOnce: (@Sendable (RPCRequest, LineageCheck) throws -> ByteBuffer)?
     /// Whether what `atOnce` gave may wait for other answers that leave with it.
     package var mayWait: @Sendable (RPCRequest) -> Bool = { _ in false }
+    /// Takes out of the one reply what its caller may not see, whichever agent has answered: an older one does not.
+    package var review: (@Sendable (ByteBuffer, RPCRequest) async throws -> ByteBuffer)?
 }
 
 extension Route {

@@ -36,9 +36,6 @@ package protocol CallRouting: Sendable {
 
     /// Which node holds the job with this name or identity.
     func holder(ofJob reference: String) async -> JobHolder
-
-    /// Which node that is there has the files of a checkpoint; this one if it has them. 0: of the newest good one.
-    func holder(ofCheckpoint generation: UInt32, of reference: String) async -> JobHolder
 }
 
 /// Brings every call to the agent that can answer it, so that a user may ask any.
@@ -100,7 +97,7 @@ package struct RoutingHandler: RPCHandler {
 
     private func route(_ call: DeclaredCall, _ arrival: Arrival) async throws {
         guard call.method.effect != .view, call.evidence != .recorded, await doorkeeper.recordsActs else {
-            return try await bringToPlace(call, arrival)
+            return try await bringReviewed(call, arrival)
         }
         try await askLeader(call, arrival, elseHere: false) { call in
             try routes.admit(call.rpc.request, to: call.method)
@@ -108,6 +105,17 @@ package struct RoutingHandler: RPCHandler {
                 try await bringToPlace(call, .passedOn(.leader))
             }
         }
+    }
+
+    /// Lets the route look at the reply before the caller does, if it wants to.
+    private func bringReviewed(_ call: DeclaredCall, _ arrival: Arrival) async throws {
+        guard let review = try routes.route(of: call.rpc.method).review else {
+            return try await bringToPlace(call, arrival)
+        }
+        let held = HeldReply()
+        let inner = RPCCall(request: call.rpc.request, deadline: call.rpc.deadline, sink: held)
+        try await bringToPlace(DeclaredCall(rpc: inner, method: call.method, evidence: call.evidence), arrival)
+        if let bytes = held.bytes { call.rpc.sink.reply(try await review(bytes, call.rpc.request)) }
     }
 
     private func bringToPlace(_ call: DeclaredCall, _ arrival: Arrival) async throws {
@@ -123,14 +131,6 @@ package struct RoutingHandler: RPCHandler {
                 try await answer(call)
             } else {
                 try await askHolder(call, NodeID(rawValue: name), elseHere: elseHere)
-            }
-        case .checkpointHolder:
-            switch await routing.holder(ofCheckpoint: call.subject.generation, of: call.subject.name) {
-            // What is wrong with the request is told by the handler.
-            case .here, .nobody: try await answer(call)
-            case .at(let holder): try await askHolder(call, holder, elseHere: false)
-            case .unknown where arrival == .fromCaller: try await askLeader(call, arrival, elseHere: true)
-            case .unknown: try await answer(call)
             }
         case .jobsNode(let elseHere):
             let reference = call.subject.name

@@ -1,5 +1,5 @@
 package import ClusterModel
-import ClusterState
+package import ClusterState
 package import Raft
 package import Storage
 package import Transport
@@ -21,7 +21,7 @@ package struct ClusterRecovery: Sendable {
     /// When the newest command of the log that has a time was made; nil when none is there any more.
     let lastTime: Timestamp?
     /// After the whole log.
-    let state: ClusterState
+    package let state: ClusterState
 
     private let member: RaftMemberID
     private let term: Term

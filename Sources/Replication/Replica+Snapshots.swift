@@ -31,15 +31,29 @@ extension Replica {
         while isWorking { await withCheckedContinuation { workWaiters.append($0) } }
     }
 
+    /// Leaves nothing in this node's files of the entries that are applied but the state that they gave, and notes
+    /// the number in the store.
+    package func eraseLog(noting number: Int) async throws {
+        forgetsThrough = applied
+        await saveSnapshot()
+        guard forgetsThrough == nil else { throw StorageError(.failed, "No snapshot could be written.") }
+        try await store.erase(noting: number)
+    }
+
     func takeSnapshot() async {
         wantsSnapshot = false
-        guard applied > pace.index, let metadata = node.snapshotMetadata(at: applied) else { return }
+        let forgotten = forgetsThrough
+        let keepsNothing = isAlone || forgotten != nil
+        guard applied > pace.index || forgotten != nil, let metadata = node.snapshotMetadata(at: applied) else {
+            return
+        }
         do {
             try await history.write()
             let snapshot = Raft.Snapshot(metadata: metadata, data: try StateCoding.encode(state))
-            try await store.save(ReplicaDisk.stored(snapshot), keeping: isAlone ? 0 : ReplicaDisk.keptEntries)
-            _ = node.compact(to: snapshot, keeping: isAlone ? 0 : ReplicaDisk.keptBytes)
+            try await store.save(ReplicaDisk.stored(snapshot), keeping: keepsNothing ? 0 : ReplicaDisk.keptEntries)
+            _ = node.compact(to: snapshot, keeping: keepsNothing ? 0 : ReplicaDisk.keptBytes)
             pace.noteSaved(snapshot)
+            if forgetsThrough == forgotten { forgetsThrough = nil }
         } catch {
             pace.noteFailure(at: applied)
             logger.warning("state.snapshot.failed", metadata: ["error": "\(error)"])

@@ -39,6 +39,8 @@ package actor Replica {
     var applied: LogIndex
     var pace: SnapshotPace
     var wantsSnapshot = false
+    /// Up to where the log is to go without a rest for members that lag; nil when that is done.
+    var forgetsThrough: LogIndex?
     var workWaiters: [CheckedContinuation<Void, Never>] = []
 
     var proposals: OpenProposals

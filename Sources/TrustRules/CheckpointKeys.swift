@@ -5,11 +5,15 @@ import StateCore
 package struct CheckpointKey: Sendable, Codable, Equatable {
     /// Rises by one with each key, from 1.
     package var number: UInt64
-    /// 32 random bytes.
+    /// 32 random bytes; none in the state once it has ``shares``.
     package var secret: SecretBytes
     /// The key that gossip was sent with when this one was made: the keys change together.
     package var gossipKey: UInt16
     package var time: Timestamp
+    /// The secret, sealed for each voter; nil while it stands in the state as it is.
+    package var shares: [KeyShare]?
+    /// Whether only keys are used that are derived from it for each job; nil is false, as before version 8.
+    package var isPerJob: Bool?
 
     /// Takes the values as they are; `apply(_:)` checks them.
     package init(number: UInt64, secret: SecretBytes, gossipKey: UInt16, time: Timestamp) {
@@ -26,7 +30,7 @@ package struct CheckpointKeys: Sendable, Equatable {
     package static let retention: Duration = .seconds(86400)
 
     /// Every checkpoint key, by number.
-    package private(set) var all: [CheckpointKey]
+    package internal(set) var all: [CheckpointKey]
 
     /// Takes the keys as they were stored.
     package init(_ all: [CheckpointKey] = []) { self.all = all }
@@ -49,6 +53,7 @@ package struct CheckpointKeys: Sendable, Equatable {
         guard key.number == (all.last?.number ?? 0) + 1 else {
             throw Refusal(.stale, "Checkpoint key \(key.number) does not follow the newest one.")
         }
+        guard !areSealed else { throw Refusal(.stale, "Checkpoint keys are sealed for the voters by now.") }
         guard key.secret.bytes.count == Self.byteCount else {
             throw Refusal(
                 .invalid,

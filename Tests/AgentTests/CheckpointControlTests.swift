@@ -85,7 +85,7 @@ struct CheckpointControlTests {
             try await ClusterBench.until { await stranger.replica.state.job(made) != nil }
             let record = try #require(await stranger.replica.state.job(made))
             #expect(record.state == .suspended && record.ledger.total == .seconds(5))
-            #expect(record.newestGoodCheckpoint?.node == stranger.node)
+            #expect(record.newestGoodCheckpoint?.node == agents[0].node, "the leader has sealed it")
             // Its copies follow as those of any checkpoint.
             try await ClusterBench.until {
                 await stranger.replica.state.job(made)?.newestGoodCheckpoint?.holders.count == 2

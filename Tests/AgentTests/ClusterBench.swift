@@ -11,6 +11,7 @@ import NIO
 import Placement
 import QoS
 import Raft
+import Secrets
 import ServiceLifecycle
 import Storage
 import SwiftProtobuf
@@ -37,7 +38,8 @@ final class ClusterBench: Sendable {
     let network = PeersInMemoryNetwork()
     let clock = PatientClock()
     let fencing: FencingConfiguration
-    private let folder = "/tmp/godwit-cluster-test-\(UInt32.random(in: 0 ... .max))"
+    /// Has a folder for each node, with its lease and its sealing key.
+    let folder = "/tmp/godwit-cluster-test-\(UInt32.random(in: 0 ... .max))"
     private let agents = Mutex<[ClusterAgent]>([])
 
     /// When members are given a vote.
@@ -111,13 +113,18 @@ final class ClusterBench: Sendable {
     }
 
     /// Waits until all are active members with a vote, as far as there are votes for them, and know each other.
-    private func settle(_ agents: [ClusterAgent]) async throws {
+    func settle(_ agents: [ClusterAgent]) async throws {
         guard let leader = agents.first else { return }
         for agent in agents.dropFirst() {
             try await Self.until {
                 let status = await leader.replica.status
                 if status.membership.isVoter(agent.replica.member) { return true }
                 // The plan would wait a minute before it gives it a vote.
+                let (state, member) = (await leader.replica.state, agent.replica.member.rawValue)
+                guard state.sealingKey(of: member) != nil else { return false }
+                for case .propose(let command, _, _) in try leader.base.keys.steps(beforeVoteOf: [member], in: state) {
+                    try await leader.replica.propose(command)
+                }
                 _ = try? await leader.replica.changeMembership(MembershipChange([.voter(agent.replica.member)]))
                 return false
             }
@@ -208,6 +215,7 @@ final class ClusterAgent: Sendable {
         base = try await AgentBase(
             Self.settings(node, bench, seeds, disk),
             store: store,
+            keys: try OwnKeys(folder: FileSystem.parent(of: leaseFile)),
             registry: MetricsRegistry(),
             logger: Logger(label: node.rawValue) { [log] _ in log },
             recentLines: RecentLines(),

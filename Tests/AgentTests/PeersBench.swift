@@ -383,10 +383,6 @@ final class FixedRouting: CallRouting {
     /// Says that it leads and is wrong.
     func depose() { state.withLock { $0.isDeposed = true } }
 
-    func holder(ofCheckpoint generation: UInt32, of reference: String) async -> JobHolder {
-        state.withLock { $0.holders["\(reference)/\(generation)"] ?? .unknown }
-    }
-
     func leader() async -> KnownLeader {
         state.withLock { state in
             state.questionCount += 1

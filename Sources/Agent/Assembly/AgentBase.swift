@@ -5,6 +5,7 @@ import Copies
 import Logging
 import Peers
 import Replication
+import Secrets
 import Storage
 import TLS
 import Telemetry
@@ -13,6 +14,7 @@ import Telemetry
 struct AgentBase: Sendable {
     let settings: AssemblySettings
     let store: any StateStoring
+    let keys: OwnKeys
     let replica: Replica
     let hub = ChangeHub()
     let directory = PeerDirectory()
@@ -29,10 +31,16 @@ struct AgentBase: Sendable {
 
     var node: NodeID { settings.facts.node }
 
+    /// The secrets of jobs, as far as this node may have them.
+    func secrets(over link: any PeerLink) -> SecretKeeper {
+        SecretKeeper(node: node, keys: keys, replica: replica, link: link, directory: directory)
+    }
+
     /// Reads the log; `clock` counts the promises between members.
     init(
         _ settings: AssemblySettings,
         store: any StateStoring,
+        keys: OwnKeys,
         registry: MetricsRegistry,
         logger: Logger,
         recentLines: RecentLines,
@@ -40,7 +48,7 @@ struct AgentBase: Sendable {
         now: @escaping @Sendable () -> Timestamp
     ) async throws {
         (self.settings, self.store, self.registry, self.logger, self.now) = (settings, store, registry, logger, now)
-        self.recentLines = recentLines
+        (self.keys, self.recentLines) = (keys, recentLines)
         metrics = AgentMetrics(registry: registry)
         replica = try await Replica(
             store: store,
@@ -64,6 +72,7 @@ struct AgentBase: Sendable {
         if await replica.state.limits != settings.limits {
             try await replica.propose(.job(.configure(settings.limits)))
         }
+        try await keys.begin(alone: replica, as: node, at: now())
         let steps = try CheckpointKeyDuty.steps(await replica.state, at: now()) { try SecureRandom.bytes($0) }
         for case .propose(let command, let notice, let metadata) in steps {
             if try await replica.propose(command).acceptance != nil, let notice {

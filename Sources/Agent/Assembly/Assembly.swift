@@ -7,6 +7,7 @@ import Copies
 import Gossip
 import Jobs
 import Peers
+import Secrets
 import ServiceLifecycle
 
 /// An agent, put together from its capabilities: `godwitd run` and the clusters of the tests both get theirs here.
@@ -47,8 +48,9 @@ struct Assembly: Sendable {
         let listed: [Capability?] = [
             .jobs(controller: controller),
             .migrations(desk: desk),
+            .secrets(parts.secrets, store: base.store, logger: base.logger),
             .copies(keeper: keeper, sender: parts.sender()),
-            .cluster(cluster, departure: departure, voters: settings.voters, refusals: base.refusals),
+            .cluster(cluster, departure: departure, voters: settings.voters, keys: base.keys, refusals: base.refusals),
             .gossip(gossip),
             parts.upkeep(),
             trust.map(parts.certificates),

@@ -9,6 +9,7 @@ import Gossip
 import Jobs
 import Peers
 import Replication
+import Secrets
 import TLS
 import Telemetry
 
@@ -18,6 +19,7 @@ struct Parts: Sendable {
     private let boundaries: Boundaries
     private let copyMetrics: CopyMetrics
     private var settings: AssemblySettings { base.settings }
+    var secrets: SecretKeeper { base.secrets(over: boundaries.link) }
 
     init(_ base: AgentBase, _ boundaries: Boundaries) {
         (self.base, self.boundaries) = (base, boundaries)
@@ -65,6 +67,7 @@ struct Parts: Sendable {
             metrics: base.metrics,
             settings: settings.controller,
             copies: keeper,
+            unsealed: { try await secrets.specification(of: $0) },
             link: PeerMigrationLink(peers: boundaries.link),
             desk: desk,
             fence: fence,
@@ -215,6 +218,7 @@ struct Parts: Sendable {
             trust: boundaries.tls.map { tls in TrustView(tls: tls.context) { tls.server.certificates } },
             departure: departure,
             checkpoints: CheckpointAccess(images: boundaries.images, link: boundaries.link, keeper: keeper),
+            secrets: secrets,
             others: OtherNodes(settings.facts, link: boundaries.link),
             logger: base.logger,
             now: base.now

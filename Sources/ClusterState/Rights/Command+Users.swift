@@ -28,7 +28,7 @@ extension Command {
             .onNode(node)
         case .node(.nodeLeft(let departure)): .onNode(departure.node)
         case .trust, .access: .onCluster
-        case .job, .checkpoint, .copy, .migration, .node, .attributed: nil
+        case .job, .checkpoint, .copy, .migration, .node, .sealing, .attributed: nil
         }
     }
 }

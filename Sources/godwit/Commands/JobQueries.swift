@@ -63,7 +63,10 @@ struct JobShow: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "show",
         abstract: "Show one job: progress, resources, checkpoints, latest decisions.",
-        discussion: "JSON: JobShowReply; its field specificationJson holds the job as the agent understood it."
+        discussion: """
+            JSON: JobShowReply; its field specificationJson holds the job as the agent understood it. The values of env \
+            are "(hidden)" for all but administrators and the job's owner with the right submit.
+            """
     )
 
     @OptionGroup var job: JobArgument

@@ -1,0 +1,48 @@
+package import ClusterModel
+package import StateCore
+
+/// The values of a job's environment variables, sealed; their names stay in its specification.
+package struct SealedEnvironment: Sendable, Codable, Equatable {
+    /// The number of the checkpoint key that its key is derived from.
+    package var key: UInt64
+    /// In base64.
+    package var box: String
+
+    /// Takes the values as they are.
+    package init(key: UInt64, box: String) { (self.key, self.box) = (key, box) }
+}
+
+extension JobSpecification {
+    /// The same with one text in the place of the value of every environment variable.
+    package func withoutValues(_ text: String = "") -> JobSpecification {
+        var result = self
+        for index in environment.indices { result.environment[index].value = text }
+        return result
+    }
+}
+
+extension JobRecord {
+    /// Whether a submission asks for this job; sealed values are left to the leader, which can open them.
+    func isRepeated(by submission: Submission) -> Bool {
+        sealedEnvironment == nil && submission.sealedEnvironment == nil
+            ? specification == submission.specification
+            : specification.withoutValues() == submission.specification.withoutValues()
+    }
+}
+
+extension JobTable {
+    /// Replaces the values of a job's environment; says whether they stood there as they are.
+    package mutating func seal(_ environment: SealedEnvironment, of job: JobID) throws(Refusal) -> Bool {
+        guard var record = records[job] else { throw Refusal(.stale, "Job \(job) is forgotten.") }
+        let wasPlain = record.sealedEnvironment == nil
+        (record.specification, record.sealedEnvironment) = (record.specification.withoutValues(), environment)
+        records[job] = record
+        return wasPlain
+    }
+
+    /// Jobs with an environment that is not sealed under a key, by identity.
+    package func jobs(notSealedUnder key: UInt64) -> [JobRecord] {
+        records.filter { !$0.specification.environment.isEmpty && $0.sealedEnvironment?.key != key }
+            .sorted { $0.id < $1.id }
+    }
+}

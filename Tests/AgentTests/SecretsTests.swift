@@ -1,0 +1,333 @@
+import Capabilities
+import ClusterModel
+import ClusterState
+import ControlMessages
+import Foundation
+import LinuxSystem
+import Logging
+import Methods
+import NIO
+import Placement
+import Raft
+import Storage
+import SwiftProtobuf
+import TLS
+import Telemetry
+import Testing
+import Transport
+
+@testable import Agent
+@testable import Control
+@testable import Jobs
+@testable import Peers
+@testable import Replication
+@testable import Secrets
+
+/// Who has, gets and sees the secrets of a job, while voters and disks come and go.
+@Suite(.timeLimit(.minutes(5)))
+struct SecretsTests {
+    private static let value = "hunter2-of-the-coast"
+    private static let flock = ClusterID(rawValue: "flock")
+
+    private static func user(_ name: String, _ right: UserRight) -> PeerIdentity {
+        .user(cluster: flock, user: UserID(rawValue: name), right: right)
+    }
+
+    private static func node(_ agent: ClusterAgent) -> PeerIdentity {
+        .node(cluster: flock, site: SiteID(rawValue: "coast"), node: agent.node, role: .worker)
+    }
+
+    private static func with(
+        votesAfter settle: Duration = .seconds(3600),
+        _ body: (ClusterBench) async throws -> Void
+    ) async throws {
+        let bench = ClusterBench(voterPlan: VoterPlan(settle: settle))
+        do { try await body(bench) } catch {
+            await bench.end()
+            throw error
+        }
+        await bench.end()
+    }
+
+    private static func disk(_ name: String, _ bench: ClusterBench) async throws -> StateStore {
+        try FileSystem.createFolder("\(bench.folder)/\(name)", mode: 0o700)
+        return try await StateStore.open(folder: "\(bench.folder)/\(name)/state").store
+    }
+
+    private static func files(of name: String, _ bench: ClusterBench, hold text: String) throws -> Bool {
+        let folder = "\(bench.folder)/\(name)/state"
+        return try FileSystem.list(folder).filter { !$0.hasSuffix("-shm") }.contains {
+            try Data(contentsOf: URL(filePath: "\(folder)/\($0)")).range(of: Data(text.utf8)) != nil
+        }
+    }
+
+    private static func submit(
+        _ name: String,
+        to agent: ClusterAgent,
+        on node: String,
+        value: String = value
+    ) async throws -> JobID {
+        let request = WireJobSubmitRequest.with {
+            let document = """
+                {name: \(name), image: {rootfs: /r}, command: [work], resources: {cpus: 0.1, memory: 64MiB},
+                 env: {EMPTY: "", TOKEN: \(value)}, constraints: {node: \(node)}}
+                """
+            ($0.document.content, $0.idempotencyKey) = (Data(document.utf8), name)
+        }
+        return JobID(rawValue: try await ClusterBench.oncePossible { try await agent.ask(.jobSubmit, request).id })
+    }
+
+    /// Waits for the job's container there, which must have the values.
+    private static func expectRunning(_ job: JobID, on agent: ClusterAgent) async throws {
+        try await ClusterBench.until {
+            let state = await agent.replica.state.job(job)?.state
+            return state == .running || state == .failed
+        }
+        let key = try #require(agent.host.running.first { $0.job == job })
+        #expect(agent.host.container(key)?.plan.specification.environment.map(\.value) == ["", value])
+    }
+
+    private static func opens(_ job: JobID, _ agent: ClusterAgent) async -> Bool {
+        let state = await agent.replica.state
+        return state.job(job).flatMap { agent.base.keys.values(of: $0, in: state) } == ["", value]
+    }
+
+    @Test func `Only the node that runs a job is given its secrets`() async throws {
+        try await Self.with { bench in
+            let a = try await bench.agent("a")
+            let (b, c) = (try await bench.agent("b", seeds: ["a"]), try await bench.agent("c", seeds: ["a"]))
+            let (job, other) = (
+                try await Self.submit("one", to: a, on: "b"), try await Self.submit("two", to: a, on: "c")
+            )
+            try await Self.expectRunning(job, on: b)
+            try await Self.expectRunning(other, on: c)
+            let log = String(decoding: try await c.store.load().entries.flatMap(\.command), as: UTF8.self)
+            #expect(log.contains("TOKEN") && !log.contains(Self.value))
+            #expect(await !Self.opens(job, c))
+            func key(_ job: JobID, _ asking: ClusterAgent) async throws -> Data {
+                try await ClusterBench.oncePossible {
+                    try await a.ask(
+                        .checkpointKey,
+                        .with { ($0.job, $0.number) = (job.rawValue, 1) },
+                        as: Self.node(asking)
+                    ).secret
+                }
+            }
+            #expect(try await key(job, b) != key(other, c))
+            #expect(await failure { _ = try await key(job, c) }?.code == .forbidden)
+            let question = WireJobEnvironmentRequest.with { $0.job = job.rawValue }
+            for caller in [Self.node(c), ClusterAgent.user] {
+                #expect(
+                    await failure { _ = try await a.ask(.jobEnvironment, question, as: caller) }?.code == .forbidden
+                )
+            }
+            _ = try await a.ask(.jobCancel, .with { $0.job.nameOrID = "one" })
+            #expect(await failure { _ = try await key(job, b) }?.code == .forbidden)
+        }
+    }
+
+    @Test func `A node tells only its own key, and only one that can be sealed for`() async throws {
+        try await Self.with { bench in
+            let (a, b) = (try await bench.agent("a"), try await bench.agent("b", seeds: ["a"]))
+            let zeros = [UInt8](repeating: 0, count: 32).base64
+            let tries: [(ClusterAgent, String, RPCFailure.Code)] = [
+                (a, b.base.keys.publicKey, .forbidden), (b, zeros, .invalid), (b, "", .invalid),
+            ]
+            for (owner, key, code) in tries {
+                let request = WireSealingKeyRequest.with {
+                    ($0.member, $0.publicKey) = (owner.replica.member.rawValue, key)
+                }
+                #expect(await failure { _ = try await a.ask(.sealingKey, request, as: Self.node(b)) }?.code == code)
+            }
+            #expect(await a.replica.state.sealingKey(of: a.replica.member.rawValue) == a.base.keys.publicKey)
+        }
+    }
+
+    @Test func `Values are shown to the owner and to administrators, and count when a submission is repeated`()
+        async throws
+    {
+        try await Self.with { bench in
+            let a = try await bench.agent("a")
+            let job = try await Self.submit("one", to: a, on: "a")
+            for (caller, sees) in [
+                (Self.user("ada", .submit), true), (Self.user("bo", .admin), true), (Self.user("ada", .read), false),
+                (Self.user("bo", .submit), false),
+            ] {
+                let shown = try await a.ask(.jobShow, .with { $0.job.nameOrID = "one" }, as: caller).specificationJson
+                #expect(
+                    shown.contains("TOKEN") && shown.contains(Self.value) == sees && shown.contains("(hidden)") != sees
+                )
+            }
+            #expect(!ControlService.showsSecrets(of: await a.replica.state.job(job), to: Self.node(a)))
+            #expect(try await Self.submit("one", to: a, on: "a") == job)
+            #expect(
+                await failure { _ = try await Self.submit("one", to: a, on: "a", value: "other") }?.code == .conflict
+            )
+        }
+    }
+
+    @Test func `A node can open the secrets before it votes, so they outlive the leader`() async throws {
+        try await Self.with(votesAfter: .zero) { bench in
+            let a = try await bench.agent("a")
+            let job = try await Self.submit("one", to: a, on: "d")
+            let (b, c) = (try await bench.agent("b", seeds: ["a"]), try await bench.agent("c", seeds: ["a"]))
+            try await ClusterBench.until {
+                let groups = [await b.replica.status.membership, await c.replica.status.membership]
+                return groups.allSatisfy { $0.voters.count == 3 && !$0.isJoint }
+            }
+            await a.kill()
+            try await Self.expectRunning(job, on: try await bench.agent("d", seeds: ["b", "c"]))
+        }
+    }
+
+    @Test func `Who loses its vote loses its shares, on its disk too, and never has the next key`() async throws {
+        try await Self.with { bench in
+            let a = try await bench.agent("a")
+            let job = try await Self.submit("one", to: a, on: "a")
+            let b = try await bench.agent("b", seeds: ["a"], store: Self.disk("b", bench))
+            // Two nodes need one voter, so the plan takes this vote back.
+            try await bench.settle([a, b])
+            try await ClusterBench.until { try await b.store.lastErasure() > 0 }
+            try await ClusterBench.until { await b.replica.state.job(job)?.sealedEnvironment?.key ?? 0 > 1 }
+            #expect(await b.replica.state.checkpointKeys.allSatisfy { b.base.keys.open($0) == nil })
+            #expect(try Self.files(of: "b", bench, hold: #""recipient":"\#(a.base.keys.publicKey)"#))
+            #expect(try !Self.files(of: "b", bench, hold: #""recipient":"\#(b.base.keys.publicKey)"#))
+            #expect(await Self.opens(job, a))
+        }
+    }
+
+    @Test func `A voter whose key file is lost gets the secrets back, even when it leads`() async throws {
+        try await ClusterBench.with(["a", "b", "c"]) { bench, agents in
+            let job = try await Self.submit("one", to: agents[0], on: "d")
+            await agents[2].kill()
+            try FileSystem.removeAll("\(bench.folder)/c/sealing.key")
+            let c = try await bench.agent("c", seeds: ["a"], store: agents[2].store)
+            #expect(c.base.keys.publicKey != agents[2].base.keys.publicKey)
+            await agents[0].replica.handOver(to: c.replica.member)
+            try await ClusterBench.until { await Self.opens(job, c) }
+        }
+    }
+
+    @Test func `A cluster that is recovered from a node without a vote says what it lacks, and a voter's key mends it`()
+        async throws
+    {
+        try await Self.with { bench in
+            let a = try await bench.agent("a")
+            let store = try await Self.disk("b", bench)
+            var b = try await bench.agent("b", seeds: ["a"], store: store)
+            let job = try await Self.submit("one", to: a, on: "d")
+            try await ClusterBench.until { await b.replica.state.job(job) != nil }
+            for agent in [a, b] { await agent.kill() }
+            try await store.close()
+            let reopened = try await Self.disk("b", bench)
+            let recovery = try ClusterRecovery(await reopened.load())
+            #expect(a.base.keys.lack(in: recovery.state) == nil)
+            let lack = try #require(b.base.keys.lack(in: recovery.state))
+            #expect(
+                lack.contains("of one") && lack.contains("sealing.key of node a") && lack.contains("sealing-old.key")
+            )
+            try await reopened.beginAnew(
+                recovery.beginning(
+                    lineage: 7,
+                    member: RaftMemberID(rawValue: 9),
+                    keyring: .random(),
+                    now: WallClock.now()
+                )
+            )
+            b = try await bench.agent("b", store: reopened)
+            #expect(await b.assembly.capabilities.problems().contains(lack))
+            let shown = try await b.ask(.jobShow, .with { $0.job.nameOrID = "one" })
+            #expect(shown.specificationJson.contains("(sealed)"))
+            let later = try await Self.submit("later", to: b, on: "d")
+            await b.kill()
+            try await reopened.close()
+
+            try FileSystem.move("\(bench.folder)/a/sealing.key", to: "\(bench.folder)/b/sealing-old.key")
+            b = try await bench.agent("b", store: Self.disk("b", bench))
+            for one in [job, later] { #expect(await Self.opens(one, b)) }
+            #expect(await !b.assembly.capabilities.problems().contains(lack))
+        }
+    }
+
+    /// A store whose cluster has a node of the last release.
+    private static func mixedDisk(_ bench: ClusterBench) async throws -> StateStore {
+        let store = try await disk("a", bench)
+        let replica = try await Replica(
+            store: store,
+            metrics: AgentMetrics(registry: MetricsRegistry()),
+            logger: Logger(label: "a") { _ in CapturedLog() }
+        )
+        for (name, member, speaks) in [("old", 1, 6), ("a", replica.member.rawValue, StateVersion.newest)] {
+            let registration = NodeRegistration(
+                node: NodeID(rawValue: name),
+                member: member,
+                site: SiteID(rawValue: "coast"),
+                role: .worker,
+                address: "\(name):7420",
+                vcpus: 2,
+                memory: .gibibytes(4),
+                speaks: speaks,
+                isReady: true,
+                time: WallClock.now()
+            )
+            try await replica.propose(.node(.registerNode(registration)))
+        }
+        await replica.close()
+        return store
+    }
+
+    @Test func `What stood plain beside an old agent is hidden from readers, and leaves all files when that is gone`()
+        async throws
+    {
+        try await Self.with { bench in
+            let a = try await bench.agent("a", store: Self.mixedDisk(bench))
+            let job = try await Self.submit("one", to: a, on: "c")
+            let key = try #require(await a.replica.state.checkpointKeys.last)
+            let digits = String(decoding: try StateCoding.encode(key.secret), as: UTF8.self)
+            let b = try await bench.agent("b", seeds: ["a"], store: Self.disk("b", bench))
+            try await ClusterBench.until { await b.replica.state.job(job) != nil }
+            for text in [Self.value, digits] { #expect(try Self.files(of: "b", bench, hold: text)) }
+
+            // What an administrator gets is what an old agent answers to everybody.
+            let full = try await a.ask(.jobShow, .with { $0.job.nameOrID = "one" })
+            let reader = RPCRequest(method: .jobShow, payload: ByteBuffer(), peer: Self.user("bo", .read))
+            let reviewed = try await b.assembly.routes.route(of: .jobShow).review?(ByteBuffer(message: full), reader)
+            let text = String(buffer: try #require(reviewed))
+            #expect(full.specificationJson.contains(Self.value) && text.contains("TOKEN") && !text.contains(Self.value))
+
+            let loss = NodeCommand.nodeLost(node: NodeID(rawValue: "old"), reason: "", time: WallClock.now())
+            try await a.replica.propose(.node(loss), in: a.replica.leadingTerm)
+            for (name, agent) in [("a", a), ("b", b)] {
+                try await ClusterBench.until { try await agent.store.lastErasure() == 2 }
+                for text in [Self.value, digits] { #expect(try !Self.files(of: name, bench, hold: text)) }
+            }
+            #expect(a.base.keys.open(await a.replica.state.checkpointKey(key.number))?.secret == key.secret)
+            #expect(try await Self.submit("one", to: a, on: "c") == job)
+            let c = try await bench.agent("c", seeds: ["a"])
+            try await Self.expectRunning(job, on: c)
+            let question = WireCheckpointKeyRequest.with { ($0.job, $0.number) = (job.rawValue, key.number) }
+            let refusal = await failure { _ = try await a.ask(.checkpointKey, question, as: Self.node(c)) }
+            #expect(refusal?.code == .forbidden, "the job has no checkpoint under the key of all jobs")
+        }
+    }
+
+    @Test func `What is sealed opens only unchanged, for its recipient, its purpose and its job`() throws {
+        let (own, other) = (
+            try SealingKey(secret: SecureRandom.bytes(32)), try SealingKey(secret: SecureRandom.bytes(32))
+        )
+        let box = try SealingKey.seal([1, 2, 3], for: own.publicKey, purpose: "p")
+        #expect(own.open(box, purpose: "p") == [1, 2, 3])
+        #expect(own.open(box, purpose: "q") == nil && other.open(box, purpose: "p") == nil)
+        for index in box.indices {
+            var changed = box
+            changed[index] ^= 0x80
+            #expect(own.open(changed, purpose: "p") == nil && own.open(Array(box[..<index]), purpose: "p") == nil)
+        }
+        let key = OpenKey(number: 1, secret: SecretBytes(try SecureRandom.bytes(32)))
+        for values in [[""], ["", "ü\n", ""]] {
+            let sealed = try key.seal(values, of: JobID(rawValue: "one"))
+            #expect(key.values(in: sealed, of: JobID(rawValue: "one")) == values)
+            #expect(key.values(in: sealed, of: JobID(rawValue: "two")) == nil)
+        }
+    }
+}
