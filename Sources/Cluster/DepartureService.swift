@@ -6,6 +6,7 @@ package import Logging
 package import Peers
 import Raft
 package import Replication
+package import Secrets
 import ServiceLifecycle
 import Synchronization
 import Transport
@@ -20,6 +21,8 @@ package final class DepartureService: Service {
     private let replica: Replica
     private let directory: PeerDirectory
     private let peers: any PeerLink
+    /// Nil for an agent that seals nothing.
+    private let keys: OwnKeys?
     /// Closes the connections to a node that has left.
     private let forget: @Sendable (NodeID) async -> Void
     private let logger: Logger
@@ -47,13 +50,14 @@ package final class DepartureService: Service {
         replica: Replica,
         directory: PeerDirectory,
         peers: any PeerLink,
+        keys: OwnKeys? = nil,
         forget: @escaping @Sendable (NodeID) async -> Void = { _ in },
         patience: Duration = .seconds(15),
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
         (self.node, self.replica, self.directory, self.peers, self.forget) = (node, replica, directory, peers, forget)
-        (self.patience, self.logger, self.now) = (patience, logger, now)
+        (self.keys, self.patience, self.logger, self.now) = (keys, patience, logger, now)
     }
 
     /// Why the agent ends for good; nil when it does not.
@@ -138,14 +142,27 @@ package final class DepartureService: Service {
             if membership.voters.count < 2, !membership.isJoint {
                 let heir = others.map { RaftMemberID(rawValue: $0.member) }.first { membership.contains($0) }
                 guard let heir else { throw RPCFailure(.unavailable, "no other node has caught up yet; try again") }
-                _ = try? await replica.changeMembership(MembershipChange([.voter(heir)]))
+                if await bequeath(to: [heir]) {
+                    _ = try? await replica.changeMembership(MembershipChange([.voter(heir)]))
+                }
             }
-            await replica.handOver()
+            if await bequeath(to: replica.status.membership.voters) { await replica.handOver() }
             guard replica.clock() < deadline else {
                 throw RPCFailure(.unavailable, "no other node could take over the lead of the cluster; try again")
             }
             try await Task.sleep(for: .milliseconds(50))
         }
+    }
+
+    /// Whether another one of these members can open the secrets that would else go with this node; sees to it if not.
+    private func bequeath(to members: [RaftMemberID]) async -> Bool {
+        let state = await replica.state
+        guard let keys, state.sealingKey(of: replica.member.rawValue) != nil else { return true }
+        let heirs = members.filter { $0 != replica.member }.map(\.rawValue).filter { state.sealingKey(of: $0) != nil }
+        guard !heirs.isEmpty, let shares = try? keys.commands(beforeVoteOf: heirs, in: state) else { return false }
+        if shares.isEmpty { return true }
+        _ = try? await replica.propose(shares, in: replica.status.term)
+        return false
     }
 
     /// Waits until another node says that this member is out of the group: until then its vote is needed.

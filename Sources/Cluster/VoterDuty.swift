@@ -71,8 +71,8 @@ struct VoterDuty: LeaderDuty {
         }
         guard let step = advice.step else { return [] }
         if case .promote(let chosen) = step {
-            let shares = try keys.steps(beforeVoteOf: chosen, in: state)
-            guard shares.isEmpty else { return shares }
+            let shares = try keys.commands(beforeVoteOf: chosen, in: state)
+            guard shares.isEmpty else { return shares.map { .propose($0) } }
         }
         let change: MembershipChange =
             switch step {

@@ -1,4 +1,4 @@
-package import Capabilities
+import Capabilities
 package import ClusterModel
 package import ClusterState
 import Logging
@@ -106,7 +106,7 @@ extension OwnKeys {
     /// What must stand in the log before these members get a vote; nothing once it does.
     ///
     /// So whoever has the entry that makes it a voter can open the secrets, even when the leader is lost right then.
-    package func steps(beforeVoteOf members: [UInt64], in state: ClusterState) throws -> [LeaderStep] {
+    package func commands(beforeVoteOf members: [UInt64], in state: ClusterState) throws -> [Command] {
         guard state.sealsSecrets else { return [] }
         let recipients = Set(members.compactMap(state.sealingKey(of:)))
         // A plain key is sealed by the duty, for all voters at once.
@@ -114,7 +114,7 @@ extension OwnKeys {
             guard case .shareKey(let number, _) = command, state.checkpointKey(number)?.shares != nil else {
                 return nil
             }
-            return .propose(.sealing(command))
+            return .sealing(command)
         }
     }
 

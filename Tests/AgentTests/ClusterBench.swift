@@ -122,9 +122,7 @@ final class ClusterBench: Sendable {
                 // The plan would wait a minute before it gives it a vote.
                 let (state, member) = (await leader.replica.state, agent.replica.member.rawValue)
                 guard state.sealingKey(of: member) != nil else { return false }
-                for case .propose(let command, _, _) in try leader.base.keys.steps(beforeVoteOf: [member], in: state) {
-                    try await leader.replica.propose(command)
-                }
+                try await leader.replica.propose(leader.base.keys.commands(beforeVoteOf: [member], in: state))
                 _ = try? await leader.replica.changeMembership(MembershipChange([.voter(agent.replica.member)]))
                 return false
             }

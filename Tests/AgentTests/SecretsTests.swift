@@ -17,6 +17,7 @@ import Testing
 import Transport
 
 @testable import Agent
+@testable import Cluster
 @testable import Control
 @testable import Jobs
 @testable import Peers
@@ -177,6 +178,18 @@ struct SecretsTests {
             }
             await a.kill()
             try await Self.expectRunning(job, on: try await bench.agent("d", seeds: ["b", "c"]))
+        }
+    }
+
+    @Test func `The only voter leaves the secrets to its heir`() async throws {
+        try await Self.with { bench in
+            let a = try await bench.agent("a")
+            let job = try await Self.submit("one", to: a, on: "d")
+            let b = try await bench.agent("b", seeds: ["a"])
+            try await ClusterBench.until { await a.replica.state.node(b.node)?.state == .active }
+            _ = try await a.assembly.departure.leave(by: UserID(rawValue: "ada"), abandonsCheckpoints: false)
+            await a.kill()
+            #expect(await Self.opens(job, b))
         }
     }
 

@@ -137,6 +137,7 @@ struct Parts: Sendable {
             replica: base.replica,
             directory: base.directory,
             peers: boundaries.link,
+            keys: base.keys,
             forget: { node in
                 await boundaries.link.forget(node)
                 base.refusals.forget(node)
