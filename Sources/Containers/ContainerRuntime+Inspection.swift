@@ -81,7 +81,9 @@ extension ContainerRuntime {
     private static func inspect(_ cgroup: Cgroup, as account: Account) throws {
         let own = FileSystem.linkTarget("/proc/self/ns/mnt")
         // CRIU and its script are in the cgroup too, and what has ended has no namespace.
-        for pid in try cgroup.processes() where FileSystem.linkTarget("/proc/\(pid)/ns/mnt") ?? own != own {
+        let restored = try cgroup.processes().filter { FileSystem.linkTarget("/proc/\($0)/ns/mnt") ?? own != own }
+        guard !restored.isEmpty else { throw SystemError("find the restored processes in", cgroup.path, code: ESRCH) }
+        for pid in restored {
             let inspection = try AccountInspection(of: pid, as: account)
             try inspection.requireDirectory()
             try inspection.requireFiles()
