@@ -51,7 +51,7 @@ let package = Package(
         .target(name: "AccessRules", dependencies: ["ClusterModel", "StateCore"]),
         .target(name: "NodeRules", dependencies: ["ClusterModel", "StateCore"]),
         .target(name: "SiteRules", dependencies: ["ClusterModel", "StateCore"]),
-        .target(name: "JobRules", dependencies: ["ClusterModel", "StateCore", "NodeRules"]),
+        .target(name: "JobRules", dependencies: ["ClusterModel", "StateCore", "AccessRules", "NodeRules"]),
         .target(
             name: "ClusterState",
             dependencies: [
@@ -80,7 +80,7 @@ let package = Package(
         .target(name: "Storage", dependencies: ["ClusterModel", grdb]),
         .target(
             name: "Containers",
-            dependencies: ["LinuxSystem", "Checkpointing", "ClusterModel", "ResourceSamples", yams]
+            dependencies: ["LinuxSystem", "AccessRules", "Checkpointing", "ClusterModel", "ResourceSamples", yams]
         ),
         .target(
             name: "ImageStore",
@@ -119,10 +119,18 @@ let package = Package(
             ]
         ),
         .target(
+            name: "Secrets",
+            dependencies: [
+                "ClusterModel", "ClusterState", "Raft", "LinuxSystem", "TLS", "ControlMessages", "Transport", "Storage",
+                "Methods", "Replication", "Capabilities", "Peers", lifecycle, logging, protobuf,
+            ]
+        ),
+        .target(
             name: "Copies",
             dependencies: [
                 "ClusterModel", "Checkpointing", "ClusterState", "Placement", "LinuxSystem", "ControlMessages",
-                "Transport", "ImageStore", "Methods", "Telemetry", "Replication", "Capabilities", "Peers", lifecycle,
+                "Transport", "ImageStore", "Methods", "Telemetry", "Replication", "Capabilities", "Peers", "Secrets",
+                lifecycle,
                 logging, metrics, protobuf,
             ]
         ),
@@ -140,14 +148,15 @@ let package = Package(
             dependencies: [
                 "ClusterModel", "ClusterState", "Placement", "Raft", "AgentConfiguration", "LinuxSystem", "TLS",
                 "ControlMessages", "Transport", "Containers", "Methods", "Replication", "Capabilities", "Peers",
-                "Gossip", "Jobs", lifecycle, logging,
+                "Gossip", "Secrets", "Jobs", lifecycle, logging,
             ]
         ),
         .target(
             name: "Certificates",
             dependencies: [
                 "ClusterModel", "ClusterState", "TLS", "ControlMessages", "Transport", "Methods", "Telemetry",
-                "Replication", "Capabilities", "Peers", "Cluster", lifecycle, logging, metrics, protobuf,
+                "Raft", "AgentConfiguration", "Replication", "Capabilities", "Peers", "Cluster", lifecycle, logging,
+                metrics, nio, protobuf,
             ]
         ),
         .target(
@@ -155,7 +164,7 @@ let package = Package(
             dependencies: [
                 "ClusterModel", "Checkpointing", "ClusterState", "Placement", "SWIM", "Raft", "ResourceSamples",
                 "LinuxSystem", "TLS", "ControlMessages", "Transport", "Storage", "ImageStore", "GPU", "Methods",
-                "Telemetry", "Replication", "Capabilities", "Peers", "Gossip", "Copies", "Jobs", "Cluster",
+                "Telemetry", "Replication", "Capabilities", "Peers", "Gossip", "Secrets", "Copies", "Jobs", "Cluster",
                 "Certificates", lifecycle, logging, metrics, nio, protobuf, yams,
             ]
         ),
@@ -166,7 +175,8 @@ let package = Package(
             dependencies: [
                 "ClusterModel", "QoS", "ClusterState", "Placement", "Raft", "ResourceSamples", "AgentConfiguration",
                 "LinuxSystem", "TLS", "Transport", "Storage", "Containers", "ImageStore", "GPU", "Telemetry",
-                "Replication", "Capabilities", "Peers", "Gossip", "Copies", "Jobs", "Cluster", "Certificates",
+                "Replication", "Capabilities", "Peers", "Gossip", "Secrets", "Copies", "Jobs", "Cluster",
+                "Certificates",
                 "Control", lifecycle, logging, metrics, nio, unixSignals,
             ]
         ),
@@ -259,7 +269,7 @@ let package = Package(
         .testTarget(name: "StorageTests", dependencies: ["Storage", "ClusterModel", grdb, sqlite]),
         .testTarget(
             name: "ContainersTests",
-            dependencies: ["Containers", "LinuxSystem", "Checkpointing", "ClusterModel", "godwit-shim"],
+            dependencies: ["Containers", "AccessRules", "LinuxSystem", "Checkpointing", "ClusterModel", "godwit-shim"],
             exclude: ["Recorded"]
         ),
         .testTarget(name: "ImageStoreTests", dependencies: ["ImageStore", "Checkpointing", "ClusterModel"]),
@@ -273,8 +283,10 @@ let package = Package(
             dependencies: [
                 "ClusterModel", "QoS", "Checkpointing", "ClusterState", "Placement", "SWIM", "Raft", "ResourceSamples",
                 "AgentConfiguration", "LinuxSystem", "TLS", "ControlMessages", "Transport", "Storage", "Containers",
-                "ImageStore", "GPU", "Methods", "Telemetry", "Replication", "Capabilities", "Peers", "Gossip", "Copies",
-                "Jobs", "Cluster", "Certificates", "Control", "Agent", "ControlAPI", lifecycle, logging, metrics, nio,
+                "ImageStore", "GPU", "Methods", "Telemetry", "Replication", "Capabilities", "Peers", "Gossip",
+                "Secrets", "Copies",
+                "Jobs", "Cluster", "Certificates", "Control", "Agent", "ControlAPI", "COpenSSL", lifecycle, logging,
+                metrics, nio,
                 protobuf,
             ]
         ),

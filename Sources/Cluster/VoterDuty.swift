@@ -5,6 +5,7 @@ import Logging
 import Placement
 import Raft
 import Replication
+import Secrets
 import TLS
 
 /// Chooses who votes, by `VoterPlan`, and how long voters wait for a leader, by `TimingPlan`.
@@ -18,11 +19,17 @@ struct VoterDuty: LeaderDuty {
     /// A member that has not answered Raft for so long does not answer: four heartbeats of a learner.
     private let answerLimit: Duration = .seconds(2)
 
-    init(cluster: ClusterID, plan: VoterPlan, raft: RaftConfiguration = RaftConfiguration()) {
-        (self.cluster, self.plan, timing) = (cluster, plan, TimingPlan(builtIn: raft.electionTimeout))
+    /// Nothing is accepted during a handover, so one that fails is not tried again at once.
+    private let handOverPause: Duration = .seconds(10)
+    private var lastHandOver: ContinuousClock.Instant?
+    private let keys: OwnKeys
+
+    init(cluster: ClusterID, plan: VoterPlan, keys: OwnKeys, raft: RaftConfiguration = RaftConfiguration()) {
+        timing = TimingPlan(builtIn: raft.electionTimeout)
+        (self.cluster, self.plan, self.keys) = (cluster, plan, keys)
     }
 
-    mutating func steps(_ view: LeaderView) -> [LeaderStep] {
+    mutating func steps(_ view: LeaderView) throws -> [LeaderStep] {
         let (status, state, moment) = (view.group, view.state, view.steady)
         guard !status.membership.isJoint, status.applied >= status.committed else { return [] }
         let gone = Set(state.nodes.filter { $0.state == .left }.map(\.member))
@@ -48,17 +55,33 @@ struct VoterDuty: LeaderDuty {
                     isCaughtUp: member == status.member || peer.map { $0.match + 1000 >= status.lastIndex } ?? false,
                     isAnswering: peer.map { $0.contact.duration(to: moment) < answerLimit } ?? false,
                     mayVote: record?.label(NodeOffer.noVote.key) != NodeOffer.noVote.value
+                        && record.map { state.access.mayVote($0.node) } ?? state.access.voters.isEmpty
                 )
             )
         }
+        // Nothing can be sealed for a node before it has told its key.
+        let told = state.membersWithSealingKey
+        for index in members.indices where state.sealsSecrets && !told.contains(members[index].member) {
+            members[index].isCaughtUp = false
+        }
         seen = seen.filter { number, _ in status.membership.contains(number) }
-        let advice = plan.next(members, leader: status.member.rawValue)
+        var advice = plan.next(members, leader: status.member.rawValue)
+        // A leader keeps its vote, so one that may not vote makes way for another, which then takes the vote away.
+        if !state.access.mayVote(view.node), let heir = plan.heir(among: members, leader: status.member.rawValue) {
+            if heir.isVoter { return handOver(to: heir, at: moment) }
+            advice.step = .promote([heir.member])
+            advice.reason = "Node \(heir.node) becomes a voter: node \(view.node), which leads, may not vote."
+        }
         let far = TimingPlan.distant(members, from: status.member.rawValue, after: advice.step)
         let roundTrips = far.map { peers[RaftMemberID(rawValue: $0)]?.roundTrip }
         if let command = timing.command(state, roundTrips: roundTrips, at: moment, now: view.now) {
             return [.propose(command, notice: "voters.timing.changed")]
         }
         guard let step = advice.step else { return [] }
+        if case .promote(let chosen) = step {
+            let shares = try keys.commands(beforeVoteOf: chosen, in: state)
+            guard shares.isEmpty else { return shares.map { .propose($0) } }
+        }
         let change: MembershipChange =
             switch step {
             // Several at once go through a joint membership, which the leader leaves by itself.
@@ -67,6 +90,12 @@ struct VoterDuty: LeaderDuty {
             case .remove(let member): MembershipChange([.remove(RaftMemberID(rawValue: member))])
             }
         return [.changeMembers(change, reason: advice.reason)]
+    }
+
+    private mutating func handOver(to heir: VoterMember, at moment: ContinuousClock.Instant) -> [LeaderStep] {
+        if let lastHandOver, lastHandOver.duration(to: moment) < handOverPause { return [] }
+        lastHandOver = moment
+        return [.handOver(to: RaftMemberID(rawValue: heir.member))]
     }
 
     private func identity(of record: NodeRecord) -> PeerIdentity {

@@ -26,6 +26,7 @@ package struct ClusterState: Sendable, Equatable {
     /// What administrators allow.
     package internal(set) var access = AccessPolicy()
     var keys = CheckpointKeys()
+    var sealing = SealingRecords()
     var auditLog = AuditLog()
     /// The last time that the cluster began again from one log; nil when it never did.
     package internal(set) var recovery: Recovery?
@@ -56,6 +57,7 @@ package struct ClusterState: Sendable, Equatable {
         case .copy(let command): try jobTable.apply(command, in: surroundings)
         case .migration(let command): try jobTable.apply(command, in: surroundings)
         case .site(let command): try accept(command)
+        case .sealing(let command): try accept(command)
         case .node(let command): try accept(command)
         case .access(let command): try access.apply(command, audit: &auditLog)
         case .trust(let command):
@@ -90,7 +92,7 @@ extension ClusterState: Codable {
         // From version 4.
         case checkpointKeys
         // From version 8.
-        case access, spentStamps, sites
+        case access, spentStamps, sealing, sites
         // Only after a recovery; a program that does not know it is not heard by the others then.
         case recovery
     }
@@ -123,6 +125,7 @@ extension ClusterState: Codable {
         access = try container.decodeIfPresent(AccessPolicy.self, forKey: .access) ?? AccessPolicy()
         auditLog = try container.decodeIfPresent(AuditLog.self, forKey: .audit) ?? AuditLog()
         keys = CheckpointKeys(try container.decodeIfPresent([CheckpointKey].self, forKey: .checkpointKeys) ?? [])
+        sealing = try container.decodeIfPresent(SealingRecords.self, forKey: .sealing) ?? SealingRecords()
         recovery = try container.decodeIfPresent(Recovery.self, forKey: .recovery)
     }
 
@@ -141,6 +144,7 @@ extension ClusterState: Codable {
         if access != AccessPolicy() { try container.encode(access, forKey: .access) }
         try container.encode(auditLog, forKey: .audit)
         if !keys.all.isEmpty { try container.encode(keys.all, forKey: .checkpointKeys) }
+        if sealing != SealingRecords() { try container.encode(sealing, forKey: .sealing) }
         try container.encodeIfPresent(recovery, forKey: .recovery)
     }
 }

@@ -15,6 +15,7 @@ package enum Command: Sendable, Equatable {
     case site(SiteCommand)
     case trust(TrustCommand)
     case access(AccessCommand)
+    case sealing(SealingCommand)
 
     /// What the capability's own rules are given.
     package var content: any CapabilityCommand {
@@ -28,6 +29,7 @@ package enum Command: Sendable, Equatable {
         case .site(let command): command
         case .trust(let command): command
         case .access(let command): command
+        case .sealing(let command): command
         }
     }
 
@@ -36,7 +38,7 @@ package enum Command: Sendable, Equatable {
         uniqueKeysWithValues: [
             reading(Self.attributed), reading(Self.site),
             reading(Self.job), reading(Self.checkpoint), reading(Self.copy), reading(Self.migration),
-            reading(Self.node), reading(Self.trust), reading(Self.access),
+            reading(Self.node), reading(Self.trust), reading(Self.access), reading(Self.sealing),
         ].joined()
     )
 

@@ -6,6 +6,7 @@ import ControlMessages
 import Jobs
 import Methods
 import Peers
+import Raft
 import Replication
 import Transport
 
@@ -42,6 +43,8 @@ extension ControlService {
         reply.allocatedVcpus = allocated(held, standings)
         if !group.isAlone { reply.health = await health(state, group, survey) }
         reply.problems = await problems(state, survey)
+        reply.voters = group.membership.voters.compactMap { name(of: $0, state) }.sorted()
+        reply.warnings = Self.warnings(state, voters: reply.voters)
         reply.uptimeSeconds = node.startedAt.duration(to: .now).inSeconds
         return reply
     }
@@ -166,7 +169,7 @@ extension ControlService {
         var reply = WireJobShowReply()
         reply.ageSeconds = age
         reply.job = await summary(record)
-        reply.specificationJson = record.specification.document.jsonText
+        reply.specificationJson = await specification(of: record, for: call.request.peer).document.jsonText
         reply.checkpoints = record.catalog.filter { $0.state != .retiring }.map(\.wire)
         reply.recentDecisions = try await replica.decisions(of: record.id, after: 0, limit: 20).map {
             $0.wire(jobName: record.specification.name)

@@ -1,3 +1,4 @@
+package import AccessRules
 package import ClusterModel
 
 /// Everything the cluster knows about one job: what was asked for, where it stands, and what it has behind it.
@@ -6,7 +7,10 @@ package import ClusterModel
 /// alone (`task`), so an agent that was killed at any moment reads it again and goes on.
 package struct JobRecord: Sendable, Codable, Equatable {
     package let id: JobID
-    package let specification: JobSpecification
+    /// The values of its environment are empty once there is a ``sealedEnvironment``.
+    package internal(set) var specification: JobSpecification
+    /// Nil for a job without variables, and before version 8.
+    package internal(set) var sealedEnvironment: SealedEnvironment?
     package let submitter: UserID
     package let submitted: Timestamp
     /// The submitter's own mark of the request: a second submission with the same mark finds this job instead of making
@@ -14,6 +18,8 @@ package struct JobRecord: Sendable, Codable, Equatable {
     package let idempotencyKey: String?
     /// What admission control said when the job came; nil when nobody asked.
     package let admission: AdmissionSummary?
+    /// With whose rights it uses paths of a node; nil when it uses none, or is free to use any.
+    package let account: Account?
 
     package internal(set) var state: JobState = .queued
     package internal(set) var stateSince: Timestamp
@@ -98,10 +104,12 @@ package struct JobRecord: Sendable, Codable, Equatable {
     init(_ submission: Submission) {
         id = submission.id
         specification = submission.specification
+        sealedEnvironment = submission.sealedEnvironment
         submitter = submission.submitter
         submitted = submission.time
         idempotencyKey = submission.idempotencyKey
         admission = submission.admission
+        account = submission.account
         stateSince = submission.time
     }
 }

@@ -11,6 +11,7 @@ import NIO
 import Placement
 import QoS
 import Raft
+import Secrets
 import ServiceLifecycle
 import Storage
 import SwiftProtobuf
@@ -37,7 +38,8 @@ final class ClusterBench: Sendable {
     let network = PeersInMemoryNetwork()
     let clock = PatientClock()
     let fencing: FencingConfiguration
-    private let folder = "/tmp/godwit-cluster-test-\(UInt32.random(in: 0 ... .max))"
+    /// Has a folder for each node, with its lease and its sealing key.
+    let folder = "/tmp/godwit-cluster-test-\(UInt32.random(in: 0 ... .max))"
     private let agents = Mutex<[ClusterAgent]>([])
 
     /// When members are given a vote.
@@ -76,6 +78,19 @@ final class ClusterBench: Sendable {
         await bench.end()
     }
 
+    /// A store for an agent that was in use before there were gates, so that they are open.
+    static func upgradedStore(_ name: String) async throws -> any StateStoring {
+        let store = InMemoryStateStore()
+        let earlier = try await Replica(
+            store: store,
+            metrics: AgentMetrics(registry: MetricsRegistry()),
+            logger: Logger(label: "earlier") { _ in CapturedLog() }
+        )
+        try await earlier.propose(.trust(.auditEntry(by: "ada", what: "It was in use.", time: .epoch)))
+        await earlier.close()
+        return store
+    }
+
     /// Starts an agent on a store of its own, or on the one that an agent of this name left.
     ///
     /// `host` has the containers that an agent before it left there.
@@ -98,13 +113,16 @@ final class ClusterBench: Sendable {
     }
 
     /// Waits until all are active members with a vote, as far as there are votes for them, and know each other.
-    private func settle(_ agents: [ClusterAgent]) async throws {
+    func settle(_ agents: [ClusterAgent]) async throws {
         guard let leader = agents.first else { return }
         for agent in agents.dropFirst() {
             try await Self.until {
                 let status = await leader.replica.status
                 if status.membership.isVoter(agent.replica.member) { return true }
                 // The plan would wait a minute before it gives it a vote.
+                let (state, member) = (await leader.replica.state, agent.replica.member.rawValue)
+                guard state.sealingKey(of: member) != nil else { return false }
+                try await leader.replica.propose(leader.base.keys.commands(beforeVoteOf: [member], in: state))
                 _ = try? await leader.replica.changeMembership(MembershipChange([.voter(agent.replica.member)]))
                 return false
             }
@@ -195,6 +213,7 @@ final class ClusterAgent: Sendable {
         base = try await AgentBase(
             Self.settings(node, bench, seeds, disk),
             store: store,
+            keys: try OwnKeys(folder: FileSystem.parent(of: leaseFile)),
             registry: MetricsRegistry(),
             logger: Logger(label: node.rawValue) { [log] _ in log },
             recentLines: RecentLines(),

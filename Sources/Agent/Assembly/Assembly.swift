@@ -7,6 +7,7 @@ import Copies
 import Gossip
 import Jobs
 import Peers
+import Secrets
 import ServiceLifecycle
 
 /// An agent, put together from its capabilities: `godwitd run` and the clusters of the tests both get theirs here.
@@ -41,16 +42,20 @@ struct Assembly: Sendable {
         cluster = parts.cluster(reign, fence, gossip, keeper)
         departure = parts.departure()
         trust = parts.trust()
+        // Before any port opens.
+        await trust?.look()
 
         let listed: [Capability?] = [
             .jobs(controller: controller),
             .migrations(desk: desk),
+            .secrets(parts.secrets, store: base.store, logger: base.logger),
             .copies(keeper: keeper, sender: parts.sender()),
             .siteSettings(cluster),
-            .cluster(cluster, departure: departure, voters: settings.voters, refusals: base.refusals),
+            .cluster(cluster, departure: departure, voters: settings.voters, keys: base.keys, refusals: base.refusals),
             .gossip(gossip),
             parts.upkeep(),
             trust.map(parts.certificates),
+            .access(of: base.node, replica: base.replica, now: base.now),
             .nodeLogs(base.recentLines, of: base.node, replica: base.replica),
         ]
         let others = listed.compactMap(\.self)
@@ -64,7 +69,10 @@ struct Assembly: Sendable {
             hub: base.hub,
             logger: base.logger
         )
-        gate = StartingGate { base.refusals.problems }
+        gate = StartingGate(
+            problems: { [cluster] in [cluster.obstacle].compactMap(\.self) + base.refusals.problems },
+            refuses: { [trust] in trust?.refuses($0) ?? false }
+        )
         routes = RouteTable(
             capabilities.flatMap(\.routes),
             directory: base.directory,

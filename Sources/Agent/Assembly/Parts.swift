@@ -9,6 +9,7 @@ import Gossip
 import Jobs
 import Peers
 import Replication
+import Secrets
 import TLS
 import Telemetry
 
@@ -18,6 +19,7 @@ struct Parts: Sendable {
     private let boundaries: Boundaries
     private let copyMetrics: CopyMetrics
     private var settings: AssemblySettings { base.settings }
+    var secrets: SecretKeeper { base.secrets(over: boundaries.link) }
 
     init(_ base: AgentBase, _ boundaries: Boundaries) {
         (self.base, self.boundaries) = (base, boundaries)
@@ -65,6 +67,7 @@ struct Parts: Sendable {
             metrics: base.metrics,
             settings: settings.controller,
             copies: keeper,
+            unsealed: { try await secrets.specification(of: $0) },
             link: PeerMigrationLink(peers: boundaries.link),
             desk: desk,
             fence: fence,
@@ -134,6 +137,7 @@ struct Parts: Sendable {
             replica: base.replica,
             directory: base.directory,
             peers: boundaries.link,
+            keys: base.keys,
             forget: { node in
                 await boundaries.link.forget(node)
                 base.refusals.forget(node)
@@ -161,6 +165,7 @@ struct Parts: Sendable {
             tls: tls.context,
             server: tls.server,
             peers: tls.peers,
+            sources: TrustSources(seeds: settings.seeds, directory: base.directory, link: boundaries.link),
             logger: base.logger,
             now: base.now
         )
@@ -214,6 +219,7 @@ struct Parts: Sendable {
             trust: boundaries.tls.map { tls in TrustView(tls: tls.context) { tls.server.certificates } },
             departure: departure,
             checkpoints: CheckpointAccess(images: boundaries.images, link: boundaries.link, keeper: keeper),
+            secrets: secrets,
             others: OtherNodes(settings.facts, link: boundaries.link),
             logger: base.logger,
             now: base.now

@@ -63,7 +63,10 @@ struct JobShow: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "show",
         abstract: "Show one job: progress, resources, checkpoints, latest decisions.",
-        discussion: "JSON: JobShowReply; its field specificationJson holds the job as the agent understood it."
+        discussion: """
+            JSON: JobShowReply; its field specificationJson holds the job as the agent understood it. The values of env \
+            are "(hidden)" for all but administrators and the job's owner with the right submit.
+            """
     )
 
     @OptionGroup var job: JobArgument
@@ -303,7 +306,7 @@ struct JobLogs: GodwitCommand {
         abstract: "Print what a job wrote.",
         discussion: """
             The job's standard output goes to standard output, its standard error to standard error. JSON: one LogLine on each line; \
-            text is base64.
+            text is base64. A terminal is shown control characters as escapes, unless you say --raw; a pipe gets every byte.
             """
     )
 
@@ -401,7 +404,7 @@ struct JobLogs: GodwitCommand {
         var isError = false
         func flush() throws {
             if isError {
-                _ = surroundings.diagnostics.writeBytes(pending)
+                try? surroundings.diagnostics.send(pending)
             } else {
                 try surroundings.output.send(pending)
             }
