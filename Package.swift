@@ -61,6 +61,7 @@ let package = Package(
         .target(name: "Placement", dependencies: ["ClusterModel", "QoS", "ClusterState"]),
         .target(name: "SWIM", dependencies: ["ClusterModel", "WireFormat"]),
         .target(name: "Raft", dependencies: ["ClusterModel", "WireFormat"]),
+        .target(name: "Overlay", dependencies: ["ClusterModel"]),
         .target(name: "ResourceSamples", dependencies: ["ClusterModel"]),
         .target(name: "AgentConfiguration", dependencies: ["ClusterModel"]),
 
@@ -126,6 +127,14 @@ let package = Package(
             ]
         ),
         .target(
+            name: "Sites",
+            dependencies: [
+                "ClusterModel", "ClusterState", "Raft", "Overlay", "AgentConfiguration", "LinuxSystem", "TLS",
+                "ControlMessages", "Transport", "Methods", "Replication", "Capabilities", "Peers", logging, nio,
+                protobuf,
+            ]
+        ),
+        .target(
             name: "Copies",
             dependencies: [
                 "ClusterModel", "Checkpointing", "ClusterState", "Placement", "LinuxSystem", "ControlMessages",
@@ -176,7 +185,7 @@ let package = Package(
                 "ClusterModel", "QoS", "ClusterState", "Placement", "Raft", "ResourceSamples", "AgentConfiguration",
                 "LinuxSystem", "TLS", "Transport", "Storage", "Containers", "ImageStore", "GPU", "Telemetry",
                 "Replication", "Capabilities", "Peers", "Gossip", "Secrets", "Copies", "Jobs", "Cluster",
-                "Certificates",
+                "Certificates", "Sites",
                 "Control", lifecycle, logging, metrics, nio, unixSignals,
             ]
         ),
@@ -277,6 +286,13 @@ let package = Package(
             name: "GPUTests",
             dependencies: ["GPU", "LinuxSystem", "ResourceSamples", "ClusterModel"],
             exclude: ["Stub"]
+        ),
+        .testTarget(
+            name: "SitesTests",
+            dependencies: [
+                "Sites", "Overlay", "ClusterModel", "ClusterState", "Raft", "AgentConfiguration", "TLS",
+                "ControlMessages", "Transport", "Methods", "Peers", logging, nio, protobuf,
+            ]
         ),
         .testTarget(
             name: "AgentTests",

@@ -14,6 +14,7 @@ import QoS
 import Replication
 import ResourceSamples
 import Secrets
+import Sites
 import Transport
 
 // What the configuration means to each part of the agent.
@@ -121,6 +122,36 @@ extension AgentProgram {
             return try PeerAddress("127.0.0.1").with(port: port)
         }
         return address.with(port: port)
+    }
+
+    /// Where other sites may try to dial this agent; which of them leads here only they can find out.
+    static func linkAddresses(
+        _ configuration: AgentConfiguration,
+        advertised: PeerAddress,
+        ports: [Int]
+    ) -> [PeerAddress] {
+        let bound = try? PeerAddress(configuration.listen.address)
+        let hosts = bound.map { [$0] } ?? Machine.addresses().prefix(4).compactMap { try? PeerAddress($0) }
+        var seen: Set<PeerAddress> = []
+        return ([advertised] + ([advertised] + hosts).flatMap { ports.map($0.with(port:)) }).filter {
+            seen.insert($0).inserted
+        }
+    }
+
+    static func relaySettings(_ configuration: AgentConfiguration) throws -> RelaySettings {
+        let cluster = configuration.cluster
+        let secret = try cluster.proxyCredentials.map { path in
+            guard let status = FileSystem.status(path, followingLinks: true), status.mode & 0o077 == 0,
+                let line = try? FileSystem.readLine(path), line.contains(":")
+            else {
+                throw Failure(
+                    "cluster.proxyCredentials cannot be used: write USER:PASSWORD into \(path), and run `chmod 600 \(path)`",
+                    exitCode: 78
+                )
+            }
+            return line
+        }
+        return RelaySettings(seeds: cluster.join, proxy: cluster.proxy, proxyCredentials: secret)
     }
 
     static func policyConfiguration(_ configuration: AgentConfiguration) -> QoS::QoSConfiguration {

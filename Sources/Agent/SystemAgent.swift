@@ -12,6 +12,7 @@ import NIO
 import Peers
 import Replication
 import ServiceLifecycle
+import Sites
 import TLS
 import Telemetry
 import Transport
@@ -22,6 +23,7 @@ struct SystemAgent: Sendable {
     private let configuration: AgentConfiguration
     private let base: AgentBase
     private let group: any EventLoopGroup
+    private let relay: Relay
     private let peers: PeerConnections
     private let assembly: Assembly
     private let server: RPCServer
@@ -35,6 +37,13 @@ struct SystemAgent: Sendable {
     ) async throws {
         (self.configuration, self.base, self.group) = (configuration, base, group)
         let tls = try ReloadableTLSContext(path: configuration.identity.bundle)
+        relay = Relay(
+            try AgentProgram.relaySettings(configuration),
+            tls: (tls.server, tls.client),
+            eventLoop: group.next(),
+            logger: base.logger,
+            now: base.now
+        )
         peers = PeerConnections(
             node: base.node,
             member: base.replica.member,
@@ -42,6 +51,7 @@ struct SystemAgent: Sendable {
             directory: base.directory,
             software: "godwitd \(productVersion)",
             group: group,
+            ways: relay,
             generator: SeededGenerator(seed: .random(in: .min ... .max)),
             tls: { tls.client },
             observe: { event in
@@ -62,19 +72,13 @@ struct SystemAgent: Sendable {
             group: group,
             hasCheckpointDisk: { images.disk.absence() == nil },
             migrationFacts: { host.migrationFacts(of: $0) },
-            tls: (tls, lateServer, peers)
+            tls: (tls, lateServer, peers),
+            relay: relay
         )
         assembly = try await Assembly(base, boundaries)
-        server = RPCServer(
-            configuration: AgentProgram.serverConfiguration(
-                configuration,
-                handler: assembly.handler,
-                logger: base.logger
-            ),
-            tls: tls.server,
-            group: group,
-            handler: assembly.handler
-        )
+        var serving = AgentProgram.serverConfiguration(configuration, handler: assembly.handler, logger: base.logger)
+        serving.prelude = { [relay] in relay.greetingReader() }
+        server = RPCServer(configuration: serving, tls: tls.server, group: group, handler: assembly.handler)
         lateServer.connect(server)
     }
 
@@ -86,6 +90,8 @@ struct SystemAgent: Sendable {
             port: address.port ?? configuration.listen.port
         )
         assembly.cluster.isReached(at: reachable)
+        let linking = try await startLinks(reachable, port: address.port ?? configuration.listen.port)
+        defer { linking.cancel() }
         let intake = Task(name: "cluster.intake") { await assembly.cluster.takeIn() }
         defer { intake.cancel() }
         let (node, cluster) = (base.node, base.settings.facts.cluster)
@@ -113,7 +119,24 @@ struct SystemAgent: Sendable {
         }
         await base.replica.close()
         await peers.shutdown()
+        linking.cancel()
+        await linking.value
+        await relay.close()
         return assembly.departure.reason
+    }
+
+    /// Opens the second port, and keeps links until the task is cancelled.
+    private func startLinks(_ reachable: PeerAddress, port: Int) async throws -> Task<Void, Never> {
+        var ports = [port]
+        if ![0, port].contains(configuration.listen.secondPort) {
+            try await server.start(host: configuration.listen.address, port: configuration.listen.secondPort)
+            ports.append(configuration.listen.secondPort)
+        }
+        let addresses = AgentProgram.linkAddresses(configuration, advertised: reachable, ports: ports)
+        await relay.start(server, at: addresses) { [peers] in peers.foundWay(to: $0) }
+        return Task(name: "sites.follow") {
+            await assembly.sites.follow(remembering: configuration.folders.state + "/gateways")
+        }
     }
 
     /// Finds the other agents, takes over the node's containers and lets users in; false when the node was removed

@@ -45,6 +45,8 @@ package struct ListenConfiguration: Sendable, Equatable {
     package var address = "::"
     /// TCP port; 0 takes a free one and prints it.
     package var port = 7420
+    /// A further TCP port; 0 is none.
+    package var secondPort = 0
 }
 
 /// The cluster that the agent is a member of; which one that is says the certificate.
@@ -64,6 +66,10 @@ package struct ClusterConfiguration: Sendable, Equatable {
     /// It takes `listen.address`, or when that means every address the first one of the machine that is not loopback.
     /// Without a port it is that of `listen.port`.
     package var advertise: PeerAddress?
+    /// The HTTP proxy through which other sites are dialled.
+    package var proxy: PeerAddress?
+    /// A file with `USER:PASSWORD` for it.
+    package var proxyCredentials: String?
     /// How long containers may run without a leader, and how much longer than that a silent node is waited for.
     package var partitionTimeout: Duration = .seconds(30)
     /// Whether the leader may make this agent a voter.

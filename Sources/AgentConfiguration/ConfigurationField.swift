@@ -293,6 +293,14 @@ extension ConfigurationField {
             "TCP port",
             "The port to listen on; 0 takes a free one and logs it."
         ),
+        .integer(
+            .listen,
+            "secondPort",
+            \.listen.secondPort,
+            0...65535,
+            "TCP port",
+            "A further port, such as 443 for sites that may dial no other; 0 is none."
+        ),
     ]
 
     private static let cluster: [ConfigurationField] = [
@@ -328,6 +336,22 @@ extension ConfigurationField {
                 reader.report(node.place, path, error.message)
             }
         },
+        .optional(
+            .cluster,
+            "proxy",
+            \.cluster.proxy,
+            unit: "HOST:PORT",
+            example: "proxy.example.org:3128",
+            "The HTTP proxy through which this agent dials other sites."
+        ) { (try? PeerAddress($0)).flatMap { $0.port == nil ? nil : $0 } },
+        .optional(
+            .cluster,
+            "proxyCredentials",
+            \.cluster.proxyCredentials,
+            unit: "an absolute path",
+            example: "/etc/godwit/proxy",
+            "File with USER:PASSWORD for that proxy; only root may read it."
+        ) { $0.hasPrefix("/") ? $0 : nil },
         .duration(
             .cluster,
             "partitionTimeout",

@@ -1,5 +1,5 @@
 /// Where an agent can be reached, as people write it: `HOST`, `HOST:PORT`, `[IPV6]:PORT` or a bare IPv6 address.
-package struct PeerAddress: Sendable, Hashable {
+package struct PeerAddress: Sendable, Hashable, CustomStringConvertible {
     /// The port of an agent unless told otherwise: the default of `listen.port`.
     package static let standardPort = 7420
 

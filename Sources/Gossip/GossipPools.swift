@@ -37,6 +37,8 @@ actor GossipPools {
         /// The incarnation and the life of a pool that is opened now.
         var begin: @Sendable () throws -> (incarnation: MemberIncarnation, life: GossipSeal.Life)
         var profile: GossipProfile
+        /// Nil where UDP is all there is.
+        var relayed: RelayedGossip?
     }
 
     /// Settings by name; `auto` takes those for wide-area networks where a pool spans sites.
@@ -152,10 +154,11 @@ actor GossipPools {
         _ plan: PoolPlan
     ) async throws {
         let (incarnation, life) = try base.begin()
+        let (relayed, lane) = (name == .common ? base.relayed : nil, port.lane(for: name))
         var settings = MembershipSettings(
             cluster: base.cluster,
             node: base.own.node,
-            endpoint: base.endpoint,
+            endpoint: relayed?.endpoint(of: base.own.node) ?? base.endpoint,
             incarnation: incarnation,
             keyring: keyring,
             life: life,
@@ -164,7 +167,7 @@ actor GossipPools {
         (settings.pool, settings.configuration) = (name, configuration)
         let shell = try MembershipShell(
             settings,
-            link: port.lane(for: name),
+            link: relayed?.link(beside: lane, eventLoop: eventLoop) ?? lane,
             streams: streams,
             eventLoop: eventLoop,
             registry: registry,
@@ -194,7 +197,10 @@ actor GossipPools {
         besides known: Set<NodeID>
     ) -> [MemberEndpoint] {
         let members = Set(plan.members[name, default: []]).subtracting(known).subtracting([base.own.node])
-        return nodes.filter { members.contains($0.plan.node) }.compactMap(\.endpoint)
+        let relayed = name == .common ? base.relayed : nil
+        return nodes.filter { members.contains($0.plan.node) }.compactMap { node in
+            node.endpoint.map { relayed?.endpoint(of: node.plan.node) ?? $0 }
+        }
     }
 
     /// Asks members that the list has and the pool does not, as after a partition that lasted until the dead were

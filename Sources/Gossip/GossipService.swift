@@ -24,6 +24,7 @@ package final class GossipService: Service, GossipStreams {
     private let facts: OwnNode
     private let replica: Replica
     private let peers: any PeerLink
+    private let relayed: RelayedGossip?
     private let group: any EventLoopGroup
     private let profile: GossipConfiguration.Profile
     private let registry: MetricsRegistry
@@ -34,6 +35,7 @@ package final class GossipService: Service, GossipStreams {
 
     private struct State {
         var address: PeerAddress?
+        var endpoint: MemberEndpoint?
         var pools: GossipPools?
         var hasLeft = false
         /// Numeric addresses of the nodes' names, so that a name is looked up once.
@@ -48,6 +50,7 @@ package final class GossipService: Service, GossipStreams {
         facts: OwnNode,
         replica: Replica,
         peers: any PeerLink,
+        ways: (any PeerWays)?,
         group: any EventLoopGroup,
         profile: GossipConfiguration.Profile,
         registry: MetricsRegistry,
@@ -57,6 +60,7 @@ package final class GossipService: Service, GossipStreams {
     ) {
         (self.facts, self.replica, self.peers, self.summary) = (facts, replica, peers, summary)
         self.profile = profile
+        relayed = ways.map { RelayedGossip(own: facts.node, site: facts.site, ways: $0) }
         (self.group, self.registry, self.logger, self.now) = (group, registry, logger, now)
     }
 
@@ -130,6 +134,8 @@ package final class GossipService: Service, GossipStreams {
     /// Takes part in the pools that the cluster's nodes, as they are now, ask for.
     private func follow(_ pools: GossipPools) async {
         let records = await replica.state.nodes
+        // Its place in the list decides what this node is known by.
+        guard relayed == nil || records.contains(where: { $0.node == facts.node }) else { return }
         // Twice a second, and mostly nothing is new; names that could not be resolved are tried again.
         let known = state.withLock { $0.followed }.flatMap { $0.records == records && $0.isComplete ? $0.nodes : nil }
         var nodes = known ?? []
@@ -139,6 +145,7 @@ package final class GossipService: Service, GossipStreams {
                 // Who is lost is expected in its pool, and not asked for it.
                 nodes.append(GossipNode(plan: plan, endpoint: record.state.isLive ? await endpoint(of: record) : nil))
             }
+            await relayed?.follow(entries(records))
             let expected = records.count { $0.state.isLive }
             let isComplete = nodes.count { $0.endpoint != nil } == expected
             state.withLock { $0.followed = (records, nodes, isComplete) }
@@ -146,6 +153,17 @@ package final class GossipService: Service, GossipStreams {
         do { try await pools.follow(nodes) } catch {
             logger.warning("gossip.failed", metadata: ["error": "\(error)"])
         }
+    }
+
+    private func entries(_ records: [NodeRecord]) async -> [RelayedGossip.Entry] {
+        var entries: [RelayedGossip.Entry] = []
+        for record in records.sorted(by: { ($0.joined, $0.node) < ($1.joined, $1.node) }) where record.state != .left {
+            // This node's record may still have its address of before a restart.
+            let own = record.node == facts.node ? state.withLock { $0.endpoint } : nil
+            let endpoint = own == nil ? await endpoint(of: record) : own
+            entries.append(RelayedGossip.Entry(node: record.node, site: record.site, endpoint: endpoint))
+        }
+        return entries
     }
 
     /// Seals with these keys from now on; false when that has to be tried again.
@@ -186,7 +204,8 @@ package final class GossipService: Service, GossipStreams {
                     let incarnation = MemberIncarnation(rawValue: UInt32(truncatingIfNeeded: Int64(now().seconds)))
                     return (incarnation, try .random(now: now()))
                 },
-                profile: profile == .lan ? .lan : profile == .wan ? .wan : .auto
+                profile: profile == .lan ? .lan : profile == .wan ? .wan : .auto,
+                relayed: relayed
             ),
             keyring: keyring,
             port: gossipPort,
@@ -196,7 +215,7 @@ package final class GossipService: Service, GossipStreams {
             logger: logger
         )
         let hasLeft = state.withLock { state in
-            if !state.hasLeft { state.pools = made }
+            if !state.hasLeft { (state.pools, state.endpoint) = (made, gossipPort.endpoint) }
             return state.hasLeft
         }
         if hasLeft { await made.close() }
@@ -230,10 +249,11 @@ package final class GossipService: Service, GossipStreams {
 
     @concurrent func exchange(request: [UInt8], node: NodeID?, endpoint: MemberEndpoint) async throws -> [UInt8] {
         // A seed's name is not known to the membership yet; the cluster's list of nodes has it.
-        var asked = node
+        let isCommon = PoolName.opening(request).tag == 0
+        var asked = node ?? (isCommon ? relayed?.node(at: endpoint) : nil)
         if asked == nil {
             for record in await replica.state.nodes where await self.endpoint(of: record) == endpoint {
-                asked = record.node
+                if isCommon || record.site == facts.site { asked = record.node }
             }
         }
         guard let asked else { throw RPCFailure(.notFound, "no node of the cluster is at \(endpoint)") }

@@ -33,6 +33,8 @@ package struct PeerSettings: Sendable {
     var connectTimeout = TimeAmount.seconds(2)
     /// A peer that owes answers and is silent for twice as long is given up.
     var lifeCheckInterval = TimeAmount.seconds(2)
+    /// The credit of relayed bulk, which is paced: enough for 1 Gbit/s at a round trip of 16 ms.
+    static let relayedWindowBytes = 4 << 20
 
     init() {}
 }
@@ -53,6 +55,8 @@ struct PeerSurroundings: Sendable {
     /// A number in 0..<1.
     let chance: @Sendable () -> Double
     let observe: @Sendable (PeerEvent) -> Void
+    /// Nil when addresses are all there is.
+    let ways: (any PeerWays)?
 }
 
 /// The one connection to a node on a lane: made when it is needed, kept, made again.
@@ -255,8 +259,9 @@ final class PeerConnection: Sendable {
         }
         // Each failure tries the next address that is told of the node.
         let address = addresses[failureCount % addresses.count]
-        do {
-            let client = try await surroundings.connect(to: address)
+        let isBulk = lane != .cluster && lane != .users
+        @Sendable func attempt(_ approach: PeerApproach) async throws -> RPCClient {
+            let client = try await surroundings.connect(to: address, approach, isBulk: isBulk)
             guard case .node(_, _, node, _) = client.peer else {
                 await client.close()
                 throw RPCFailure(
@@ -266,6 +271,10 @@ final class PeerConnection: Sendable {
                 )
             }
             return client
+        }
+        do {
+            guard let ways = surroundings.ways else { return try await attempt(.direct(within: nil)) }
+            return try await ways.connect(to: node, isBulk: isBulk, attempt: attempt)
         } catch let failure as RPCFailure {
             if failure.code == .forbidden, failureCount < 2 {
                 surroundings.observe(.certificateRefused(node, failure))
@@ -343,6 +352,20 @@ final class PeerConnection: Sendable {
         }
     }
 
+    /// Gives up the pause or the attempt that knew no way.
+    func foundWay() {
+        state.withLock { state in
+            state.failureCount = 0
+            switch state.phase {
+            case .backingOff: state.phase = .idle
+            case .connecting(let task):
+                task.cancel()
+                connect(&state)
+            case .idle, .open, .ended: break
+            }
+        }
+    }
+
     /// Closes the connection for good.
     func end() async {
         let (phase, waiters) = state.withLock { state in
@@ -365,13 +388,31 @@ final class PeerConnection: Sendable {
 extension PeerSurroundings {
     /// Makes a connection to whatever agent of this cluster answers there.
     func connect(to address: PeerAddress) async throws -> RPCClient {
-        try await RPCClient.connect(
-            host: address.host,
-            port: address.port ?? PeerAddress.standardPort,
-            tls: tls(),
-            configuration: clientConfiguration,
-            group: group
-        )
+        guard let ways else { return try await connect(to: address, .direct(within: nil)) }
+        return try await ways.connect(at: address) { try await connect(to: address, $0) }
+    }
+
+    fileprivate func connect(
+        to address: PeerAddress,
+        _ approach: PeerApproach,
+        isBulk: Bool = false
+    ) async throws -> RPCClient {
+        var configuration = clientConfiguration
+        switch approach {
+        case .direct(let time):
+            if let time { configuration.connectTimeout = TimeAmount(time) }
+            return try await RPCClient.connect(
+                host: address.host,
+                port: address.port ?? PeerAddress.standardPort,
+                tls: tls(),
+                configuration: configuration,
+                group: group
+            )
+        case .over(let channel, let place):
+            if isBulk { configuration.limits.receiveWindowBytes = PeerSettings.relayedWindowBytes }
+            let connected = channel.eventLoop.makeSucceededFuture(channel)
+            return try await RPCClient.connect(over: connected, place: place, tls: tls(), configuration: configuration)
+        }
     }
 
     /// How clients of agents behave towards each other.

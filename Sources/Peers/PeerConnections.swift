@@ -129,6 +129,7 @@ package final class PeerConnections: PeerLink {
         software: String,
         group: any EventLoopGroup,
         settings: PeerSettings = PeerSettings(),
+        ways: (any PeerWays)? = nil,
         generator: SeededGenerator,
         now: @escaping @Sendable () -> ContinuousClock.Instant = { .now },
         tls: @escaping @Sendable () throws -> TLSContext,
@@ -147,7 +148,8 @@ package final class PeerConnections: PeerLink {
             counters: PeerCounters(),
             now: now,
             chance: { chance.withLock { $0.unit() } },
-            observe: observe
+            observe: observe,
+            ways: ways
         )
     }
 
@@ -202,6 +204,13 @@ package final class PeerConnections: PeerLink {
     package func heard(from node: NodeID) {
         for lane in MethodLane.allCases {
             connections.withLock { $0?[Key(node: node, lane: lane)] }?.heard()
+        }
+    }
+
+    /// Takes note that a way leads to a node that had none.
+    package func foundWay(to node: NodeID) {
+        for lane in MethodLane.allCases {
+            connections.withLock { $0?[Key(node: node, lane: lane)] }?.foundWay()
         }
     }
 
@@ -281,7 +290,9 @@ package final class PeerConnections: PeerLink {
         let clients = connections.withLock { $0?.values.compactMap(\.openClient) ?? [] }
         let ended = clients.filter { $0.certificate.map(condition) ?? false }
         for client in ended { await client.close() }
-        return ended.count
+        let linked: Set = await surroundings.ways?.certificates().filter(condition) ?? []
+        await surroundings.ways?.disconnect(linked)
+        return ended.count + linked.count
     }
 
     package func forget(_ node: NodeID) async {

@@ -86,44 +86,47 @@ package final class RPCClient: Sendable {
         configuration: RPCClientConfiguration,
         group: any EventLoopGroup
     ) async throws -> RPCClient {
-        precondition(tls.role == .client, "an RPC client needs a client's TLS context")
         let place = host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
-        let eventLoop = group.next()
+        let bootstrap = ClientBootstrap(group: group.next())
+            .connectTimeout(configuration.connectTimeout)
+            .channelOption(.tcpOption(.tcp_nodelay), value: 1)
+            .channelOption(.writeBufferWaterMark, value: .init(low: 64 << 10, high: 512 << 10))
+        // A literal address needs no resolver, and no thread for it.
+        let address = try? SocketAddress(ipAddress: host, port: port)
+        let connecting = address.map { bootstrap.connect(to: $0) } ?? bootstrap.connect(host: host, port: port)
+        return try await connect(over: connecting, place: place, tls: tls, configuration: configuration)
+    }
+
+    /// The same over a channel that somebody else connects; `place` names its other end in messages.
+    package static func connect(
+        over connecting: EventLoopFuture<any Channel>,
+        place: String,
+        tls: TLSContext,
+        configuration: RPCClientConfiguration
+    ) async throws -> RPCClient {
+        precondition(tls.role == .client, "an RPC client needs a client's TLS context")
+        let eventLoop = connecting.eventLoop
         let greeting = eventLoop.makePromise(of: ClientGreeting.self)
         let connection = NIOLoopBoundBox<RPCClientConnection?>.makeEmptyBox(
             valueType: RPCClientConnection.self,
             eventLoop: eventLoop
         )
-        let cluster = tls.identity.cluster
-        let bootstrap = ClientBootstrap(group: eventLoop)
-            .connectTimeout(configuration.connectTimeout)
-            .channelOption(.tcpOption(.tcp_nodelay), value: 1)
-            .channelOption(.writeBufferWaterMark, value: .init(low: 64 << 10, high: 512 << 10))
-            .channelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    let handler = RPCClientConnection(
-                        configuration: configuration,
-                        cluster: cluster,
-                        place: place,
-                        greeting: greeting
-                    )
-                    connection.value = handler
-                    let tlsHandler = try TLSHandler(
-                        context: tls,
-                        handshakeTimeout: configuration.limits.handshakeTimeout
-                    )
-                    try channel.pipeline.syncOperations.addHandlers(tlsHandler, handler)
-                }
-            }
         let channel: any Channel
         do {
-            // A literal address needs no resolver, and no thread for it.
-            if let address = try? SocketAddress(ipAddress: host, port: port) {
-                channel = try await bootstrap.connect(to: address).get()
-            } else {
-                channel = try await bootstrap.connect(host: host, port: port).get()
-            }
+            channel = try await connecting.flatMapThrowing { channel in
+                let handler = RPCClientConnection(
+                    configuration: configuration,
+                    cluster: tls.identity.cluster,
+                    place: place,
+                    greeting: greeting
+                )
+                connection.value = handler
+                let tlsHandler = try TLSHandler(context: tls, handshakeTimeout: configuration.limits.handshakeTimeout)
+                try channel.pipeline.syncOperations.addHandlers(tlsHandler, handler)
+                return channel
+            }.get()
         } catch {
+            connecting.whenSuccess { $0.close(promise: nil) }
             let failure = connectFailure(error, place: place, timeout: configuration.connectTimeout)
             greeting.fail(failure)
             throw failure

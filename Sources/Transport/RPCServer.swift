@@ -24,6 +24,8 @@ package struct RPCServerConfiguration: Sendable {
     package var observe: @Sendable (RPCServerEvent) -> Void
     /// Whether a call goes on until somebody ends it: a stop does not wait for those.
     package var isEndless: @Sendable (RPCRequest) -> Bool
+    /// Makes a handler that sees the bytes of each connection to a port before TLS does.
+    package var prelude: (@Sendable () -> any ChannelHandler)?
 
     package init(
         software: String,
@@ -107,7 +109,13 @@ package final class RPCServer: Sendable {
             .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPINTVL)), value: 10)
             .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPCNT)), value: 3)
             .childChannelOption(.writeBufferWaterMark, value: .init(low: 64 << 10, high: 512 << 10))
-            .childChannelInitializer { [self] channel in accept(channel) }
+            .childChannelInitializer { [self] channel in
+                accept(channel).flatMapThrowing { [self] in
+                    guard let handler = configuration.prelude?() else { return }
+                    // Fails only for a channel that was turned away.
+                    try? channel.pipeline.syncOperations.addHandler(handler, position: .first)
+                }
+            }
         do {
             let channel = try await bootstrap.bind(host: host, port: port).get()
             let mustClose = state.withLock { state in
@@ -139,7 +147,8 @@ package final class RPCServer: Sendable {
         }
     }
 
-    private func accept(_ channel: any Channel) -> EventLoopFuture<Void> {
+    /// Serves a connection, wherever it came from; to be called on its event loop.
+    package func accept(_ channel: any Channel) -> EventLoopFuture<Void> {
         let limits = configuration.limits
         let id = ObjectIdentifier(channel)
         let isWelcome = state.withLock { state in

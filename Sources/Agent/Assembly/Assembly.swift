@@ -9,6 +9,7 @@ import Jobs
 import Peers
 import Secrets
 import ServiceLifecycle
+import Sites
 
 /// An agent, put together from its capabilities: `godwitd run` and the clusters of the tests both get theirs here.
 struct Assembly: Sendable {
@@ -24,6 +25,7 @@ struct Assembly: Sendable {
     let controller: NodeController
     let cluster: ClusterNode
     let departure: DepartureService
+    let sites: SiteService
     let trust: TrustService?
     let control: ControlService
 
@@ -41,6 +43,7 @@ struct Assembly: Sendable {
         let reign = parts.reign(gossip)
         cluster = parts.cluster(reign, fence, gossip, keeper)
         departure = parts.departure()
+        sites = parts.sites()
         trust = parts.trust()
         // Before any port opens.
         await trust?.look()
@@ -53,6 +56,7 @@ struct Assembly: Sendable {
             .siteSettings(cluster),
             .cluster(cluster, departure: departure, voters: settings.voters, keys: base.keys, refusals: base.refusals),
             .gossip(gossip),
+            .sites(sites),
             parts.upkeep(),
             trust.map(parts.certificates),
             .access(of: base.node, replica: base.replica, now: base.now),
@@ -70,7 +74,9 @@ struct Assembly: Sendable {
             logger: base.logger
         )
         gate = StartingGate(
-            problems: { [cluster] in [cluster.obstacle].compactMap(\.self) + base.refusals.problems },
+            problems: { [cluster] in
+                [cluster.obstacle].compactMap(\.self) + base.refusals.problems + (boundaries.relay?.seedProblems ?? [])
+            },
             refuses: { [trust] in trust?.refuses($0) ?? false }
         )
         routes = RouteTable(

@@ -6,6 +6,7 @@ import Copies
 import Jobs
 import NIO
 import Peers
+import Sites
 import TLS
 
 /// Where an agent touches its machine and the network; the tests put twins here.
@@ -24,4 +25,6 @@ struct Boundaries: Sendable {
     var migrationFacts: @Sendable (JobID) -> MigrationFacts = { _ in MigrationFacts() }
     /// The certificates and the connections that they vouch for; nil on a network in memory, which has neither.
     var tls: (context: ReloadableTLSContext, server: LateServer, peers: PeerConnections)?
+    /// The links between sites; nil on a network in memory.
+    var relay: Relay?
 }

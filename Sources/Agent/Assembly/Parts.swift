@@ -10,6 +10,7 @@ import Jobs
 import Peers
 import Replication
 import Secrets
+import Sites
 import TLS
 import Telemetry
 
@@ -82,6 +83,7 @@ struct Parts: Sendable {
             facts: settings.facts,
             replica: base.replica,
             peers: boundaries.link,
+            ways: boundaries.relay,
             group: boundaries.group,
             profile: settings.gossip,
             registry: base.registry,
@@ -128,6 +130,16 @@ struct Parts: Sendable {
             offer: offer,
             logger: base.logger,
             now: base.now
+        )
+    }
+
+    func sites() -> SiteService {
+        SiteService(
+            settings.facts,
+            relay: boundaries.relay,
+            replica: base.replica,
+            peers: boundaries.link,
+            fencing: settings.fencing
         )
     }
 

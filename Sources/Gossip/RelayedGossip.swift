@@ -1,0 +1,83 @@
+import ClusterModel
+import NIO
+import Peers
+import SWIM
+import Synchronization
+
+/// Carries the datagrams of the common pool over the links between sites, and by UDP where no way leads.
+final class RelayedGossip: Sendable {
+    /// A member of the cluster, and its own address.
+    struct Entry: Sendable {
+        let node: NodeID
+        let site: SiteID
+        let endpoint: MemberEndpoint?
+    }
+
+    private struct Table {
+        var nodes: [MemberEndpoint: Entry] = [:]
+        var endpoints: [NodeID: MemberEndpoint] = [:]
+    }
+
+    private let own: NodeID
+    private let site: SiteID
+    private let ways: any PeerWays
+    private let table = Mutex(Table())
+
+    init(own: NodeID, site: SiteID, ways: any PeerWays) { (self.own, self.site, self.ways) = (own, site, ways) }
+
+    /// What stands for a node whose address an older one at another site has too; in 100::/64, which leads nowhere.
+    private static func alias(_ node: NodeID) -> MemberEndpoint {
+        MemberEndpoint(ipv6High: 0x0100 << 48, low: MemberKey(node).rawValue, port: 1)
+    }
+
+    /// Takes the members, in the order in which they joined.
+    func follow(_ entries: [Entry]) {
+        var new = Table()
+        for entry in entries {
+            let alias = Self.alias(entry.node)
+            let free = entry.endpoint.flatMap { (new.nodes[$0]?.site ?? entry.site) == entry.site ? $0 : nil }
+            new.endpoints[entry.node] = free ?? alias
+            for endpoint in [alias, free ?? alias] { new.nodes[endpoint] = entry }
+        }
+        table.withLock { $0 = new }
+    }
+
+    /// What a node is known by in the common pool.
+    func endpoint(of node: NodeID) -> MemberEndpoint? { table.withLock { $0.endpoints[node] } }
+
+    /// Who is known by this in the common pool.
+    func node(at endpoint: MemberEndpoint) -> NodeID? { table.withLock { $0.nodes[endpoint]?.node } }
+
+    /// The link of the common pool, whose shell runs on `eventLoop`.
+    func link(beside port: any GossipLink, eventLoop: any EventLoop) -> any GossipLink {
+        Link(gossip: self, port: port, eventLoop: eventLoop)
+    }
+
+    private struct Link: GossipLink {
+        let gossip: RelayedGossip
+        let port: any GossipLink
+        let eventLoop: any EventLoop
+
+        func start(_ receive: @escaping @Sendable ([UInt8], MemberEndpoint) -> Void) {
+            port.start(receive)
+            gossip.ways.receiveDatagrams { bytes, node in
+                if let source = gossip.endpoint(of: node) { eventLoop.execute { receive(bytes, source) } }
+            }
+        }
+
+        func send(_ bytes: [UInt8], to destination: MemberEndpoint) {
+            guard let entry = gossip.table.withLock({ $0.nodes[destination] }) else {
+                return port.send(bytes, to: destination)
+            }
+            // By UDP the datagram, or its answer, would go to the other owner of the address.
+            let isAliased = destination == alias(entry.node) || gossip.endpoint(of: gossip.own) == alias(gossip.own)
+            if isAliased || entry.site != gossip.site, gossip.ways.send(bytes, to: entry.node) { return }
+            if let endpoint = entry.endpoint { port.send(bytes, to: endpoint) }
+        }
+
+        func close() async {
+            gossip.ways.receiveDatagrams { _, _ in }
+            await port.close()
+        }
+    }
+}

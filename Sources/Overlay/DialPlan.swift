@@ -1,0 +1,45 @@
+package import ClusterModel
+
+/// With whom a node wants links.
+package struct DialPlan: Sendable {
+    /// With so many links to other sites a node dials only those to whom it has no way.
+    private static let enough = (gateway: 16, worker: 2)
+
+    private let withGateway: Set<SiteID>
+    /// Gateways, and the nodes of sites that have none.
+    private let outward: [Station]
+    /// Whether the cluster has any use for links: a second site and a gateway.
+    package let needsLinks: Bool
+
+    /// Takes all nodes that are known, the planning one included.
+    package init(_ stations: [Station]) {
+        let sites = Set(stations.filter(\.isGateway).map(\.site))
+        withGateway = sites
+        outward = stations.filter { $0.isGateway || !sites.contains($0.site) }
+        needsLinks = !sites.isEmpty && stations.contains { $0.site != stations[0].site }
+    }
+
+    /// Whether a node has links to other sites itself.
+    package func isOutward(_ own: Station) -> Bool { own.isGateway || !withGateway.contains(own.site) }
+
+    /// Whether a node has so few links to other sites that it wants any further one.
+    package func hasRoom(_ own: Station, linked: Set<Station>) -> Bool {
+        linked.count { $0.site != own.site } < (own.isGateway ? Self.enough.gateway : Self.enough.worker)
+    }
+
+    /// Those whom a node should dial now.
+    package func wanted(by own: Station, linked: Set<Station>, hasWay: (NodeID) -> Bool) -> [Station] {
+        let (isOutward, hasRoom) = (isOutward(own), hasRoom(own, linked: linked))
+        return outward.filter { other in
+            guard other.node != own.node, !linked.contains(other) else { return false }
+            if other.site == own.site { return other.isGateway }
+            guard isOutward, own.isGateway || other.isGateway else { return false }
+            return hasRoom && other.isGateway || !hasWay(other.node)
+        }
+    }
+
+    /// How long to wait after failures at one address: briefly while nothing else leads to its node.
+    package static func pause(afterFailures count: Int, hasWay: Bool) -> Duration {
+        min(.milliseconds(100) * (1 << min(count, 10)), hasWay ? .seconds(30) : .seconds(1))
+    }
+}

@@ -1,0 +1,95 @@
+package import ClusterModel
+
+/// Where a node stands, as its certificate says.
+package struct Station: Sendable, Hashable {
+    package let node: NodeID
+    package let site: SiteID
+    package let isGateway: Bool
+
+    package init(_ node: NodeID, site: SiteID, isGateway: Bool) {
+        (self.node, self.site, self.isGateway) = (node, site, isGateway)
+    }
+}
+
+/// The nodes that a stream passes, with both of its ends.
+package struct Way: Sendable, Equatable {
+    /// The most nodes on a way.
+    package static let nodeLimit = 32
+
+    package var stations: [Station]
+    /// The sum over its links.
+    package var roundTrip = Duration.zero
+    var cost = Duration.zero
+
+    /// The names of the stations.
+    package var nodes: [NodeID] { stations.map(\.node) }
+}
+
+/// Who has a link with whom, by what each says of itself.
+package struct LinkMap: Sendable {
+    /// What a hop costs beside its round trip, so that noise in the measurements makes no detour.
+    private static let hopCost = Duration.milliseconds(5)
+    private static let avoidanceCost = Duration.seconds(60)
+
+    /// The members of the cluster, as far as the replicated state is known.
+    package var members: [NodeID: Station] = [:]
+    private var adverts: [NodeID: (station: Station, sequence: UInt64, links: [NodeID: Duration])] = [:]
+
+    package init() {}
+
+    /// Whether an advert with this number would replace what is known of a node.
+    package func isNews(_ sequence: UInt64, of node: NodeID) -> Bool { sequence > adverts[node]?.sequence ?? 0 }
+
+    /// Takes in a node's links with their round trips, unless something newer is known.
+    package mutating func take(_ links: [NodeID: Duration], of station: Station, sequence: UInt64) {
+        if isNews(sequence, of: station.node) { adverts[station.node] = (station, sequence, links) }
+    }
+
+    /// Forgets what a node has said.
+    package mutating func forget(_ node: NodeID) { adverts[node] = nil }
+
+    /// The members, and all others that have told of their links.
+    package var stations: [Station] {
+        members.merging(adverts.mapValues(\.station)) { first, _ in first }.values.sorted { $0.node < $1.node }
+    }
+
+    /// A member, or one that has told of its links.
+    package func station(_ node: NodeID) -> Station? { members[node] ?? adverts[node]?.station }
+
+    /// The round trip of a link; nil when there is none to be believed.
+    ///
+    /// Both ends must name it. Only for the workers of its own site a gateway's word is enough.
+    package func roundTrip(from one: Station, to other: Station) -> Duration? {
+        let (there, back) = (adverts[one.node]?.links[other.node], adverts[other.node]?.links[one.node])
+        guard one.isGateway || other.isGateway else { return nil }
+        if let there, let back { return max(there, back) }
+        guard one.site == other.site else { return nil }
+        if !other.isGateway { return there }
+        return !one.isGateway && adverts[one.node] == nil ? back : nil
+    }
+
+    /// Whether all links of a way are still there.
+    package func holds(_ way: Way) -> Bool {
+        zip(way.stations, way.stations.dropFirst()).allSatisfy { roundTrip(from: $0, to: $1) != nil }
+    }
+
+    /// The quickest way to each node that has one; it passes through `avoided` nodes only where no other does.
+    package func ways(from origin: Station, avoiding avoided: Set<NodeID> = []) -> [NodeID: Way] {
+        var ways = [origin.node: Way(stations: [origin])]
+        var waiting = [origin][...]
+        // Bellman and Ford with a queue: ways are a few hops long, so few nodes are looked at twice.
+        while let last = waiting.popFirst() {
+            guard let way = ways[last.node], way.stations.count < Way.nodeLimit else { continue }
+            let toll = Self.hopCost + (avoided.contains(last.node) ? Self.avoidanceCost : .zero)
+            for node in adverts[last.node]?.links.keys.sorted() ?? adverts.keys.sorted() {
+                let next = station(node) ?? Station(node, site: last.site, isGateway: false)
+                guard let time = roundTrip(from: last, to: next) else { continue }
+                let cost = way.cost + toll + time
+                if let known = ways[node], known.cost <= cost { continue }
+                ways[node] = Way(stations: way.stations + [next], roundTrip: way.roundTrip + time, cost: cost)
+                if next.isGateway { waiting.append(next) }
+            }
+        }
+        return ways
+    }
+}

@@ -1,0 +1,102 @@
+import AgentConfiguration
+import FoundationEssentials
+import Glibc
+import NIO
+import TLS
+
+/// Why an address gave no link.
+struct DialFailure: Error, CustomStringConvertible {
+    let description: String
+    /// What a firewall seems to keep this agent from; nil when the cause is another.
+    var blocked: PeerAddress?
+}
+
+/// Makes TCP connections, directly or through the site's HTTP proxy.
+struct Dialler: Sendable {
+    let settings: RelaySettings
+    let eventLoop: any EventLoop
+
+    var bootstrap: ClientBootstrap {
+        ClientBootstrap(group: eventLoop)
+            .connectTimeout(TimeAmount(settings.dialTimeout))
+            .channelOption(.tcpOption(.tcp_nodelay), value: 1)
+            .channelOption(.writeBufferWaterMark, value: .init(low: 64 << 10, high: 512 << 10))
+    }
+
+    /// Throws `DialFailure`.
+    func connect(to address: PeerAddress, throughProxy: Bool) async throws -> any Channel {
+        guard throughProxy, let proxy = settings.proxy else { return try await connect(to: address) }
+        var request = "CONNECT \(address.text()) HTTP/1.1\r\nHost: \(address.text())\r\n"
+        if let secret = settings.proxyCredentials {
+            request += "Proxy-Authorization: Basic \(Data(secret.utf8).base64EncodedString())\r\n"
+        }
+        let channel = try await connect(to: proxy)
+        let answer = await ask(Array((request + "\r\n").utf8), on: channel, until: Array("\r\n\r\n".utf8))
+        let line = answer.map { String(decoding: $0.prefix { $0 != 13 }, as: UTF8.self) }
+        let code = line?.split(separator: " ").dropFirst().first.flatMap { Int($0) } ?? 0
+        if (200..<300).contains(code) { return channel }
+        channel.close(promise: nil)
+        let remedy =
+            code == 407
+            ? "put USER:PASSWORD into the file of `cluster.proxyCredentials`"
+            : "it must allow CONNECT to that port, and reach it"
+        throw DialFailure(
+            description:
+                "the proxy \(proxy.text()) answers \(line.map(quoted) ?? "nothing") for \(address.text()): \(remedy)"
+        )
+    }
+
+    private func connect(to address: PeerAddress) async throws -> any Channel {
+        let port = address.port ?? PeerAddress.standardPort
+        do {
+            guard let numeric = try? SocketAddress(ipAddress: address.host, port: port) else {
+                return try await bootstrap.connect(host: address.host, port: port).get()
+            }
+            return try await bootstrap.connect(to: numeric).get()
+        } catch {
+            let attempts = (error as? NIOConnectionError)?.connectionErrors
+            if attempts?.isEmpty == true { throw DialFailure(description: "the name \(address.host) is not known") }
+            if ((attempts?.first?.error ?? error) as? IOError)?.errnoCode == ECONNREFUSED {
+                throw DialFailure(
+                    description:
+                        "\(address.text()) refuses: nothing listens there, or a firewall rejects TCP port \(port)"
+                )
+            }
+            throw DialFailure(description: "nothing answers at \(address.text())", blocked: address)
+        }
+    }
+
+    /// Sends bytes and reads an answer that closes with `end`; without one in time the channel is closed.
+    func ask(_ question: [UInt8], on channel: any Channel, until end: [UInt8]) async -> [UInt8]? {
+        let answer = eventLoop.makePromise(of: [UInt8]?.self)
+        let limit = eventLoop.scheduleTask(in: TimeAmount(settings.dialTimeout)) { channel.close(promise: nil) }
+        defer { limit.cancel() }
+        channel.closeFuture.whenComplete { _ in answer.succeed(nil) }
+        eventLoop.execute {
+            try? channel.pipeline.syncOperations.addHandler(AnswerReader(end: end, answer: answer))
+            channel.writeAndFlush(ByteBuffer(bytes: question), promise: nil)
+        }
+        return try? await answer.futureResult.get()
+    }
+}
+
+private final class AnswerReader: ChannelInboundHandler, RemovableChannelHandler {
+    typealias InboundIn = ByteBuffer
+
+    private static let byteLimit = 16 << 10
+    private let end: [UInt8]
+    private let answer: EventLoopPromise<[UInt8]?>
+    private var bytes: [UInt8] = []
+
+    init(end: [UInt8], answer: EventLoopPromise<[UInt8]?>) { (self.end, self.answer) = (end, answer) }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        bytes += unwrapInboundIn(data).readableBytesView
+        if bytes.firstRange(of: end) != nil {
+            context.pipeline.syncOperations.removeHandler(context: context, promise: nil)
+            answer.succeed(bytes)
+        } else if bytes.count > Self.byteLimit {
+            context.close(promise: nil)
+        }
+    }
+}

@@ -1,0 +1,113 @@
+import AgentConfiguration
+import ClusterModel
+import ControlMessages
+import NIO
+import Overlay
+import SwiftProtobuf
+import TLS
+import Transport
+
+/// A standing connection between two agents, over which they tell each other of links and ask for legs.
+final class Link {
+    /// How the end that dialled got through; its legs go the same way.
+    struct Approach {
+        let address: PeerAddress
+        /// Numeric unless a proxy resolves it: a name may stand for several gateways.
+        let resolved: PeerAddress
+        let isProxied: Bool
+    }
+
+    let channel: any Channel
+    let peer: Station
+    let certificate: CertificateSummary
+    /// Nil at the end that was dialled.
+    let approach: Approach?
+    var pulse: Pulse
+    var isLive = false
+    /// The round trip in this node's advert.
+    var advertised = Duration.zero
+    /// The other end's last beat, and when it came.
+    var lastBeat: (beat: WireLinkBeat, at: Duration)?
+    /// Seconds that the other end's wall clock is ahead.
+    var clockOffset = 0.0
+    var tickets: Set<[UInt8]> = []
+    /// Adverts whose signers were not trusted when they came: a newcomer learns of authorities later.
+    var doubted: [String: WireSignedAdvert] = [:]
+
+    init?(_ channel: any Channel, _ certificate: CertificateSummary, approach: Approach?) {
+        guard let peer = Station(certificate.identity) else { return nil }
+        (self.channel, self.peer, self.certificate, self.approach) = (channel, peer, certificate, approach)
+        pulse = Pulse(now: channel.eventLoop.uptime)
+    }
+
+    /// Sends a message, or gives up a peer that has left megabytes unread.
+    func send(_ kind: WireLinkMessage.OneOf_Kind) {
+        guard channel.isWritable else { return close() }
+        let message = ByteBuffer(message: WireLinkMessage.with { $0.kind = kind })
+        channel.write(ByteBuffer(integer: UInt32(message.readableBytes)), promise: nil)
+        channel.writeAndFlush(message, promise: nil)
+    }
+
+    func close() { channel.close(promise: nil) }
+}
+
+/// Cuts what arrives on a link into messages.
+final class LinkReader: ChannelInboundHandler {
+    typealias InboundIn = ByteBuffer
+
+    private static let messageByteLimit = 256 << 10
+    private let handshake: EventLoopPromise<CertificateSummary>
+    private let receive: (WireLinkMessage, CertificateSummary) -> Void
+    private let refused: (TLSError) -> Void
+    private let cluster: ClusterID
+    private var certificate: CertificateSummary?
+    private var buffer = ByteBuffer()
+
+    init(
+        cluster: ClusterID,
+        handshake: EventLoopPromise<CertificateSummary>,
+        refused: @escaping (TLSError) -> Void,
+        receive: @escaping (WireLinkMessage, CertificateSummary) -> Void
+    ) {
+        (self.cluster, self.handshake, self.refused, self.receive) = (cluster, handshake, refused, receive)
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        guard let completion = event as? TLSHandshakeCompletion else { return }
+        guard let shown = completion.certificate, shown.identity.cluster == cluster, shown.identity.node != nil else {
+            handshake.fail(TLSError(.wrongPeer, "what answers is no agent of cluster \(cluster)"))
+            return context.close(promise: nil)
+        }
+        certificate = shown
+        handshake.succeed(shown)
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard let certificate else { return }
+        buffer.discardReadBytes()
+        buffer.writeImmutableBuffer(unwrapInboundIn(data))
+        while context.channel.isActive, let count = buffer.getInteger(at: buffer.readerIndex, as: UInt32.self) {
+            guard count <= Self.messageByteLimit else { return context.close(promise: nil) }
+            guard let bytes = buffer.readLengthPrefixedSlice(as: UInt32.self) else { return }
+            guard let message = try? WireLinkMessage(serializedBytes: bytes.readableBytesSpan) else {
+                return context.close(promise: nil)
+            }
+            receive(message, certificate)
+        }
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        handshake.fail(error)
+        // TLS closes by itself when the other end has had time to read the alert.
+        if let error = error as? TLSError, error.code != .truncated { return refused(error) }
+        context.close(promise: nil)
+    }
+}
+
+extension Station {
+    /// Nil for a user.
+    init?(_ identity: PeerIdentity) {
+        guard case .node(_, let site, let node, let role) = identity else { return nil }
+        self.init(node, site: site, isGateway: role == .gateway)
+    }
+}

@@ -1,0 +1,147 @@
+import AgentConfiguration
+import ClusterModel
+import ControlMessages
+import Logging
+import NIO
+import Overlay
+import SwiftProtobuf
+import TLS
+
+// The life of a link.
+
+extension Relay {
+    /// Both ends may dial at once, and again while the old links are silent.
+    private static let linksPerPeer = 6
+    /// Bytes per second below which a gateway claims no share of a limit.
+    private static let trickle = 16_000.0
+
+    func add(_ link: Link) {
+        guard host != nil, link.channel.isActive, link.peer.node != own.node, links.count < Self.limits.links,
+            links.values.count(where: { $0.peer == link.peer }) < Self.linksPerPeer
+        else { return link.close() }
+        let id = ObjectIdentifier(link.channel)
+        (links[id], strangers[id]) = (link, nil)
+        whenClosed(link.channel) { $0.remove(id) }
+        if let approach = link.approach { link.send(.hello(approach.address.text())) }
+        beat(on: link)
+        for known in adverts.values { link.send(.advert(known.signed)) }
+        guard ticker == nil else { return }
+        tickedAt = eventLoop.uptime
+        let period = TimeAmount(Pulse.period)
+        ticker = eventLoop.scheduleRepeatedTask(initialDelay: period, delay: period) { _ in
+            self.assumeIsolated { $0.tick() }
+        }
+    }
+
+    private func remove(_ id: ObjectIdentifier) {
+        guard let link = links.removeValue(forKey: id) else { return }
+        if links.isEmpty { ticker.take()?.cancel() }
+        for leg in link.tickets.compactMap({ legs[$0] }) { end(leg, "the link to \(link.peer.node) has ended") }
+        if link.pulse.roundTrip != nil { changed(link, "link.closed") }
+    }
+
+    /// The link that new legs to a node take; of two, both ends choose the same.
+    func link(to node: NodeID) -> Link? {
+        let live = links.values.filter { $0.isLive && $0.peer.node == node && $0.channel.isActive }
+        return live.first { ($0.approach != nil) == (own.node < node) } ?? live.first
+    }
+
+    func receive(_ message: WireLinkMessage, on link: Link) {
+        link.pulse.heard = eventLoop.uptime
+        switch message.kind {
+        case .beat(let beat): take(beat, on: link)
+        case .advert(let signed): take(signed, from: link)
+        case .open(let request): open(request, on: link)
+        case .opened(let answer): opened(answer, on: link)
+        case .datagram(let datagram): pass(datagram, from: link)
+        case .hello, nil: break
+        }
+    }
+
+    private func beat(on link: Link) {
+        let moment = eventLoop.uptime
+        var beat = WireLinkBeat()
+        (beat.sent, beat.timeUnixNanoseconds) = (UInt64(moment.nanoseconds), now().rawValue)
+        if let last = link.lastBeat { beat.echo = last.beat.sent &+ UInt64((moment - last.at).nanoseconds) }
+        if link.peer.isGateway, link.peer.site == own.site {
+            beat.busySites = paces.filter { $0.value.pace.flow > Self.trickle }.map(\.key.rawValue)
+        }
+        link.send(.beat(beat))
+    }
+
+    private func take(_ beat: WireLinkBeat, on link: Link) {
+        let (moment, isFirst) = (eventLoop.uptime, link.lastBeat == nil)
+        link.lastBeat = (beat, moment)
+        if isFirst { self.beat(on: link) }
+        guard beat.echo != 0 else { return }
+        let time = min(max(.zero, moment - .nanoseconds(beat.echo)), settings.timeout)
+        link.pulse.measured(time)
+        if time < .seconds(1) {
+            link.clockOffset = Double(beat.timeUnixNanoseconds) / 1e9 + time.inSeconds / 2 - now().seconds
+        }
+        guard !link.isLive else { return }
+        link.isLive = true
+        for (target, attempt) in attempts where attempt.answered == link.peer {
+            attempts[target]?.count = 0
+            attempts[target]?.failure = nil
+        }
+        if let approach = link.approach, link.peer.site != own.site { remember([approach.address]) }
+        tellSeedProblems()
+        changed(link, "link.opened")
+    }
+
+    private func changed(_ link: Link, _ event: Logger.Message) {
+        logger.log(
+            level: link.peer.site == own.site && !plan.needsLinks ? .debug : .info,
+            event,
+            metadata: ["node": "\(link.peer.node)", "site": "\(link.peer.site)"]
+        )
+        settleSoon(advertising: true)
+    }
+
+    private func tick() {
+        let moment = eventLoop.uptime
+        // While this agent stood still it could hear nobody.
+        let standstill = max(.zero, moment - tickedAt - Pulse.period)
+        tickedAt = moment
+        var queueing: [SiteID: Duration] = [:]
+        var sharers: [String: Set<NodeID>] = [:]
+        for link in links.values {
+            link.pulse.heard = min(moment, link.pulse.heard + standstill)
+            beat(on: link)
+            if moment - link.pulse.heard > settings.timeout { link.close() }
+            guard link.isLive else { continue }
+            if !link.pulse.isLive(at: moment, patience: settings.patience) {
+                link.isLive = false
+                changed(link, "link.silent")
+            } else if link.peer.site == own.site {
+                guard link.peer.isGateway else { continue }
+                for site in link.lastBeat?.beat.busySites ?? [] { sharers[site, default: []].insert(link.peer.node) }
+            } else if link.tickets.contains(where: { legs[$0]?.isBulk == true }) {
+                queueing[link.peer.site] = max(queueing[link.peer.site] ?? .zero, link.pulse.queueing)
+            }
+        }
+        for (site, shared) in paces {
+            shared.pace.limit = bytesPerSecond(to: site).map { $0 / Double(1 + (sharers[site.rawValue]?.count ?? 0)) }
+            shared.pace.beat(queueing: queueing[site] ?? .zero, now: moment)
+        }
+    }
+
+    func bytesPerSecond(to site: SiteID) -> Double? { limit(to: site).map { Double($0) * 125_000 } }
+
+    /// Closes links that are of no use, or whose certificates no longer hold.
+    func tidyLinks() {
+        let hasGateway = !own.isGateway && linked.contains { $0.isGateway && $0.site == own.site }
+        for link in links.values {
+            if link.certificate.notAfter < now() || tls.server.revocations.revokes(link.certificate) { link.close() }
+            guard link.approach != nil, link.isLive else { continue }
+            let isSecond = link.tickets.isEmpty && self.link(to: link.peer.node) !== link
+            let wasOnlySeed = !own.isGateway && (!link.peer.isGateway || hasGateway && link.peer.site != own.site)
+            if isSecond || !roster.isSeeking && (wasOnlySeed || !plan.needsLinks) { link.close() }
+        }
+        attempts = attempts.filter { target, attempt in
+            attempt.task != nil || eventLoop.uptime - attempt.at < .seconds(60)
+                || target.station == nil && (settings.seeds + remembered).contains(target.address)
+        }
+    }
+}

@@ -1,0 +1,91 @@
+package import AgentConfiguration
+package import ClusterModel
+import ControlMessages
+import FoundationEssentials
+import NIO
+import Overlay
+package import Peers
+import SwiftProtobuf
+import Synchronization
+package import TLS
+package import Transport
+
+extension Relay: PeerWays {
+    /// Ways that one attempt to connect tries.
+    private static let wayLimit = 3
+
+    package func connect(
+        to node: NodeID,
+        isBulk: Bool,
+        attempt: @Sendable (PeerApproach) async throws -> RPCClient
+    ) async throws -> RPCClient {
+        guard let way = ways[node], let site = way.stations.last?.site, site != own.site else {
+            return watch(try await attempt(.direct(within: nil)), isBulk: isBulk)
+        }
+        // Two gateways have no shorter way than their link, and it tells of a death much sooner.
+        if way.stations.count > 2, settings.proxy == nil, !indirect.contains(node), !isBulk || limit(to: site) == nil {
+            if let client = try? await attempt(.direct(within: way.roundTrip * 1.5 + .milliseconds(50))) {
+                return watch(client, isBulk: isBulk)
+            }
+            try Task.checkCancellation()
+            indirect.insert(node)
+        }
+        var avoided: Set<NodeID> = []
+        var failure: any Error = RPCFailure(.unavailable, "no link leads to site \(site)")
+        for _ in 0..<Self.wayLimit where !Task.isCancelled {
+            guard let way = (avoided.isEmpty ? ways : map.ways(from: own, avoiding: avoided))[node] else { break }
+            do {
+                let channel = try await stream(along: way, isBulk: isBulk)
+                return try await attempt(.over(channel, place: "node \(node) of site \(site)"))
+            } catch let refusal as RPCFailure where refusal.code == .forbidden && way.stations.count == 2 {
+                throw refusal
+            } catch { failure = error }
+            // A gateway may beat and yet relay nothing.
+            avoided.formUnion(way.nodes.dropFirst())
+        }
+        indirect.remove(node)
+        throw failure
+    }
+
+    /// Takes note of a connection that passes no link.
+    private func watch(_ client: RPCClient, isBulk: Bool) -> RPCClient {
+        guard let peer = Station(client.peer), peer.site != own.site else { return client }
+        indirect.remove(peer.node)
+        guard isBulk, plan.needsLinks, limit(to: peer.site) == nil, !Task.isCancelled else { return client }
+        let id = ObjectIdentifier(client)
+        unpaced[id] = (peer.site, client)
+        client.whenClosed { self.eventLoop.execute { self.assumeIsolated { $0.unpaced[id] = nil } } }
+        return client
+    }
+
+    package func connect(
+        at address: PeerAddress,
+        attempt: @Sendable (PeerApproach) async throws -> RPCClient
+    ) async throws -> RPCClient {
+        guard settings.proxy != nil else { return try await attempt(.direct(within: nil)) }
+        do {
+            return try await attempt(.over(dialler.connect(to: address, throughProxy: true), place: address.text()))
+        } catch let failure as DialFailure {
+            // The address may be one of this site.
+            if let client = try? await attempt(.direct(within: nil)) { return client }
+            throw RPCFailure(.unavailable, failure.description, wasNotBegun: true)
+        }
+    }
+
+    package nonisolated func send(_ datagram: [UInt8], to node: NodeID) -> Bool {
+        guard let way = ways[node]?.nodes, way.count > 1 else { return false }
+        let message = WireLinkDatagram.with { ($0.way, $0.sealed) = (way.map(\.rawValue), Data(datagram)) }
+        eventLoop.execute { self.assumeIsolated { $0.link(to: way[1])?.send(.datagram(message)) } }
+        return true
+    }
+
+    package nonisolated func receiveDatagrams(_ receive: @escaping @Sendable ([UInt8], NodeID) -> Void) {
+        shared.withLock { $0.receive = receive }
+    }
+
+    package func certificates() -> Set<CertificateSummary> { Set(links.values.map(\.certificate)) }
+
+    package func disconnect(_ certificates: Set<CertificateSummary>) {
+        for link in links.values where certificates.contains(link.certificate) { link.close() }
+    }
+}

@@ -1,0 +1,162 @@
+package import AgentConfiguration
+package import ClusterModel
+import ClusterState
+import ControlMessages
+package import Logging
+package import NIO
+import Overlay
+import Synchronization
+package import TLS
+package import Transport
+
+/// What the configuration means to links.
+package struct RelaySettings: Sendable {
+    var seeds: [PeerAddress]
+    var proxy: PeerAddress?
+    /// `USER:PASSWORD`.
+    var proxyCredentials: String?
+    /// Time for a TCP connection, and again for each answer that begins it.
+    var dialTimeout = Duration.seconds(2)
+    /// A link that says nothing for so long, and its round trip, is silent: ways avoid it.
+    var patience = Duration.milliseconds(450)
+    /// After so long it is closed with its legs; also the time for a handshake or for opening a stream.
+    var timeout = Duration.seconds(5)
+
+    package init(seeds: [PeerAddress], proxy: PeerAddress? = nil, proxyCredentials: String? = nil) {
+        (self.seeds, self.proxy, self.proxyCredentials) = (seeds, proxy, proxyCredentials)
+    }
+}
+
+/// What the replicated state means to links.
+struct Roster: Sendable, Equatable {
+    var stations: [Station] = []
+    /// Of the agents that know links.
+    var addresses: [NodeID: PeerAddress] = [:]
+    var sites = SiteTable()
+    /// Whether the agent hears no leader, so that all this may be old or empty.
+    var isSeeking = false
+}
+
+/// An agent's links, the ways over them, and the streams that begin, pass or end here.
+///
+/// It runs on the event loop of all its channels, so that handlers and timers enter it without a task.
+package actor Relay {
+    nonisolated let eventLoop: any EventLoop
+    nonisolated private let executor: any SerialExecutor
+    package nonisolated var unownedExecutor: UnownedSerialExecutor { unsafe executor.asUnownedSerialExecutor() }
+
+    /// The most links, the most adverts, and the most connections of which nothing is known yet.
+    static let limits = (links: 2048, adverts: 2048, strangers: 256)
+
+    /// What other threads read.
+    struct Shared {
+        var ways: [NodeID: Way] = [:]
+        var receive: (@Sendable ([UInt8], NodeID) -> Void)?
+        var seedProblems: [String] = []
+    }
+
+    nonisolated let own: Station
+    nonisolated let dialler: Dialler
+    nonisolated let shared = Mutex(Shared())
+    let tls: (server: TLSContext, client: TLSContext)
+    let logger: Logger
+    let now: @Sendable () -> Timestamp
+
+    /// Nil before the start and after the end.
+    var host: (server: RPCServer, found: @Sendable (NodeID) -> Void)?
+    var roster = Roster()
+    var plan = DialPlan([])
+    var map = LinkMap()
+    var adverts: [NodeID: (signed: WireSignedAdvert, advert: WireAdvert, at: Duration)] = [:]
+    var sequence: UInt64 = 0
+    var isAdvertDue = false
+    var isSettling = false
+    /// Since when no way leads to a site.
+    var lostSince: [SiteID: Timestamp] = [:]
+
+    var listening: [PeerAddress] = []
+    /// Where other sites have dialled this node, which a forwarded port hides from it.
+    var dialledAs: [SiteID: PeerAddress] = [:]
+    /// Addresses at other sites that have given links, the latest last.
+    var remembered: [PeerAddress] = []
+    var attempts: [Target: Attempt] = [:]
+    var strangers: [ObjectIdentifier: any Channel] = [:]
+    var links: [ObjectIdentifier: Link] = [:]
+    var ticker: RepeatedTask?
+    var tickedAt = Duration.zero
+    var tidiedAt = Duration.zero
+
+    var legs: [[UInt8]: Leg] = [:]
+    /// Legs that came before the message that asks for them.
+    var early: [[UInt8]: any Channel] = [:]
+    var paces: [SiteID: SharedPace] = [:]
+    /// Nodes that did not answer at their own addresses.
+    var indirect: Set<NodeID> = []
+    /// Connections for bulk that pass no link; a limit ends them.
+    var unpaced: [ObjectIdentifier: (site: SiteID, client: RPCClient)] = [:]
+
+    nonisolated var settings: RelaySettings { dialler.settings }
+    nonisolated var ways: [NodeID: Way] { shared.withLock { $0.ways } }
+
+    /// Makes the relay of the node whose contexts these are; it does nothing before `start`.
+    package init(
+        _ settings: RelaySettings,
+        tls: (server: TLSContext, client: TLSContext),
+        eventLoop: any EventLoop,
+        logger: Logger,
+        now: @escaping @Sendable () -> Timestamp
+    ) {
+        guard let own = Station(tls.server.identity) else { preconditionFailure("only a node has links") }
+        (self.own, self.eventLoop, self.tls, self.logger, self.now) = (own, eventLoop, tls, logger, now)
+        executor = eventLoop.executor
+        dialler = Dialler(settings: settings, eventLoop: eventLoop)
+    }
+
+    /// Begins to take links; streams that end here go to `server`, and `found` is told of each node that got a way.
+    package func start(_ server: RPCServer, at addresses: [PeerAddress], found: @escaping @Sendable (NodeID) -> Void) {
+        (host, listening) = ((server, found), addresses)
+    }
+
+    /// Ends all links and streams for good.
+    package func close() async {
+        host = nil
+        for attempt in attempts.values { attempt.task?.cancel() }
+        for leg in legs.values { end(leg, "this agent is stopping") }
+        for channel in links.values.map(\.channel) + strangers.values {
+            channel.close(promise: nil)
+            try? await channel.closeFuture.get()
+        }
+    }
+
+    /// Takes in what the state says, and dials whom it lacks; returns whether it has anything to do with links.
+    @discardableResult
+    func follow(_ new: Roster) -> Bool {
+        if new != roster {
+            roster = new
+            map.members = Dictionary(new.stations.map { ($0.node, $0) }) { first, _ in first }
+            settle()
+            for (site, client) in unpaced.values where limit(to: site) != nil {
+                Task(name: "relay.limit") { await client.close() }
+            }
+        }
+        if eventLoop.uptime - tidiedAt >= .seconds(1) {
+            tidiedAt = eventLoop.uptime
+            tidyLinks()
+            tidyAdverts()
+        }
+        dial()
+        return plan.needsLinks || new.isSeeking || !links.isEmpty
+    }
+
+    /// Mbit/s.
+    func limit(to site: SiteID) -> Int? { roster.sites.linkLimit(between: own.site, and: site) }
+
+    @discardableResult
+    func after(_ time: Duration, _ body: @escaping @Sendable (isolated Relay) -> Void) -> Scheduled<Void> {
+        eventLoop.scheduleTask(in: TimeAmount(time)) { self.assumeIsolated(body) }
+    }
+
+    func whenClosed(_ channel: any Channel, _ body: @escaping @Sendable (isolated Relay) -> Void) {
+        channel.closeFuture.whenComplete { _ in self.assumeIsolated(body) }
+    }
+}

@@ -1,0 +1,227 @@
+import ClusterModel
+import ClusterState
+import ControlMessages
+import Overlay
+import Peers
+import Replication
+import SwiftProtobuf
+import TLS
+import Transport
+
+// What `godwit site` and `godwit status` show.
+
+extension SiteService {
+    private static let cutOff = "cut off"
+    /// Short enough for an agent that asks this one for its problems.
+    private static let patience = Duration.seconds(1)
+
+    /// An agent alone has no list of nodes.
+    private func stations() async -> [Station] {
+        let members = await replica.state.nodes.filter { $0.state != .left }.map(Station.init)
+        return members.isEmpty ? [own] : members
+    }
+
+    /// How long the first of some nodes takes to answer, once it is connected.
+    private func roundTrip(toAnyOf stations: [Station]) async -> Duration? {
+        await withTaskGroup(of: Duration?.self) { group in
+            for station in stations {
+                group.addTask(name: "site.ping") {
+                    guard (try? await peers.ping(station.node, timeout: Self.patience)) != nil else { return nil }
+                    let start = ContinuousClock.now
+                    return (try? await peers.ping(station.node, timeout: Self.patience)).map { _ in .now - start }
+                }
+            }
+            defer { group.cancelAll() }
+            for await case let time? in group { return time }
+            return nil
+        }
+    }
+
+    private func summary(of site: SiteID, _ stations: [Station]) async -> WireSiteSummary {
+        let (state, ways) = (await replica.state, relay?.ways ?? [:])
+        var summary = WireSiteSummary()
+        (summary.site, summary.nodeCount) = (site.rawValue, UInt32(stations.count))
+        summary.gateways = stations.filter(\.isGateway).map(\.node.rawValue)
+        summary.partitionTimeoutSeconds =
+            state.sites.partitionTimeout(of: site, atLeast: fencing.partitionTimeout).inSeconds
+        summary.state = site == own.site ? "here" : "reached"
+        guard site != own.site else { return summary }
+        let live = stations.filter { state.node($0.node)?.state.isLive == true }
+        if let way = stations.compactMap({ ways[$0.node] }).min(by: { $0.roundTrip < $1.roundTrip }) {
+            (summary.roundTripSeconds, summary.through) = (way.roundTrip.inSeconds, way.sitesBetween)
+        } else if let time = await roundTrip(toAnyOf: Array(live.prefix(8))) {
+            summary.roundTripSeconds = time.inSeconds
+        } else {
+            let noticed = await relay?.plan.needsLinks == true ? await relay?.lostSince[site] : nil
+            summary.state = Self.cutOff
+            summary.cutOffSinceUnixSeconds = (state.sites[site].cutOffSince ?? noticed)?.seconds ?? 0
+        }
+        return summary
+    }
+
+    func list() async -> WireSiteListReply {
+        let sites = Dictionary(grouping: await stations(), by: \.site)
+        let summaries = await withTaskGroup(of: WireSiteSummary.self) { group in
+            for (site, stations) in sites { group.addTask(name: "site.look") { await summary(of: site, stations) } }
+            return await group.reduce(into: []) { $0.append($1) }
+        }
+        return .with { $0.sites = summaries.sorted { $0.site < $1.site } }
+    }
+
+    func show(_ name: String) async throws -> WireSiteShowReply {
+        let (site, all) = (SiteID(rawValue: name), await stations())
+        let stations = all.filter { $0.site == site }
+        guard !stations.isEmpty else { throw Self.unknown("site", name, among: all.map(\.site.rawValue)) }
+        var reply = WireSiteShowReply()
+        reply.summary = await summary(of: site, stations)
+        reply.nodes = stations.map(\.node.rawValue)
+        reply.links = await relay?.links(of: site) ?? []
+        if reply.summary.state == Self.cutOff { reply.problems = await relay?.obstacles(to: [site]) ?? [] }
+        return reply
+    }
+
+    private static func unknown(_ kind: String, _ name: String, among names: [String]) -> RPCFailure {
+        let hint = closestText(to: name, among: names).map { " did you mean '\($0)'?" } ?? ""
+        return RPCFailure(.notFound, "there is no \(kind) \(quoted(name));\(hint) `godwit site list` shows every site")
+    }
+
+    /// The node of that name, or else the one that stands for the site: a gateway, the nearest to this node.
+    private func resolve(_ name: String) async throws -> Station {
+        let (all, ways) = (await stations(), relay?.ways ?? [:])
+        func rank(_ station: Station) -> (Int, Int, Duration) {
+            (ways[station.node] == nil ? 1 : 0, station.isGateway ? 0 : 1, ways[station.node]?.roundTrip ?? .zero)
+        }
+        let ofSite = all.filter { $0.site.rawValue == name }.min { rank($0) < rank($1) }
+        guard let found = all.first(where: { $0.node.rawValue == name }) ?? ofSite else {
+            throw Self.unknown("node or site", name, among: all.flatMap { [$0.node.rawValue, $0.site.rawValue] })
+        }
+        return found
+    }
+
+    func trace(_ request: WireSiteTraceRequest) async throws -> WireSiteTraceReply {
+        let (from, to) = try await (resolve(request.from), resolve(request.to))
+        var reply = WireSiteTraceReply()
+        reply.hops = [WireSiteHop(from)]
+        reply.why = "Both ends are node \(from.node)."
+        guard from != to else { return reply }
+        let measured = from == own ? await roundTrip(toAnyOf: [to]) : nil
+        if from.site != to.site, var relayed = await relay?.trace(from: from, to: to, isConnected: measured != nil) {
+            if let measured { relayed.roundTripSeconds = measured.inSeconds }
+            return relayed
+        }
+        guard let measured else {
+            let obstacles = await relay?.obstacles(to: [to.site]) ?? []
+            let hint =
+                from == own
+                ? obstacles.first ?? "`godwit status` says more."
+                : "`godwit site trace \(from.node) \(to.node)` asks that node itself."
+            throw RPCFailure(.unavailable, "node \(own.node) knows no way from \(from.node) to \(to.node). \(hint)")
+        }
+        reply.hops.append(WireSiteHop(to, measured, how: "directly"))
+        reply.roundTripSeconds = measured.inSeconds
+        reply.why =
+            from.site == to.site
+            ? "Both are at site \(to.site)." : "Node \(to.node) answers at its own address, so no gateway is needed."
+        return reply
+    }
+
+    func problems() async -> [String] {
+        // From the state, so that all agents say the same and `status` says it once.
+        let records = hearsLeader(await replica.status) ? await replica.state.sites.records : []
+        let noted = records.compactMap { record -> String? in
+            guard let since = record.cutOffSince, record.site != own.site else { return nil }
+            let times = fencing.raised(to: record.partitionTimeout.settled)
+            return "Site \(record.site) is cut off since \(since). \(Self.fate(after: times.partitionTimeout)) "
+                + "After \(times.lossDelay.text) they may start elsewhere."
+        }
+        return noted + (await linkProblems())
+    }
+
+    private static func fate(after time: Duration) -> String {
+        "Its jobs go on for \(time.text) from then and are ended, unless they say `onPartition: continue`."
+    }
+
+    private func linkProblems() async -> [String] {
+        guard let relay, await relay.plan.needsLinks else { return [] }
+        let clocks = await relay.clockProblems()
+        let gateways = await relay.linked.filter { $0.isGateway && $0.site == own.site }
+        // Its gateways tell for a worker.
+        guard own.isGateway || gateways.isEmpty, await !relay.lostSince.isEmpty else { return clocks }
+        let lost = await list().sites.filter { $0.state == Self.cutOff }
+        var lines = await relay.obstacles(to: lost.map { SiteID(rawValue: $0.site) })
+        // Where there is a leader, it tells who is cut off.
+        if let since = lost.map(\.cutOffSinceUnixSeconds).max(), !hearsLeader(await replica.status),
+            gateways.allSatisfy({ own.node < $0.node })
+        {
+            let time = await replica.state.sites.partitionTimeout(of: own.site, atLeast: fencing.partitionTimeout)
+            let line =
+                "Site \(own.site) is cut off since \(Timestamp(seconds: since)) from \(lost.map(\.site).joined(separator: ", ")), "
+                + "and hears no leader. \(Self.fate(after: time))"
+            lines.insert(line, at: 0)
+        }
+        return lines + clocks
+    }
+}
+
+extension Relay {
+    /// A link as the end that dialled it has told.
+    private func told(_ from: Station, _ to: Station) -> WireSiteLink? {
+        let told = adverts[from.node]?.advert.links.first { $0.to == to.node.rawValue && !$0.address.isEmpty }
+        guard var link = told, let time = map.roundTrip(from: from, to: to) else { return nil }
+        (link.from, link.roundTripSeconds) = (from.node.rawValue, time.inSeconds)
+        link.limitMegabits = UInt32(clamping: roster.sites.linkLimit(between: from.site, and: to.site) ?? 0)
+        return link
+    }
+
+    /// Those between nodes that this one reaches: of the others only old adverts are known.
+    fileprivate func links(of site: SiteID) -> [WireSiteLink] {
+        let stations = map.stations.filter { adverts[$0.node] != nil && ways[$0.node] != nil }
+        return stations.flatMap { from in
+            stations.filter { ($0.site == site) != (from.site == site) }.compactMap { told(from, $0) }
+        }
+    }
+
+    /// The way in use, or else the one that would be taken; nil when there is none or the connection needs none.
+    func trace(from: Station, to: Station, isConnected: Bool) -> WireSiteTraceReply? {
+        let used = legs.values.filter { !$0.isBulk }.compactMap(\.way).first { $0.stations.last == to }
+        let best = ways[from.node] == nil ? nil : map.ways(from: from)[to.node]
+        guard let way = isConnected ? used : best else { return nil }
+        var reply = WireSiteTraceReply()
+        reply.roundTripSeconds = way.roundTrip.inSeconds
+        reply.hops = [WireSiteHop(from)]
+        for (last, next) in zip(way.stations, way.stations.dropFirst()) {
+            var how = last.site == next.site ? "within the site" : "over a silent link"
+            if last.site != next.site, let link = told(last, next) ?? told(next, last) {
+                how = "\(link.from) dialled \(link.address)" + (link.throughProxy ? " through its proxy" : "")
+                if link.limitMegabits > 0 { how += ", at most \(link.limitMegabits) Mbit/s" }
+            }
+            reply.hops.append(WireSiteHop(next, map.roundTrip(from: last, to: next) ?? .zero, how: how))
+        }
+        reply.why =
+            way.nodes == best?.nodes
+            ? "It is the quickest way over the links that answer."
+            : "It was the quickest way when the connection was made, and is kept while it answers."
+        let hasLink = links(of: from.site).contains { link in
+            [link.from, link.to].contains { map.station(NodeID(rawValue: $0))?.site == to.site }
+        }
+        if !hasLink, !way.sitesBetween.isEmpty {
+            reply.why +=
+                " Sites \(from.site) and \(to.site) have no link, so it leads through \(way.sitesBetween.joined(separator: ", "))."
+        }
+        return reply
+    }
+}
+
+extension Way {
+    fileprivate var sitesBetween: [String] {
+        var seen = Set([stations.first?.site, stations.last?.site])
+        return stations.filter { seen.insert($0.site).inserted }.map(\.site.rawValue)
+    }
+}
+
+extension WireSiteHop {
+    fileprivate init(_ station: Station, _ time: Duration = .zero, how: String = "") {
+        self.init()
+        (node, site, roundTripSeconds, self.how) = (station.node.rawValue, station.site.rawValue, time.inSeconds, how)
+    }
+}

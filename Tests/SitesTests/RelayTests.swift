@@ -1,0 +1,200 @@
+import AgentConfiguration
+import ClusterModel
+import ClusterState
+import ControlMessages
+import Foundation
+import Methods
+import NIO
+import Overlay
+import Peers
+import SwiftProtobuf
+import Synchronization
+import TLS
+import Testing
+import Transport
+
+@testable import Sites
+
+@Suite(.timeLimit(.minutes(3)))
+struct RelayTests {
+    /// A thread that one test may hold up.
+    private static let apart = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+
+    @Test func `Two sites that only dial out reach each other through a third, with TLS from end to end`() async throws
+    {
+        try await Landscape.with { land in
+            let hub = try await land.start("h1")
+            let aw = try await land.start("aw", joining: [land.start("a1", joining: [hub])])
+            let bw = try await land.start("bw", joining: [land.start("b1", joining: [hub])])
+            #expect(try await aw.client("bw").echoes())
+            #expect(try await bw.client("aw", .copies).echoes(1_000_000))
+            #expect(await aw.way(to: "bw") == ["aw", "a1", "h1", "b1", "bw"])
+            #expect(bw.server.certificates.contains { $0.identity.commonName == "aw" })
+            #expect(hub.server.certificates.isEmpty)
+
+            let heard = Mutex("")
+            bw.relay.receiveDatagrams { bytes, node in heard.withLock { $0 = "\(node) \(bytes)" } }
+            #expect(aw.relay.send([1, 2], to: station("bw").node))
+            #expect(!aw.relay.send([1, 2], to: station("cw").node))
+            try await until { heard.withLock { $0 == "aw [1, 2]" } }
+
+            await aw.peers.shutdown()
+            await bw.peers.shutdown()
+            try await until { await hub.relay.legCount == 0 }
+        }
+    }
+
+    @Test func `A gateway that falls silent is left for the other one before anything times out`() async throws {
+        try await Landscape.with { land in
+            land.patience = RelaySettings(seeds: []).patience
+            let (hub, loop) = (try await land.start("h1"), Self.apart.next())
+            let first = try await land.start("a1", joining: [hub], on: loop)
+            let second = try await land.start("a2", joining: [hub])
+            try await land.start("aw", joining: [first, second])
+            try await until { await (first.relay.linked.count, second.relay.linked.count) == (2, 2) }
+            let stream = try await awaited { () -> (any Channel)? in
+                let way = await hub.relay.map.ways(from: station("h1"), avoiding: [station("a2").node])[
+                    station("aw").node
+                ]
+                guard let way, way.stations[1] == station("a1") else { return nil }
+                return try? await hub.relay.stream(along: way, isBulk: false)
+            }
+            let hold = DispatchSemaphore(value: 0)
+            defer { hold.signal() }
+            loop.execute { hold.wait() }
+            try await until { !stream.isActive }
+            try await until { await (try? hub.client("aw").echoes(), hub.way(to: "aw")) == (true, ["h1", "a2", "aw"]) }
+        }
+    }
+
+    @Test func `Links and legs go through the proxy, whose refusal comes with the remedy`() async throws {
+        try await Landscape.with { land in
+            let hub = try await land.start("h1")
+            let proxy = TestProxy(to: hub.address)
+            let listener = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+                .childChannelInitializer { $0.pipeline.addHandler(proxy) }.bind(host: "127.0.0.1", port: 0).get()
+            defer { listener.close(promise: nil) }
+            let address = hub.address.with(port: listener.localAddress?.port ?? 0)
+            try await land.start("aw", joining: [hub], proxy: (address, "ada:secret"))
+            #expect(try await hub.client("aw").echoes())
+            let tunnels = proxy.tunnels.load(ordering: .relaxed)
+            #expect(tunnels >= 2)
+            let wrong = try await land.start("b1", proxy: (address, "ada:guess"))
+            let failure = await #expect(throws: DialFailure.self) {
+                _ = try await wrong.relay.dialler.connect(to: hub.address, throughProxy: true)
+            }
+            #expect(failure?.description.contains("cluster.proxyCredentials") == true)
+        }
+    }
+
+    @Test func `Bulk keeps to the limit even where it could go directly, and nothing waits behind it`() async throws {
+        try await Landscape.with { land in
+            let (here, there) = (station("a1").site, station("b1").site)
+            let change = SiteChange(
+                site: here,
+                link: LinkLimit(between: here, and: there, megabits: 1),
+                by: UserID(rawValue: "ada"),
+                time: .epoch
+            )
+            var audit = AuditLog()
+            _ = try land.roster.sites.apply(.setSite(change), known: [here, there], audit: &audit)
+            let b1 = try await land.start("b1")
+            let a1 = try await land.start("a1", joining: [b1])
+            let bulk = try await land.start("aw", joining: [a1]).client("b1", .copies, at: b1.address)
+            let start = ContinuousClock.now
+            #expect(await bulk.echoes(62_500))
+            #expect(start.duration(to: .now) > .milliseconds(900))
+            // More than the suite's time limit lets through.
+            let megabyte = ByteBuffer(repeating: 0, count: 1_000_000)
+            for _ in 0..<30 { bulk.call(.echo, payload: megabyte, timeout: nil) { _ in } }
+            #expect(try await a1.client("b1").echoes(1_000_000))
+        }
+    }
+
+    @Test func `A revocation ends the link and the streams over it, and both sides say what is missing`() async throws {
+        try await Landscape.with { land in
+            let hub = try await land.start("h1")
+            let gateway = try await land.start("a1", joining: [hub])
+            let client = try await land.start("aw", joining: [gateway]).client("h1")
+            let serials = await hub.relay.certificates().map(\.serial)
+            hub.revocations.replace(with: serials.compactMap { TLS::Revocation(serial: $0) })
+            try await until { await !client.echoes() }
+            try await until { await gateway.relay.obstacles(to: [station("h1").site]).joined().contains("revoked") }
+            let told = await hub.relay.obstacles(to: [station("a1").site]).joined()
+            #expect(
+                told.contains("port \(hub.address.port ?? 0) of 127.0.0.1, outgoing at site a and incoming at site h")
+            )
+        }
+    }
+
+    @Test(arguments: [
+        ("a1 h1 x1", "no link"), ("b1 h1 hw", "no way"), ("a1 h1 127.0.0.1", "no way"),
+        ("a1 h1 hw h2", "only gateways"),
+    ])
+    func `Streams follow links that stand, and pass only gateways`(names: String, words: String) async throws {
+        try await Landscape.with { land in
+            let hub = try await land.start("h1")
+            try await land.start("hw", joining: [hub, land.start("h2")])
+            let relay = try await land.start("a1", joining: [hub]).relay
+            var way = try await awaited { relay.ways[station("hw").node] }
+            way.stations = names.split(separator: " ").map { station(String($0)) }
+            // An advert that comes meanwhile ends the stream for another reason.
+            try await until { [way] in
+                let failure = await #expect(throws: RPCFailure.self) {
+                    _ = try await relay.stream(along: way, isBulk: false)
+                }
+                return failure?.message.contains(words) ?? true
+            }
+        }
+    }
+
+    @Test func `An advert in the name of another is not believed`() async throws {
+        try await Landscape.with { land in
+            let hub = try await land.start("h1")
+            let liar = try await land.start("x1", joining: [hub]).relay
+            try await until { await !liar.linked.isEmpty }
+            for name in ["b1", "x1"] { try await liar.advertise(as: name, to: station("h1").node) }
+            try await until { await !hub.relay.map.isNews(.max, of: station("x1").node) }
+            let map = await hub.relay.map
+            #expect(map.isNews(1, of: station("b1").node))
+        }
+    }
+
+    @Test func `The clock that is off is named`() async throws {
+        try await Landscape.with { land in
+            let hub = try await land.start("h1")
+            let other = try await land.start("b1", joining: [hub])
+            let off = try await land.start("a1", joining: [hub, other], clock: .seconds(-90))
+            for agent in [hub, off] {
+                try await until {
+                    await agent.relay.clockProblems().joined().hasPrefix(
+                        "The clock of node a1 is 90 s behind the others"
+                    )
+                }
+            }
+        }
+    }
+
+    @Test func `One site keeps no link once it has a leader`() async throws {
+        try await Landscape.with { land in
+            let gateway = try await land.start("a1")
+            let worker = try await land.start("aw", joining: [gateway])
+            try await until { await !gateway.relay.linked.isEmpty }
+            worker.following.cancel()
+            try await until { await !worker.relay.follow(Roster(stations: [station("a1"), station("aw")])) }
+            try await until { await gateway.relay.ticker == nil }
+        }
+    }
+}
+
+extension Relay {
+    fileprivate var legCount: Int { legs.count }
+
+    fileprivate func advertise(as name: String, to node: NodeID) throws {
+        var signed = WireSignedAdvert()
+        signed.advert = try WireAdvert.with { ($0.node, $0.sequence) = (name, .max) }.serializedBytes()
+        let signature = try tls.server.sign(Array("godwit advert 1\nflock\n".utf8) + signed.advert)
+        (signed.certificates, signed.signature) = (Data(signature.certificates), Data(signature.bytes))
+        link(to: node)?.send(.advert(signed))
+    }
+}
