@@ -169,6 +169,13 @@ let package = Package(
             ]
         ),
         .target(
+            name: "Ports",
+            dependencies: [
+                "ClusterModel", "ClusterState", "LinuxSystem", "TLS", "ControlMessages", "Transport", "Methods",
+                "Replication", "Capabilities", "Peers", nio, protobuf,
+            ]
+        ),
+        .target(
             name: "Control",
             dependencies: [
                 "ClusterModel", "Checkpointing", "ClusterState", "Placement", "SWIM", "Raft", "ResourceSamples",
@@ -186,7 +193,7 @@ let package = Package(
                 "LinuxSystem", "TLS", "Transport", "Storage", "Containers", "ImageStore", "GPU", "Telemetry",
                 "Replication", "Capabilities", "Peers", "Gossip", "Secrets", "Copies", "Jobs", "Cluster",
                 "Certificates", "Sites",
-                "Control", lifecycle, logging, metrics, nio, unixSignals,
+                "Ports", "Control", lifecycle, logging, metrics, nio, unixSignals,
             ]
         ),
         .target(
@@ -202,7 +209,7 @@ let package = Package(
         .executableTarget(
             name: "godwit",
             dependencies: [
-                "ControlAPI", "ControlMessages", "Methods", "ClusterModel", "TLS", "Transport", protobuf,
+                "ControlAPI", "ControlMessages", "Methods", "ClusterModel", "TLS", "Transport", nio, protobuf,
                 argumentParser,
             ]
         ),
@@ -301,7 +308,8 @@ let package = Package(
                 "AgentConfiguration", "LinuxSystem", "TLS", "ControlMessages", "Transport", "Storage", "Containers",
                 "ImageStore", "GPU", "Methods", "Telemetry", "Replication", "Capabilities", "Peers", "Gossip",
                 "Secrets", "Copies",
-                "Jobs", "Cluster", "Certificates", "Control", "Agent", "ControlAPI", "COpenSSL", lifecycle, logging,
+                "Jobs", "Cluster", "Certificates", "Ports", "Control", "Agent", "ControlAPI", "COpenSSL", lifecycle,
+                logging,
                 metrics, nio,
                 protobuf,
             ]
@@ -309,7 +317,8 @@ let package = Package(
         .testTarget(
             name: "GodwitTests",
             dependencies: [
-                "godwit", "godwitd", "Methods", "AgentConfiguration", "ClusterModel", "ControlMessages", protobuf,
+                "godwit", "godwitd", "Methods", "AgentConfiguration", "ClusterModel", "ControlMessages", "Transport",
+                protobuf,
                 argumentParser,
             ],
             exclude: ["Golden"]

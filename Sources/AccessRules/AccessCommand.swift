@@ -11,12 +11,14 @@ package enum AccessCommand: CapabilityCommand {
     case withdrawPath(String, user: UserID?, by: UserID, time: Timestamp)
     /// Says which account a user's name stands for; nil for none.
     case setAccount(Account?, user: UserID, by: UserID, time: Timestamp)
+    /// Opens an address for forwarding, or closes it again.
+    case setAddress(OpenAddress, isOpen: Bool, by: UserID, time: Timestamp)
     /// Says which nodes may vote; empty for any.
     case allowVoters([NodeID], by: UserID, time: Timestamp)
 
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case setGates, allowPath, withdrawPath, setAccount, allowVoters
+        case setGates, allowPath, withdrawPath, setAccount, setAddress, allowVoters
     }
 
     package var requiredVersion: Int { 8 }
@@ -24,7 +26,7 @@ package enum AccessCommand: CapabilityCommand {
     package var time: Timestamp? {
         switch self {
         case .setGates(_, _, _, let time), .allowPath(_, _, let time), .withdrawPath(_, _, _, let time),
-            .setAccount(_, _, _, let time), .allowVoters(_, _, let time):
+            .setAccount(_, _, _, let time), .setAddress(_, _, _, let time), .allowVoters(_, _, let time):
             time
         }
     }

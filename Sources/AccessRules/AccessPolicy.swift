@@ -27,8 +27,10 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     package private(set) var accounts: [String: Account] = [:]
     /// The nodes that may vote, sorted; empty when any may.
     package private(set) var voters: [NodeID] = []
+    /// Left out of the stored form until one is opened.
+    private var addresses: [OpenAddress]?
 
-    /// Most paths, and most accounts.
+    /// Most paths, most accounts, and most addresses.
     package static let entryLimit = 2048
     /// Most bytes of a path.
     package static let pathLimit = 1024
@@ -41,6 +43,9 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
 
     /// The account that a user's name stands for.
     package func account(of user: UserID) -> Account? { accounts[user.rawValue] }
+
+    /// Where users may forward to, the oldest first.
+    package var openAddresses: [OpenAddress] { addresses ?? [] }
 
     /// Whether administrators let a node vote.
     package func mayVote(_ node: NodeID) -> Bool { voters.isEmpty || voters.contains(node) }
@@ -63,6 +68,8 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
             audit.add(try withdraw(path, from: user), by: by.rawValue, at: time)
         case .setAccount(let account, let user, let by, let time):
             audit.add(try set(account, of: user), by: by.rawValue, at: time)
+        case .setAddress(let address, let isOpen, let by, let time):
+            audit.add(try set(address, isOpen: isOpen), by: by.rawValue, at: time)
         case .allowVoters(let nodes, let by, let time):
             voters = Set(nodes).sorted()
             let who = voters.isEmpty ? "Any node" : "Only " + voters.map(\.rawValue).joined(separator: ", ")
@@ -118,6 +125,21 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
         accounts[user.rawValue] = account
         let groups = account.groups.map { ", group \($0)" }.joined()
         return "User \(user) stands for the account \(account)\(groups)."
+    }
+
+    private mutating func set(_ address: OpenAddress, isOpen: Bool) throws(Refusal) -> String {
+        let others = openAddresses.filter { $0 != address }
+        guard isOpen || others.count < openAddresses.count else {
+            throw Refusal(.notFound, "\(address) is not listed; `godwit access show` has the list.")
+        }
+        guard others.count < Self.entryLimit else {
+            throw Refusal(
+                .exhausted,
+                "\(Self.entryLimit) addresses are open already; open a network in place of several."
+            )
+        }
+        addresses = others + (isOpen ? [address] : [])
+        return "Users may \(isOpen ? "" : "no longer ")forward to \(address)."
     }
 
     private static func name(_ user: UserID?) -> String { user?.rawValue ?? "all users" }

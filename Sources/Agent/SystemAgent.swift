@@ -72,6 +72,7 @@ struct SystemAgent: Sendable {
             group: group,
             hasCheckpointDisk: { images.disk.absence() == nil },
             migrationFacts: { host.migrationFacts(of: $0) },
+            processes: { host.processes(of: $0) },
             tls: (tls, lateServer, peers),
             relay: relay
         )

@@ -349,6 +349,12 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     /// Containers whose counters can be read.
     var openContainers: [ContainerKey] { open.withLock { Array($0.keys) } }
 
+    /// The processes of a job's container; none when it has none here.
+    package func processes(of job: JobID) -> [Int32] {
+        let cgroups = open.withLock { $0.filter { $0.key.job == job }.map(\.value.cgroup) }
+        return cgroups.flatMap { (try? $0.processes()) ?? [] }
+    }
+
     package func sample(_ key: ContainerKey) -> CgroupSample? {
         guard let container = open.withLock({ $0[key] }) else { return nil }
         guard var sample = try? container.sampler.sample() else { return nil }

@@ -18,7 +18,14 @@ package enum NetworkNamespace {
         _ body: @escaping @Sendable () throws(SystemError) -> Result
     ) async throws -> Result {
         guard let name else { return try body() }
-        let path = path(name)
+        return try await run(at: path(name), body)
+    }
+
+    /// The same in the namespace that a file refers to, such as `/proc/PID/ns/net`.
+    package static func run<Result: Sendable>(
+        at path: String,
+        _ body: @escaping @Sendable () throws(SystemError) -> Result
+    ) async throws -> Result {
         let outcome = await withCheckedContinuation { (continuation: CheckedContinuation<Outcome<Result>, Never>) in
             let run: @Sendable () -> Void = { continuation.resume(returning: enter(path, body)) }
             do throws(SystemError) { try SystemThread.start(name: "godwit-netns", run) } catch {

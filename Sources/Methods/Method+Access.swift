@@ -25,3 +25,8 @@ extension Method<WireAccessVotersRequest, WireAccessReply> {
     /// Says which nodes may vote.
     package static let accessVoters = Self(.accessVoters, place: .leader, right: .user(.admin), since: 8)
 }
+
+extension Method<WireAccessAddressRequest, WireAccessReply> {
+    /// Opens an address for forwarding, or closes it again.
+    package static let accessAddress = Self(.accessAddress, place: .leader, right: .user(.admin), since: 8)
+}

@@ -19,6 +19,9 @@ package final class RunningAct: Sendable {
         try await $current.withValue(running) { try await body() }
     }
 
+    /// The act of this task, for one that changes nothing but the record.
+    package static var present: Act? { current?.act.withLock { $0 } }
+
     /// The command as it enters the log.
     func attributed(_ command: Command) -> Command {
         act.withLock { act in

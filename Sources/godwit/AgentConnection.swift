@@ -1,5 +1,6 @@
 import Methods
 import SwiftProtobuf
+import Transport
 
 /// The agent's side of a command.
 ///
@@ -14,6 +15,12 @@ protocol AgentConnection: Sendable {
         _ request: Request,
         while receive: (Reply) throws -> Bool
     ) async throws
+
+    /// Begins a call that streams both ways; what it gives throws `RPCFailure`.
+    func exchange<Request, Reply>(
+        _ method: Method<Request, Reply>,
+        _ request: Request
+    ) throws -> RPCExchange<Request, Reply>
 
     /// Ends the connection; nothing may be asked after it.
     func close() async

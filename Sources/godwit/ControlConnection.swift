@@ -93,6 +93,10 @@ struct ControlConnection: AgentConnection {
         }
     }
 
+    func exchange<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) -> RPCExchange<Request, Reply> {
+        client.exchange(method, request)
+    }
+
     /// Says goodbye to the agent.
     ///
     /// The event loop is left as it is: the process ends without exit handlers that it could disturb, so

@@ -44,7 +44,7 @@ struct MethodsTests {
     ]
     private static let forSubmitters = forReaders.union([
         .jobSubmit, .jobCheckpoint, .jobRestore, .jobResize, .jobCancel, .jobMigrate, .checkpointVerify,
-        .checkpointExport, .checkpointImport, .checkpointRemove,
+        .checkpointExport, .checkpointImport, .checkpointRemove, .portOpen, .portConnect,
     ])
 
     @Test(arguments: UserRight.allCases)

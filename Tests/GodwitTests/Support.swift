@@ -5,6 +5,7 @@ import Methods
 import SwiftProtobuf
 import Synchronization
 import Testing
+import Transport
 
 @testable import godwit
 
@@ -142,6 +143,13 @@ final class ScriptedAgent: AgentConnection {
         while method.facts.number == .jobCancel, state.withLock(\.isHeldUp), requests(WireJobShowRequest.self).count < 2
         { await Task.yield() }
         return try reply(to: request)
+    }
+
+    func exchange<Request, Reply>(
+        _ method: Method<Request, Reply>,
+        _ request: Request
+    ) throws -> RPCExchange<Request, Reply> {
+        throw CommandFailure(.failure, "no script streams both ways")
     }
 
     func follow<Request, Reply>(

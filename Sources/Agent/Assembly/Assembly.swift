@@ -8,6 +8,7 @@ import Gossip
 import Jobs
 import Peers
 import Secrets
+import Ports
 import ServiceLifecycle
 import Sites
 
@@ -60,6 +61,13 @@ struct Assembly: Sendable {
             parts.upkeep(),
             trust.map(parts.certificates),
             .access(of: base.node, replica: base.replica, now: base.now),
+            .ports(
+                of: base.node,
+                replica: base.replica,
+                link: boundaries.link,
+                group: boundaries.group,
+                processes: boundaries.processes
+            ),
             .nodeLogs(base.recentLines, of: base.node, replica: base.replica),
         ]
         let others = listed.compactMap(\.self)

@@ -23,6 +23,8 @@ struct Boundaries: Sendable {
     var hasCheckpointDisk: @Sendable () -> Bool = { true }
     /// What is known of a job's container before it is dumped.
     var migrationFacts: @Sendable (JobID) -> MigrationFacts = { _ in MigrationFacts() }
+    /// The processes of a job's container.
+    var processes: @Sendable (JobID) -> [Int32] = { _ in [] }
     /// The certificates and the connections that they vouch for; nil on a network in memory, which has neither.
     var tls: (context: ReloadableTLSContext, server: LateServer, peers: PeerConnections)?
     /// The links between sites; nil on a network in memory.

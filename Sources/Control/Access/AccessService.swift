@@ -29,6 +29,9 @@ struct AccessService: Sendable {
         reply.accounts = policy.accounts.sorted { $0.key < $1.key }.map { user, account in
             .with { ($0.user, $0.uid, $0.gid, $0.groups) = (user, account.uid, account.gid, account.groups) }
         }
+        reply.addresses = policy.openAddresses.map { open in
+            .with { ($0.network, $0.port, $0.node) = ("\(open.network)", UInt32(open.port), open.node?.rawValue ?? "") }
+        }
         reply.allowedVoters = policy.voters.map(\.rawValue)
         let unconfined = state.liveJobs.filter { $0.account == nil && !$0.specification.pathsOnNode.isEmpty }
         reply.unconfinedJobs = unconfined.prefix(1000).map(\.specification.name)
@@ -63,6 +66,19 @@ struct AccessService: Sendable {
             )
         }
         return try await change(call) { .setAccount(account, user: user, by: $0, time: $1) }
+    }
+
+    func setAddress(_ request: WireAccessAddressRequest, _ call: RPCCall) async throws -> WireAccessReply {
+        let (wanted, state) = (request.address, await replica.state)
+        guard let network = IPv4Prefix(wanted.network) ?? IPv4Prefix(wanted.network + "/32"),
+            let port = UInt16(exactly: wanted.port), port > 0
+        else { throw RPCFailure(.invalid, "write an IPv4 address or network and a port, such as 10.1.0.0/16:5432") }
+        let from = wanted.node.isEmpty ? nil : NodeID(rawValue: wanted.node)
+        if let from, !request.remove, from != node, state.node(from) == nil {
+            throw RPCFailure.noNode(wanted.node, state)
+        }
+        let address = OpenAddress(network, port: port, node: from)
+        return try await change(call) { .setAddress(address, isOpen: !request.remove, by: $0, time: $1) }
     }
 
     func setVoters(_ request: WireAccessVotersRequest, _ call: RPCCall) async throws -> WireAccessReply {

@@ -15,6 +15,7 @@ extension Capability {
             "access",
             routes: [
                 Route(.accessAccount, service.setAccount),
+                Route(.accessAddress, service.setAddress),
                 Route(.accessGates, service.setGates),
                 Route(.accessPath, service.setPath),
                 Route(.accessShow) { _, _ in await service.show() },

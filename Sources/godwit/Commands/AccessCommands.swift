@@ -10,7 +10,7 @@ struct AccessGroup: ParsableCommand {
         abstract: "Say what jobs may use of the nodes, and which nodes may vote.",
         subcommands: [
             AccessShow.self, AccessClose.self, AccessOpen.self, AccessPathsGroup.self, AccessAccountsGroup.self,
-            AccessVoters.self,
+            AccessAddressesGroup.self, AccessVoters.self,
         ]
     )
 }
@@ -19,7 +19,7 @@ struct AccessGroup: ParsableCommand {
 struct AccessShow: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "show",
-        abstract: "Show gates, paths, accounts, and which nodes may vote.",
+        abstract: "Show gates, paths, accounts, addresses, and which nodes may vote.",
         discussion: """
             Unconfined jobs use paths without an account: those of administrators, and those that were accepted \
             while the gate 'paths' was open. JSON: AccessReply.
@@ -230,6 +230,70 @@ struct AccessAccountRemove: GodwitCommand {
     func run(in surroundings: Surroundings) async throws -> ExitStatus {
         let request = WireAccessAccountRequest.with { ($0.account.user, $0.remove) = (user, true) }
         return try await options.printAccess(.accessAccount, request, in: surroundings)
+    }
+}
+
+/// `godwit access addresses`.
+struct AccessAddressesGroup: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "addresses",
+        abstract: "Say to which addresses users may forward connections.",
+        subcommands: [AccessAddressAdd.self, AccessAddressRemove.self]
+    )
+}
+
+/// One entry of the list of open addresses.
+struct OpenAddressArguments: ParsableArguments {
+    @Argument(
+        help: ArgumentHelp("Such as 10.1.2.3:5432 or 10.1.0.0/16:80.", valueName: "address:port"),
+        transform: { try NamedPort($0) }
+    )
+    var address: NamedPort
+
+    @Option(help: ArgumentHelp("Only as this node reaches it. Default: from any node.", valueName: "name"))
+    var node: String?
+
+    func validate() throws {
+        if node == "" { throw ValidationError("--node is empty; leave it out to mean any node") }
+    }
+
+    func request(remove: Bool) -> WireAccessAddressRequest {
+        var request = WireAccessAddressRequest()
+        request.address = .with { ($0.network, $0.port, $0.node) = (address.name, UInt32(address.port), node ?? "") }
+        request.remove = remove
+        return request
+    }
+}
+
+/// `godwit access addresses add`.
+struct AccessAddressAdd: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "add",
+        abstract: "Open an address to 'godwit forward'.",
+        discussion: "For all users with the right submit. Needs the right admin. JSON: AccessReply."
+    )
+
+    @OptionGroup var address: OpenAddressArguments
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+        try await options.printAccess(.accessAddress, address.request(remove: false), in: surroundings)
+    }
+}
+
+/// `godwit access addresses remove`.
+struct AccessAddressRemove: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "remove",
+        abstract: "Take an address off the list.",
+        discussion: "Users' connections to it end. Needs the right admin. JSON: AccessReply."
+    )
+
+    @OptionGroup var address: OpenAddressArguments
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+        try await options.printAccess(.accessAddress, address.request(remove: true), in: surroundings)
     }
 }
 

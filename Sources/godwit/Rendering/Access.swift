@@ -21,6 +21,10 @@ extension Presentation {
             "\(account.user) is \(account.uid):\(account.gid)" + account.groups.map { ", group \($0)" }.joined()
         }
         add("accounts", lines: accounts)
+        let addresses = reply.addresses.map {
+            "\($0.network):\($0.port) (from \($0.node.isEmpty ? "any node" : $0.node))"
+        }
+        if !addresses.isEmpty { add("addresses", lines: addresses) }
         add("may vote", names: reply.allowedVoters.isEmpty ? ["any node"] : reply.allowedVoters, .plain)
         add("unconfined jobs", names: reply.unconfinedJobs, .plain)
         return fields.lines(self)

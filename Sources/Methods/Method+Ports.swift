@@ -1,0 +1,20 @@
+package import ControlMessages
+import TLS
+
+extension Method<WirePortOpenRequest, WirePortOpenReply> {
+    /// Gives a pass to a port of a job, or at an address.
+    package static let portOpen = Self(.portOpen, place: .leader, right: .user(.submit), on: .ownJob, since: 8)
+}
+
+extension Method<WirePortConnectRequest, WirePortConnectReply> {
+    /// Carries one TCP connection for the holder of a pass.
+    package static let portConnect = Self(
+        .portConnect,
+        place: .namedNode(elseHere: false),
+        right: .user(.submit),
+        on: .ownJob,
+        flow: .bothWays,
+        subject: { MethodSubject($0.node) },
+        isEndless: { _ in true }
+    )
+}

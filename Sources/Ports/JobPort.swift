@@ -1,0 +1,81 @@
+import Glibc
+import LinuxSystem
+import NIO
+import Transport
+
+/// Connects to a port only where a job itself listens.
+enum JobPort {
+    /// A listening socket.
+    struct Listener: Sendable {
+        /// As it is dialled: the loopback for one that listens everywhere.
+        let address: SocketAddress
+        /// What the links in `/proc/PID/fd` call it.
+        let name: String
+    }
+
+    /// Gives a connected socket, which the caller closes; throws `RPCFailure` or `SystemError`.
+    static func connect(to port: UInt16, of processes: [Int32]) async throws -> Int32 {
+        // One answer for a free port and for another's: users are not to learn what else runs on the node.
+        let refusal = RPCFailure(
+            .conflict,
+            "the job does not listen on port \(port), or not alone; wait until it does, or give it another port"
+        )
+        guard let first = processes.first else { throw refusal }
+        let socket = try await NetworkNamespace.run(at: "/proc/\(first)/ns/net") { () throws(SystemError) -> Int32? in
+            let before = try listeners(on: port)
+            let own = Set(processes.flatMap(openFiles))
+            guard let listener = before.first, before.allSatisfy({ own.contains($0.name) }) else { return nil }
+            let socket = try dial(listener.address)
+            // The port may have changed hands meanwhile.
+            guard try listeners(on: port).allSatisfy({ own.contains($0.name) }) else { return nil }
+            return socket.release()
+        }
+        guard let socket else { throw refusal }
+        return socket
+    }
+
+    /// Reads a table of `/proc/net/tcp` or `tcp6` (proc_net_tcp.txt), in which listeners come first.
+    static func listeners(on port: UInt16, in table: String) -> [Listener] {
+        let rows = table.split(separator: "\n").dropFirst().lazy.map { $0.split(separator: " ") }
+        return rows.prefix { $0.count > 9 && $0[3] == "0A" }.compactMap { row in
+            let place = row[1].split(separator: ":")
+            guard place.count == 2, UInt16(place[1], radix: 16) == port else { return nil }
+            var bytes = ByteBuffer()
+            for start in stride(from: 0, to: place[0].count, by: 8) {
+                bytes.writeInteger(UInt32(place[0].dropFirst(start).prefix(8), radix: 16) ?? 0, endianness: .host)
+            }
+            let address =
+                place[0].allSatisfy { $0 == "0" }
+                ? try? SocketAddress(ipAddress: bytes.readableBytes == 4 ? "127.0.0.1" : "::1", port: Int(port))
+                : try? SocketAddress(packedIPAddress: bytes, port: Int(port))
+            return address.map { Listener(address: $0, name: "socket:[\(row[9])]") }
+        }
+    }
+
+    private static func listeners(on port: UInt16) throws(SystemError) -> [Listener] {
+        var found: [Listener] = []
+        for file in ["/proc/thread-self/net/tcp", "/proc/thread-self/net/tcp6"] where FileSystem.exists(file) {
+            found += listeners(on: port, in: try FileSystem.readText(file, limit: 64 << 20))
+        }
+        return found
+    }
+
+    private static func openFiles(of process: Int32) -> [String] {
+        let folder = "/proc/\(process)/fd"
+        return ((try? FileSystem.list(folder)) ?? []).compactMap { FileSystem.linkTarget("\(folder)/\($0)") }
+    }
+
+    private static func dial(_ address: SocketAddress) throws(SystemError) -> OwnedDescriptor {
+        let number = socket(address.protocol.rawValue, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        guard number >= 0 else { throw .last("connect to", "the job") }
+        let socket = OwnedDescriptor(owning: number)
+        var (source, limit) = (address, timeval(tv_sec: 5, tv_usec: 0))
+        source.port = 0
+        // With IP_FREEBIND a job can listen on the address of another machine; binding to that one fails here.
+        guard unsafe setsockopt(number, SOL_SOCKET, SO_SNDTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size)) == 0,
+            unsafe source.withSockAddr({ unsafe bind(number, $0, socklen_t($1)) }) == 0,
+            unsafe address.withSockAddr({ unsafe Glibc.connect(number, $0, socklen_t($1)) }) == 0
+        else { throw SystemError("connect to", "the job", code: errno == EINPROGRESS ? ETIMEDOUT : errno) }
+        return socket
+    }
+}

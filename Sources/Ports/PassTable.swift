@@ -1,0 +1,59 @@
+import Transport
+
+/// The passes that a node has given out, and the connections that it carries for them.
+struct PassTable: Sendable {
+    static let lifetime = Duration.seconds(3600)
+    /// Connections of one pass.
+    static let numberLimit: UInt32 = 4096
+    /// Passes of one user, beyond which the oldest goes, and connections of one user at a time.
+    static let userLimit = 64
+    /// Connections at a time.
+    static let nodeLimit = 512
+
+    private struct Pass {
+        let id: UInt64
+        let target: PortTarget
+        let end: ContinuousClock.Instant
+        var used: Set<UInt32> = []
+    }
+
+    /// By user, the oldest first.
+    private var passes: [String: [Pass]] = [:]
+    private var connectionCounts: [String: Int] = [:]
+
+    mutating func add(_ id: UInt64, to target: PortTarget, for user: String, now: ContinuousClock.Instant) {
+        passes = passes.filter { $0.value.last?.end ?? now > now }
+        let kept = passes[user, default: []].suffix(Self.userLimit - 1)
+        passes[user] = kept + [Pass(id: id, target: target, end: now + Self.lifetime)]
+    }
+
+    /// Spends a number of a pass and counts a connection, until ``endConnection(of:)``.
+    mutating func beginConnection(
+        _ number: UInt32,
+        of id: UInt64,
+        for user: String,
+        now: ContinuousClock.Instant
+    ) throws -> PortTarget {
+        guard number < Self.numberLimit, let index = passes[user]?.firstIndex(where: { $0.id == id && now < $0.end }),
+            let target = passes[user]?[index].target
+        else { throw RPCFailure(.notFound, "\(user) has no such pass here, or it is used up; open the port anew") }
+        guard passes[user]?[index].used.insert(number).inserted == true else {
+            throw RPCFailure(
+                .conflict,
+                "this connection was asked for before, and a request counts once; connect again"
+            )
+        }
+        guard connectionCounts[user] ?? 0 < Self.userLimit, connectionCounts.values.reduce(0, +) < Self.nodeLimit else {
+            throw RPCFailure(
+                .exhausted,
+                "a node forwards \(Self.userLimit) connections of a user at a time, \(Self.nodeLimit) in all; close some"
+            )
+        }
+        connectionCounts[user, default: 0] += 1
+        return target
+    }
+
+    mutating func endConnection(of user: String) {
+        connectionCounts[user] = connectionCounts[user].flatMap { $0 > 1 ? $0 - 1 : nil }
+    }
+}

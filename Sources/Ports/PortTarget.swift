@@ -1,0 +1,44 @@
+import ClusterModel
+import ClusterState
+import Transport
+
+/// Where connections are forwarded to.
+enum PortTarget: Sendable, Equatable {
+    case job(JobID, port: UInt16)
+    case address(IPv4Address, port: UInt16)
+
+    /// Reads the fields of a request; throws `RPCFailure`.
+    init(job: String, address: String, port: UInt32) throws {
+        guard let port = UInt16(exactly: port), port > 0, job.isEmpty != address.isEmpty else {
+            throw RPCFailure(.invalid, "name a job or an address, and a port from 1 to 65535")
+        }
+        guard job.isEmpty else {
+            self = .job(JobID(rawValue: job), port: port)
+            return
+        }
+        guard let address = IPv4Address(address), address.isForInterfaces || address.bytes[0] == 127 else {
+            throw RPCFailure(.invalid, "write the IPv4 address of one machine, such as 10.1.2.3")
+        }
+        self = .address(address, port: port)
+    }
+
+    /// Why a node may not be connected there now; nil when it may.
+    func objection(from node: NodeID, isForAdmin: Bool, in state: ClusterState) -> RPCFailure? {
+        switch self {
+        case .job(let id, _):
+            // One that has ended here may have last words on their way.
+            if state.job(id)?.node == node { return nil }
+            return RPCFailure(.notFound, "the job is not on node \(node) any more; connect again")
+        case .address(let address, let port):
+            if isForAdmin || state.access.openAddresses.contains(where: { $0.covers(address, port: port, from: node) })
+            {
+                return nil
+            }
+            return RPCFailure(
+                .forbidden,
+                "to forward to an address that is not open takes the right admin; an administrator opens it with "
+                    + "`godwit access addresses add \(address):\(port) --node \(node)`"
+            )
+        }
+    }
+}
