@@ -246,7 +246,7 @@ let package = Package(
                 nio,
             ],
             path: "integration",
-            exclude: ["Benchmarks", "workloads", "ThreadSanitizer", "library", "test", "README.md"]
+            exclude: ["Benchmarks", "workloads", "ThreadSanitizer", "library", "sites", "test", "README.md"]
         ),
         .testTarget(name: "ClusterModelTests", dependencies: ["ClusterModel"]),
         .testTarget(name: "WireFormatTests", dependencies: ["WireFormat", "ClusterModel"]),

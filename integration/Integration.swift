@@ -10,7 +10,8 @@ let scenarios: [any Scenario.Type] = [
     DeadlineBesideNeighbours.self, CheckpointKillRestore.self, EveryEndHasASentence.self, ResizeWithoutRestart.self,
     RunsAsItsUser.self, SubmitIsNotRoot.self, LogsAreKept.self, RestartOfTheAgent.self, CrashOfTheMachine.self,
     DamagedCheckpoint.self,
-    WhoMayDoWhat.self, FullDisk.self, RestartAmongOthers.self, RollingUpgrade.self, ManyNodes.self, ClusterLife.self,
+    WhoMayDoWhat.self, FullDisk.self, RestartAmongOthers.self, Forwarding.self, SecondSite.self, GatewaysInTurn.self,
+    RollingUpgrade.self, SiteCutOff.self, DeadlineAcrossSites.self, ManyNodes.self, ClusterLife.self,
     TrustAtStart.self, SecretsAreSealed.self,
     CheckpointOutlivesNode.self, Migration.self, NetworkedContainers.self, DeadlinesAreSaved.self,
     MigrationUnderFaults.self, KillNine.self, Partitions.self,
@@ -123,8 +124,9 @@ enum Integration {
         guard geteuid() == 0 else { fail("containers need root") }
 
         if let parent { SideBySide.endWith(parent: parent) }
-        await ScenarioRun.removeLeftovers()
         let selected = scenarios.filter { wantsAll || chosen.contains($0.name) }
+        if selected.count == 1, selected[0] is any SitesScenario.Type { ThreeSites.leaveNetworkOfMachine() }
+        await ScenarioRun.removeLeftovers()
         if parent == nil { say("seed \(options.seed)\n") }
         if selected.count == 1 { exit(await run(selected[0], options).rawValue) }
         let tally = await SideBySide(words: ["--seed", String(options.seed)] + shared, width: width).run(selected)

@@ -48,6 +48,7 @@ actor AgentProcess {
     /// Where its program and that of its containers are; another folder is another build.
     private var programs: String
     private var buildSettings: [String] = []
+    private var environment: [String] = []
     private var pid: Int32?
 
     /// Makes certificates and configuration; starts nothing.
@@ -103,6 +104,13 @@ actor AgentProcess {
     /// Uses the programs of another build from its next start on, with settings that not every build knows.
     func use(programs: String, settings: [String] = []) { (self.programs, buildSettings) = (programs, settings) }
 
+    /// Has its clock go wrong from its next start on.
+    func putClockAhead(seconds: Int) {
+        environment = [
+            "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1", "FAKETIME=+\(seconds)", "DONT_FAKE_MONOTONIC=1",
+        ]
+    }
+
     /// Starts the agent and returns when it answers.
     func start(within limit: Duration = .seconds(20)) async throws {
         try launch()
@@ -119,7 +127,7 @@ actor AgentProcess {
     func launch() throws {
         let log = try OwnedDescriptor(opening: folder + "/agent.log", O_WRONLY | O_CREAT | O_APPEND)
         // nsenter(1) becomes the agent; ip-netns(8) would also make a mount namespace, which CRIU refuses.
-        let enter = namespace.map { ["nsenter", "--net=/run/netns/\($0)"] } ?? []
+        let enter = namespace.map { ["nsenter", "--net=/run/netns/\($0)", "env"] + environment } ?? []
         let words = enter + [programs + "/godwitd"] + arguments + buildSettings.flatMap { ["--set", $0] }
         pid = try ProcessRunner.spawn(
             ProgramCommand(words[0], Array(words.dropFirst()), startsSession: true),

@@ -135,7 +135,7 @@ final class ScenarioRun: Sendable {
         let root = folder + "/root"
         guard !FileSystem.exists(root) else { return root }
         try FileSystem.createFolder(root)
-        for workload in ["counter", "echo", "ends", "traveller", "witness"] {
+        for workload in ["counter", "echo", "ends", "serve", "traveller", "witness"] {
             let result = try await ProcessRunner.run(
                 ProgramCommand(
                     "cc",

@@ -125,6 +125,9 @@ struct ScenarioNetwork: Sendable {
 
     /// Removes what a process made, if anything.
     static func removeAll(of pid: Int32) async {
+        if namespaces().contains("\(prefix)\(pid)-between") {
+            try? await mustRun("integration/sites", ["down", "\(prefix)\(pid)"])
+        }
         for name in namespaces() where name.hasPrefix("\(prefix)\(pid)-") {
             _ = try? await ip("netns delete \(name)")
         }

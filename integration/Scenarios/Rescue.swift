@@ -14,7 +14,7 @@ struct DeadlinesAreSaved: Scenario {
         + "back with what it had"
 
     /// What each node has, by its configuration and by the kernel: two jobs of one node get half of that each.
-    private static let capacity = 0.3
+    static let capacity = 0.3
     /// CPU time of each of two jobs, and the time they have: beside each other they would need 120 s.
     private static let (amount, frame) = (18, 108)
 
@@ -59,7 +59,7 @@ struct DeadlinesAreSaved: Scenario {
     }
 
     /// Two jobs whose deadlines one of the small nodes cannot keep together.
-    private func submitPair(root: String, on node: AgentProcess) async throws -> [String] {
+    func submitPair(root: String, on node: AgentProcess) async throws -> [String] {
         var jobs: [String] = []
         for name in ["first", "second"] {
             let document = """
@@ -78,7 +78,7 @@ struct DeadlinesAreSaved: Scenario {
     }
 
     /// One of the two moves, in time for both.
-    private func expectSaved(
+    func expectSaved(
         _ run: ScenarioRun,
         _ cluster: AgentCluster,
         _ jobs: [String],
@@ -192,7 +192,7 @@ struct DeadlinesAreSaved: Scenario {
 
     /// Lets the kernel give an agent's containers no more than the agent believes to have, and that whatever else the
     /// machine does.
-    private func shrink(_ agent: AgentProcess) throws {
+    func shrink(_ agent: AgentProcess) throws {
         guard let controller = try CgroupHierarchy.detect().controller("cpu") else {
             throw Broken("there is no cpu controller")
         }
