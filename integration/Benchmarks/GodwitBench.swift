@@ -13,7 +13,7 @@ struct GodwitBench: AsyncParsableCommand {
         RestingAgentBenchmark.self, RPCBenchmark.self, ImageStoreBenchmark.self, CheckpointBenchmark.self,
         CopiesBenchmark.self, MigrationBenchmark.self, PolicyBenchmark.self, DeadlineBenchmark.self,
         GossipBenchmark.self,
-        ConsensusBenchmark.self,
+        ConsensusBenchmark.self, SitesBenchmark.self,
     ]
 
     static let configuration = CommandConfiguration(
@@ -77,6 +77,7 @@ struct GodwitBench: AsyncParsableCommand {
             return
         }
         guard geteuid() == 0 else { throw BenchmarkFailure("containers and cgroups need root") }
+        if only.isEmpty || only.contains(SitesBenchmark.name) { try leaveNetworkOfMachine() }
         let load = try Machine.load().oneMinute
         say("load \(load.text(decimals: 2)) on \(Machine.processorCount) processors, \(runs) rounds\n")
         let criu = await NodeProbe().run().facts.criu
@@ -132,6 +133,15 @@ struct GodwitBench: AsyncParsableCommand {
         report.seconds = began.duration(to: .now).inSeconds
         say(report.text)
         return report
+    }
+
+    /// Begins this program anew with nothing but a loopback, unless it has done so: `integration/sites` wants that.
+    private func leaveNetworkOfMachine() throws {
+        guard ProcessRunner.environmentVariable("GODWIT_OWN_NETWORK") == nil else { return }
+        let script = #"ip link set lo up && GODWIT_OWN_NETWORK=1 exec "$@""#
+        let words = ["unshare", "--net", "sh", "-c", script, "-", try ownProgram()] + CommandLine.arguments.dropFirst()
+        unsafe execvp("unshare", words.map { unsafe strdup($0) } + [nil])
+        throw BenchmarkFailure("unshare is missing: install it with `apt-get install util-linux`")
     }
 
     private var programsFolder: String {

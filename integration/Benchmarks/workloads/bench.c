@@ -5,6 +5,7 @@
  *                          "ready", then "gap END LENGTH" (seconds, CLOCK_REALTIME: CRIU gives a restored
  *                          process a monotonic clock of its own) whenever it could not run for 5 ms or more. Writes other pages over a
  *                          twentieth of them and prints "changed": after SIGUSR1 in one stretch, after SIGUSR2 every 20th.
+ * bench noise MEBIBYTES    the same with nothing but noise.
  * bench spin SECONDS THREADS   uses SECONDS of CPU time on THREADS threads. */
 #include <pthread.h>
 #include <signal.h>
@@ -38,12 +39,14 @@ static uint64_t next(void) /* splitmix64 */
     return z ^ (z >> 31);
 }
 
+static int is_all_noise;
+
 static void fill(uint64_t *page)
 {
     static const char *words[] = {"the ", "container ", "meets ", "its ", "deadline ", "of ", "CPU ", "time ",
                                   "godwit ", "flies ", "over ", "sea ", "sample: ", "0.25 ", "node-17 ", "error\n"};
     uint64_t arena;
-    switch (next() % 8) {
+    switch (is_all_noise ? 2 : next() % 8) {
     case 0: case 1: memset(page, 0, 4096); break;
     case 2: case 3:
         for (int i = 0; i < 512; i++) page[i] = next();
@@ -137,7 +140,8 @@ static int spin(double amount, int threads)
 int main(int count, char **words)
 {
     signal(SIGTERM, leave);
-    if (count == 3 && !strcmp(words[1], "hold")) return hold((size_t)atoi(words[2]));
+    is_all_noise = count == 3 && !strcmp(words[1], "noise");
+    if (is_all_noise || (count == 3 && !strcmp(words[1], "hold"))) return hold((size_t)atoi(words[2]));
     if (count == 4 && !strcmp(words[1], "spin")) return spin(atof(words[2]), atoi(words[3]));
     if (count == 2 && !strcmp(words[1], "wait"))
         for (;;) pause();
