@@ -132,7 +132,7 @@ package struct CopyPlan: Sendable {
 
         init(_ state: ClusterState, suspects: Set<NodeID>, now: Timestamp, plan: CopyPlan) {
             (self.suspects, self.now, self.plan) = (suspects, now, plan)
-            spreadsSince = state.sites.spreadsCopiesSince
+            spreadsSince = state.sites.firstJoined
             nodes = Dictionary(state.nodes.filter { $0.state != .left }.map { ($0.node, $0) }) { first, _ in first }
             for job in state.jobs {
                 for entry in job.catalog {

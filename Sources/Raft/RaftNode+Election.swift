@@ -66,8 +66,19 @@ extension RaftNode {
             hardState.vote = message.from
             restartElectionTimer()
         }
+        if isGranted, request.kind == .preVote, yieldsToRivals { holdBack(for: message.from, request) }
         let answerTerm = isGranted ? message.term : term
         send(.voteResponse(kind: request.kind, isGranted: isGranted), to: message.from, term: answerTerm)
+    }
+
+    /// Of two that ask each other at once, the one with the longer log goes on, else the one with the lower number.
+    private mutating func holdBack(for rival: RaftMemberID, _ request: VoteRequest) {
+        switch state {
+        case .follower: restartElectionTimer()
+        case .candidate(.preVote, _) where rival < id || request.lastIndex > log.lastIndex:
+            becomeFollower(term: term, leader: nil)
+        case .candidate, .leader: break
+        }
     }
 
     /// Counts a vote, once per voter.

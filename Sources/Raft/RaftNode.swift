@@ -22,6 +22,10 @@ package struct RaftNode: Sendable {
     package private(set) var configuration: RaftConfiguration
     /// As it was given at the start: what every member keeps to at least, whatever it has applied or forgotten.
     let shortest: RaftConfiguration
+    /// Whether this member holds back for one to whom it has given a pre-vote.
+    ///
+    /// Between sites a round trip is a good part of the election timeout, so two often stand at once and split the vote.
+    package var yieldsToRivals = false
     var state = State.follower(leader: nil)
     var hardState: HardState
     var log: RaftLog

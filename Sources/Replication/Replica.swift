@@ -130,6 +130,7 @@ package actor Replica {
     func pump() {
         guard standstill == nil, !isClosed else { return }
         node.stretch(waiting: state.sites.electionTimeout.longer, leading: state.sites.electionTimeout.shorter)
+        node.yieldsToRivals = state.sites.firstJoined != nil
         while let ready = node.ready() {
             if !ready.prompt.isEmpty { link.send(ready.prompt) }
             work.append(ready)

@@ -20,7 +20,7 @@ package struct SiteTable: Sendable, Codable, Equatable {
     /// When a further site first joined from version 8 on; the jobs since then prefer a copy at another site.
     ///
     /// Earlier releases kept copies at their site, and did not record whether a job had asked for that.
-    package private(set) var spreadsCopiesSince: Timestamp?
+    package private(set) var firstJoined: Timestamp?
 
     /// Nothing is set.
     package init() {}
@@ -84,7 +84,7 @@ package struct SiteTable: Sendable, Codable, Equatable {
     }
 
     /// Takes note that the first node of a further site has joined.
-    package mutating func noteFurtherSite(at time: Timestamp) { spreadsCopiesSince = spreadsCopiesSince ?? time }
+    package mutating func noteFurtherSite(at time: Timestamp) { firstJoined = firstJoined ?? time }
 
     /// Forgets the sites whose last node has left.
     package mutating func keep(_ known: Set<SiteID>) {

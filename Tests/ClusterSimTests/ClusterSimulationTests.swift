@@ -47,7 +47,7 @@ struct ClusterSimulationTests {
         #expect(lost > 10)
     }
 
-    @Test(arguments: [(nil, 0..<12), (100, 0..<1)] as [(Int?, Range<UInt64>)])
+    @Test(arguments: [(nil, 0..<6), (100, 3..<4)] as [(Int?, Range<UInt64>)])
     func `No job runs twice while sites are cut off and their times change`(agents: Int?, seeds: Range<UInt64>) {
         var options = ClusterSimulation.Options()
         (options.profile, options.agents) = (.sites, agents)

@@ -256,6 +256,20 @@ struct MembershipPaperTests {
         #expect(group[1].isLeader && !group[1].holdsLease)
     }
 
+    @Test(arguments: [false, true])
+    func `Two that stand at once split the vote unless one yields`(yields: Bool) {
+        var group = Group(3)
+        group.isolated = [id(3)]
+        let now = group.now
+        for number: UInt64 in 1...2 {
+            group[number].yieldsToRivals = yields
+            group[number].standForElection(now: now)
+        }
+        group.drainAll()
+        group.settle()
+        #expect(group[1].isLeader == yields && !group[2].isLeader)
+    }
+
     @Test func `Reads are refused beyond their limit, and a sole voter answers at once`() throws {
         var configuration = RaftConfiguration()
         configuration.readLimit = 2

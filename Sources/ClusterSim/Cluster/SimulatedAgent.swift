@@ -326,6 +326,7 @@ final class SimulatedAgent {
     private func followState() {
         let election = machine.state.sites.electionTimeout
         raft?.stretch(waiting: election.longer, leading: election.shorter)
+        raft?.yieldsToRivals = machine.state.sites.firstJoined != nil
         authority.keep(to: machine.state.timeout(keptBy: node, member: member.rawValue, at: site), at: now)
         authority.applied(through: machine.applied)
     }
