@@ -21,6 +21,9 @@ listen:
   address: "::"
   # The port to listen on; 0 takes a free one and logs it. (TCP port; 0...65535; default 7420)
   port: 7420
+  # A further port, such as 443 for sites that may dial no other; 0 is none. (TCP port; 0...65535;
+  # default 0)
+  secondPort: 0
 
 # The cluster that this agent belongs to. Which one it is says the certificate.
 cluster:
@@ -30,6 +33,11 @@ cluster:
   # Where the others reach this agent, when that is not the listen address; nothing means that
   # address, or the machine's first that is not loopback. (HOST[:PORT]; or nothing; default "")
   advertise: ""
+  # The HTTP proxy through which this agent dials other sites. (HOST:PORT; or nothing; default "")
+  proxy: ""
+  # File with USER:PASSWORD for that proxy; only root may read it. (an absolute path; or nothing;
+  # default "")
+  proxyCredentials: ""
   # How long jobs run on a node that hears no leader, unless they say `onPartition: continue`; a
   # lost node's jobs start elsewhere a little later. The same on every node. (length of time;
   # 5s...1h; default 30s)
