@@ -121,7 +121,8 @@ extension Relay {
             guard let way = leg.way, !map.holds(way), let last = way.stations.last else { continue }
             if !leg.isOpen || !leg.isBulk && ways[last.node] != nil { end(leg, "a link on the way is silent") }
         }
-        let found = Set(ways.keys).subtracting(before.keys)
+        // Until its advert comes, a newcomer counts as a worker of the site that it has dialled.
+        let found = Set(ways.filter { $0.value.stations.last != before[$0.key]?.stations.last }.keys)
         for target in attempts.keys where target.station.map({ found.contains($0.node) }) == true {
             attempts[target]?.count = 0
         }
