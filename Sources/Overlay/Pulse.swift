@@ -6,17 +6,26 @@ package struct Pulse: Sendable {
     private static let memory = 300
 
     /// When something arrived last.
-    package var heard: Duration
+    package private(set) var heard: Duration
+    /// The longest silence of late that has ended; it halves in seven seconds.
+    private var pause = Duration.zero
     private var latest: [Duration] = []
     private var least: (now: Duration, before: Duration)?
     private var count = 0
 
     package init(now: Duration) { heard = now }
 
+    /// Takes note that something has arrived.
+    package mutating func hear(at now: Duration) { (pause, heard) = (max(pause, now - heard), now) }
+
+    /// Does not count a time for which this end stood still.
+    package mutating func excuse(_ time: Duration, now: Duration) { heard = min(now, heard + time) }
+
     /// Takes in the round trip of one beat.
     package mutating func measured(_ time: Duration) {
         latest = latest.suffix(2) + [time]
         count += 1
+        pause = pause * 99 / 100
         let known = least ?? (time, time)
         least = count.isMultiple(of: Self.memory) ? (time, known.now) : (min(time, known.now), known.before)
     }
@@ -28,7 +37,9 @@ package struct Pulse: Sendable {
     package var queueing: Duration { (latest.min() ?? .zero) - (roundTrip ?? .zero) }
 
     /// Whether the link answers; `patience` must leave TCP time to repeat one lost segment.
+    ///
+    /// One that has paused before is given longer: new streams would only add to the load of a busy gateway.
     package func isLive(at now: Duration, patience: Duration) -> Bool {
-        latest.min().map { now - heard <= patience + $0 } ?? false
+        latest.min().map { now - heard <= max(patience, pause * 2) + $0 } ?? false
     }
 }

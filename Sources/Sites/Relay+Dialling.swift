@@ -53,7 +53,9 @@ extension Relay {
     }
 
     private func targets() -> Set<Target> {
-        let (ways, linked) = (ways, linked)
+        // A link that has only just fallen silent will more likely come back than a new one answer.
+        let recent = links.values.filter { $0.isLive || eventLoop.uptime - $0.pulse.heard < settings.dialTimeout }
+        let (ways, linked) = (ways, Set(recent.map(\.peer)))
         let wanted = plan.wanted(by: own, linked: linked) { ways[$0] != nil }
         var targets: Set<Target> = []
         for station in wanted {
@@ -80,7 +82,7 @@ extension Relay {
         guard await dialler.ask(Greeting.mark + Greeting.link, on: channel, until: Greeting.mark) != nil else {
             throw DialFailure(
                 description:
-                    "what answers at \(target.address.text()) takes no link: it is no agent, or must be upgraded"
+                    "what answers at \(target.address.text()) takes no link: it is overloaded, no agent, or must be upgraded"
             )
         }
         let certificate = try await secure(channel, as: tls.client, target: target).get()

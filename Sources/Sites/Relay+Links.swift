@@ -47,7 +47,7 @@ extension Relay {
     }
 
     func receive(_ message: WireLinkMessage, on link: Link) {
-        link.pulse.heard = eventLoop.uptime
+        link.pulse.hear(at: eventLoop.uptime)
         switch message.kind {
         case .beat(let beat): take(beat, on: link)
         case .advert(let signed): take(signed, from: link)
@@ -107,7 +107,7 @@ extension Relay {
         var queueing: [SiteID: Duration] = [:]
         var sharers: [String: Set<NodeID>] = [:]
         for link in links.values {
-            link.pulse.heard = min(moment, link.pulse.heard + standstill)
+            link.pulse.excuse(standstill, now: moment)
             beat(on: link)
             if moment - link.pulse.heard > settings.timeout { link.close() }
             guard link.isLive else { continue }

@@ -95,6 +95,21 @@ struct OverlayTests {
         }
     }
 
+    @Test func `A link that has paused is waited for longer, for a while`() {
+        var (pulse, now) = (Pulse(now: .zero), Duration.zero)
+        func outlastsASecond(after beats: Int, of period: Duration) -> Bool {
+            for _ in 0..<beats {
+                now += period
+                pulse.hear(at: now)
+                pulse.measured(.milliseconds(20))
+            }
+            return pulse.isLive(at: now + .seconds(1), patience: .milliseconds(450))
+        }
+        #expect(!outlastsASecond(after: 10, of: Pulse.period))
+        #expect(outlastsASecond(after: 1, of: .milliseconds(800)))
+        #expect(!outlastsASecond(after: 100, of: Pulse.period))
+    }
+
     @Test func `Bulk fills a slow line without making beats wait`() {
         let line = 2_500_000.0
         var (pace, queue, carried, waits) = (Pace(), 0.0, 0.0, [0.0])
