@@ -2,6 +2,7 @@ import AgentConfiguration
 import FoundationEssentials
 import Glibc
 import NIO
+import Synchronization
 import TLS
 
 /// Why an address gave no link.
@@ -12,15 +13,32 @@ struct DialFailure: Error, CustomStringConvertible {
 }
 
 /// Makes TCP connections, directly or through the site's HTTP proxy.
-struct Dialler: Sendable {
+final class Dialler: Sendable {
     let settings: RelaySettings
     let eventLoop: any EventLoop
+    /// All that are open or still connecting; nil after the end.
+    private let channels = Mutex<[ObjectIdentifier: any Channel]?>([:])
+
+    init(settings: RelaySettings, eventLoop: any EventLoop) { (self.settings, self.eventLoop) = (settings, eventLoop) }
+
+    /// Closes all channels, and makes no more.
+    func close() async {
+        let open = channels.withLock { $0.take() ?? [:] }
+        for channel in open.values { try? await channel.close() }
+    }
+
+    private func keep(_ channel: any Channel) throws {
+        let id = ObjectIdentifier(channel)
+        guard channels.withLock({ $0?[id] = channel }) != nil else { throw CancellationError() }
+        channel.closeFuture.whenComplete { _ in self.channels.withLock { $0?[id] = nil } }
+    }
 
     var bootstrap: ClientBootstrap {
         ClientBootstrap(group: eventLoop)
             .connectTimeout(TimeAmount(settings.dialTimeout))
             .channelOption(.tcpOption(.tcp_nodelay), value: 1)
             .channelOption(.writeBufferWaterMark, value: .init(low: 64 << 10, high: 512 << 10))
+            .channelInitializer { channel in channel.eventLoop.makeCompletedFuture { try self.keep(channel) } }
     }
 
     /// Throws `DialFailure`.

@@ -44,8 +44,7 @@ extension Relay {
         for target in due.sorted(by: { attempts[$0]?.at ?? .zero < attempts[$1]?.at ?? .zero }).prefix(room) {
             attempts[target, default: Attempt()].count += 1
             attempts[target]?.task = Task(name: "link.dial") {
-                do { try await dial(target) } catch { note(error, at: target) }
-                guard host != nil else { return }
+                do { try await dial(target) } catch { if host != nil { note(error, at: target) } }
                 attempts[target]?.task = nil
                 attempts[target]?.at = eventLoop.uptime
             }

@@ -14,26 +14,27 @@ extension Relay: PeerWays {
     /// Ways that one attempt to connect tries.
     private static let wayLimit = 3
 
-    package func connect(
+    // Not isolated: an attempt that was cancelled may outlast the event loop.
+    package nonisolated func connect(
         to node: NodeID,
         isBulk: Bool,
         attempt: @Sendable (PeerApproach) async throws -> RPCClient
     ) async throws -> RPCClient {
         guard let way = ways[node], let site = way.stations.last?.site, site != own.site else {
-            return watch(try await attempt(.direct(within: nil)), isBulk: isBulk)
+            return await watch(try await attempt(.direct(within: nil)), isBulk: isBulk)
         }
         // Two gateways have no shorter way than their link, and it tells of a death much sooner.
-        if way.stations.count > 2, settings.proxy == nil, !indirect.contains(node), !isBulk || limit(to: site) == nil {
+        if way.stations.count > 2, settings.proxy == nil, await mayGoDirectly(to: node, at: site, isBulk: isBulk) {
             if let client = try? await attempt(.direct(within: way.roundTrip * 1.5 + .milliseconds(50))) {
-                return watch(client, isBulk: isBulk)
+                return await watch(client, isBulk: isBulk)
             }
             try Task.checkCancellation()
-            indirect.insert(node)
+            await note(node, isIndirect: true)
         }
         var avoided: Set<NodeID> = []
         var failure: any Error = RPCFailure(.unavailable, "no link leads to site \(site)")
         for _ in 0..<Self.wayLimit where !Task.isCancelled {
-            guard let way = (avoided.isEmpty ? ways : map.ways(from: own, avoiding: avoided))[node] else { break }
+            guard let way = await (avoided.isEmpty ? ways : map.ways(from: own, avoiding: avoided))[node] else { break }
             do {
                 let channel = try await stream(along: way, isBulk: isBulk)
                 return try await attempt(.over(channel, place: "node \(node) of site \(site)"))
@@ -43,22 +44,31 @@ extension Relay: PeerWays {
             // A gateway may beat and yet relay nothing.
             avoided.formUnion(way.nodes.dropFirst())
         }
-        indirect.remove(node)
+        try Task.checkCancellation()
+        await note(node, isIndirect: false)
         throw failure
+    }
+
+    private func mayGoDirectly(to node: NodeID, at site: SiteID, isBulk: Bool) -> Bool {
+        !indirect.contains(node) && (!isBulk || limit(to: site) == nil)
+    }
+
+    private func note(_ node: NodeID, isIndirect: Bool) {
+        if isIndirect { indirect.insert(node) } else { indirect.remove(node) }
     }
 
     /// Takes note of a connection that passes no link.
     private func watch(_ client: RPCClient, isBulk: Bool) -> RPCClient {
         guard let peer = Station(client.peer), peer.site != own.site else { return client }
         indirect.remove(peer.node)
-        guard isBulk, plan.needsLinks, limit(to: peer.site) == nil, !Task.isCancelled else { return client }
+        guard isBulk, !Task.isCancelled else { return client }
         let id = ObjectIdentifier(client)
         unpaced[id] = (peer.site, client)
         client.whenClosed { self.eventLoop.execute { self.assumeIsolated { $0.unpaced[id] = nil } } }
         return client
     }
 
-    package func connect(
+    package nonisolated func connect(
         at address: PeerAddress,
         attempt: @Sendable (PeerApproach) async throws -> RPCClient
     ) async throws -> RPCClient {

@@ -120,12 +120,11 @@ package actor Relay {
     /// Ends all links and streams for good.
     package func close() async {
         host = nil
-        for attempt in attempts.values { attempt.task?.cancel() }
+
         for leg in legs.values { end(leg, "this agent is stopping") }
-        for channel in links.values.map(\.channel) + strangers.values {
-            channel.close(promise: nil)
-            try? await channel.closeFuture.get()
-        }
+        await dialler.close()
+        // They must not wake on an event loop that has ended.
+        for attempt in attempts.values { await attempt.task?.value }
     }
 
     /// Takes in what the state says, and dials whom it lacks; returns whether it has anything to do with links.
@@ -135,9 +134,10 @@ package actor Relay {
             roster = new
             map.members = Dictionary(new.stations.map { ($0.node, $0) }) { first, _ in first }
             settle()
-            for (site, client) in unpaced.values where limit(to: site) != nil {
-                Task(name: "relay.limit") { await client.close() }
-            }
+        }
+        for (site, client) in unpaced.values where limit(to: site) != nil {
+            guard let node = client.peer.node, ways[node] != nil else { continue }
+            Task(name: "relay.limit") { await client.close() }
         }
         if eventLoop.uptime - tidiedAt >= .seconds(1) {
             tidiedAt = eventLoop.uptime
