@@ -92,7 +92,8 @@ struct ControlIdentityTests {
             }
             #expect(gone.authority.fingerprint == digits)
             #expect(await control.bench.replica.state.authorities.isEmpty)
-            #expect(await control.bench.replica.state.audit.count { $0.by == "ada" } == 2)
+            #expect(await control.bench.replica.state.audit.count { $0.by == "ada" } == 3)
+            #expect(await control.bench.replica.state.revocations.compactMap(\.subject.authority).count == 1)
         }
     }
 
