@@ -86,7 +86,11 @@ final class Bench: Sendable {
 
     /// Starts an agent on what store and host hold, as a restart does; `meanwhile` is what others change before its
     /// controller runs, `link` brings what the sources of moves have.
-    func start(meanwhile: [Command] = [], link: any MigrationLink = NoMigrations()) async throws {
+    func start(
+        meanwhile: [Command] = [],
+        link: any MigrationLink = NoMigrations(),
+        unsealed: @escaping @Sendable (JobRecord) async throws -> JobSpecification = { $0.specification }
+    ) async throws {
         let replica = try await Replica(store: disk, metrics: metrics, logger: logger)
         let hub = ChangeHub()
         await replica.listen { jobs in hub.publish(jobs) }
@@ -100,6 +104,7 @@ final class Bench: Sendable {
             hub: hub,
             metrics: metrics,
             settings: settings,
+            unsealed: unsealed,
             link: link,
             logger: logger,
             now: { time.now },

@@ -6,10 +6,12 @@ import LinuxSystem
 import Testing
 import Transport
 
+@testable import Agent
 @testable import Capabilities
 @testable import Copies
 @testable import Jobs
 @testable import Replication
+@testable import Secrets
 
 /// Checkpoints that outlive their node, among agents whose disks and containers are twins.
 @Suite(.timeLimit(.minutes(5)))
@@ -321,7 +323,7 @@ struct CopyKeeperTests {
             let holders = try await Self.copied(job, entry.generation, to: 2, among: agents)
             let third = try #require(agents.first { agent in !holders.contains { $0.node == agent.node } })
             let first = try #require(entry.holders.first.flatMap { node in holders.first { $0.node == node } })
-            first.images.announceIndex(of: 17 << 20)
+            first.images.announceIndex(of: 34 << 20)
             try await third.copies.obtain(job, entry.generation)
             #expect(third.log.text.contains("more than an index of such images can have"))
         }
@@ -341,9 +343,13 @@ struct CopyKeeperTests {
                 )
                 return try await agents[0].replica.propose(.trust(.setKeyring(next))).acceptance != nil
             }
-            try await ClusterBench.until { await agents[1].replica.state.checkpointKeys.map(\.number) == [1, 2] }
+            // A voter that goes brings a key too.
+            try await ClusterBench.until {
+                await Set(agents[1].replica.state.checkpointKeys.map(\.gossipKey)).count == 2
+            }
             let keys = await agents[1].replica.state.checkpointKeys
-            #expect(keys[0].secret != keys[1].secret)
+            let secrets = try keys.map { try #require(agents[0].base.keys.open($0)).secret }
+            #expect(secrets[0] != secrets[1])
         }
     }
 

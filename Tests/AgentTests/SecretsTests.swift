@@ -11,6 +11,7 @@ import Placement
 import Raft
 import Storage
 import SwiftProtobuf
+import Synchronization
 import TLS
 import Telemetry
 import Testing
@@ -124,6 +125,37 @@ struct SecretsTests {
             }
             _ = try await a.ask(.jobCancel, .with { $0.job.nameOrID = "one" })
             #expect(await failure { _ = try await key(job, b) }?.code == .forbidden)
+        }
+    }
+
+    @Test func `A start waits for a leader to give the environment, and fails when no voter has it`() async throws {
+        let bench = try await Bench.started()
+        await bench.stop()
+        let answers = Mutex<[RPCFailure.Code?]>([.notFound, nil, .unavailable, .unavailable])
+        try await bench.start { record in
+            if case let code?? = answers.withLock({ $0.popLast() }) { throw RPCFailure(code, "no key") }
+            return record.specification
+        }
+        #expect(try await bench.job(bench.running()).incarnation.rawValue == 1)
+        let lost = try await bench.submit(Bench.specification("lost") { $0.retries.limit = 0 })
+        #expect(try await bench.until(lost, "it fails") { $0.state == .failed }.message.contains("no key"))
+        await bench.stop()
+    }
+
+    @Test func `An agent that starts without a leader keeps its container, and has no secret on its own`() async throws
+    {
+        try await Self.with { bench in
+            let (a, before) = (try await bench.agent("a"), try await bench.agent("b", seeds: ["a"]))
+            let job = try await Self.submit("one", to: a, on: "b")
+            try await Self.expectRunning(job, on: before)
+            await before.replica.saveSnapshot()
+            for agent in [a, before] { await agent.kill() }
+            let b = try await bench.agent("b", seeds: ["a"], store: before.store, host: before.host)
+            let question = WireJobShowRequest.with { $0.job.nameOrID = "one" }
+            #expect(try await b.ask(.jobShow, question).specificationJson.contains("(sealed)"))
+            #expect(b.host.running.map(\.job) == [job])
+            _ = try await bench.agent("a", store: a.store)
+            try await ClusterBench.until { try await b.ask(.jobShow, question).specificationJson.contains(Self.value) }
         }
     }
 

@@ -151,9 +151,11 @@ private struct CopyStory {
                 try expect(try bytes(agent, file) == first, "the \(file) on \(agent.name) is another one")
             }
         }
-        let index = String(decoding: try bytes(cluster.agents[0], "index"), as: UTF8.self)
-        try expect(!index.contains("pages-1.img"), "the index can be read on the disk")
+        try expect(try !bytes(cluster.agents[0], "data").contains(Self.plainWord), "the data can be read on the disk")
     }
+
+    /// Of the container's configuration, which is in every checkpoint; compression leaves it as it is.
+    private static let plainWord = Array("criu.config".utf8)
 
     /// Puts a bit of the copy over that will be restored from: its node must find that out and take the third one.
     private func damage(_ job: String, _ generation: UInt32, besides home: AgentProcess) throws -> AgentProcess {
@@ -173,6 +175,7 @@ private struct CopyStory {
     /// A checkpoint goes through a tar, asked of one agent and given to another, and a second job counts on from it.
     private func exportAndImport(_ job: String, from: AgentProcess, to: AgentProcess) async throws {
         let tar = try await from.ask { try await $0.exportCheckpoint(job) }
+        try expect(tar.contains(Self.plainWord), "the word that sealed data must lack is not in the tar either")
         let refused = try await to.ask { client in
             do {
                 _ = try await client.importCheckpoint(Array(tar.dropLast(tar.count / 3)), name: "counting-too")
