@@ -42,10 +42,24 @@ struct AccountInspection {
     func requireDirectory() throws { try require("\(process)/cwd", F_OK) }
 
     /// Refuses open and mapped files that the account could not open so.
-    func requireFiles() throws {
+    ///
+    /// The process still has two descriptors of CRIU's, which it closes before it goes on: the log and a /proc. A second
+    /// of either would be the job's.
+    func requireFiles(besides log: String) throws {
+        var foreign = [FileSystem.status(log), FileSystem.status("/proc")].compactMap(\.self)
+        func isCRIUs(_ link: String) -> Bool {
+            guard let file = try? HeldFile(link), let mount = file.mount, !mounts.contains(mount),
+                let status = file.status
+            else { return false }
+            // Each /proc is a device of its own.
+            let index = foreign.firstIndex {
+                $0.inode == status.inode && $0.kind == status.kind && ($0.kind == .folder || $0.device == status.device)
+            }
+            return index.map { foreign.remove(at: $0) } != nil
+        }
         try require("\(process)/exe", F_OK)
         for folder in ["\(process)/fd", "\(process)/map_files"] {
-            for link in try FileSystem.list(folder).map({ "\(folder)/\($0)" }) {
+            for link in try FileSystem.list(folder).map({ "\(folder)/\($0)" }) where !isCRIUs(link) {
                 // The mode of the link says how the file was opened (proc(5)).
                 let mode = FileSystem.status(link)?.mode ?? 0o600
                 try require(link, (mode & 0o400 == 0 ? 0 : R_OK) | (mode & 0o200 == 0 ? 0 : W_OK))

@@ -44,7 +44,7 @@ extension ContainerRuntime {
         try FileSystem.writePlain(Array("\(criuOptions)action-script \"\(script)\"\n".utf8), to: folder.criuOptions)
         let inspecting = Task(name: "inspect \(request.id)") {
             while !FileSystem.exists("\(script).asked") { try await Task.sleep(for: .milliseconds(2)) }
-            let verdict = await onThread { Result { try Self.inspect(cgroup, as: account) } }
+            let verdict = await onThread { Result { try Self.inspect(cgroup, folder, as: account) } }
             try FileSystem.writePlain([], to: script + ((try? verdict.get()) == nil ? ".no" : ".yes"))
             try verdict.get()
         }
@@ -78,7 +78,7 @@ extension ContainerRuntime {
 
         """
 
-    private static func inspect(_ cgroup: Cgroup, as account: Account) throws {
+    private static func inspect(_ cgroup: Cgroup, _ folder: ContainerFolder, as account: Account) throws {
         let own = FileSystem.linkTarget("/proc/self/ns/mnt")
         // CRIU and its script are in the cgroup too, and what has ended has no namespace.
         let restored = try cgroup.processes().filter { FileSystem.linkTarget("/proc/\($0)/ns/mnt") ?? own != own }
@@ -86,7 +86,7 @@ extension ContainerRuntime {
         for pid in restored {
             let inspection = try AccountInspection(of: pid, as: account)
             try inspection.requireDirectory()
-            try inspection.requireFiles()
+            try inspection.requireFiles(besides: "\(folder.criuWork)/restore.log")
         }
     }
 }
