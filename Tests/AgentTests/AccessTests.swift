@@ -32,7 +32,10 @@ struct AccessTests {
     }
 
     @Test func `An upgraded installation is open and warns until it is closed`() async throws {
-        try await ClusterBench.with(["north"], store: ClusterBench.upgradedStore) { _, agents in
+        let used = { (_: String) in
+            try await ClusterBench.usedStore { _ in .trust(.nameCluster(ClusterID(rawValue: "flock"), time: .epoch)) }
+        }
+        try await ClusterBench.with(["north"], store: used) { _, agents in
             let open = try await agents[0].ask(.status, .init())
             #expect(open.problems.isEmpty && open.warnings.first?.contains("`godwit access close`.") == true)
             let job = WireJobSubmitRequest.with {

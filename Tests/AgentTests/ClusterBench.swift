@@ -78,15 +78,15 @@ final class ClusterBench: Sendable {
         await bench.end()
     }
 
-    /// A store for an agent that was in use before there were gates, so that they are open.
-    static func upgradedStore(_ name: String) async throws -> any StateStoring {
+    /// The store of an agent of an earlier release, which has carried out one command.
+    static func usedStore(_ command: (Replica) -> Command) async throws -> any StateStoring {
         let store = InMemoryStateStore()
         let earlier = try await Replica(
             store: store,
             metrics: AgentMetrics(registry: MetricsRegistry()),
             logger: Logger(label: "earlier") { _ in CapturedLog() }
         )
-        try await earlier.propose(.trust(.auditEntry(by: "ada", what: "It was in use.", time: .epoch)))
+        try await earlier.propose(command(earlier))
         await earlier.close()
         return store
     }

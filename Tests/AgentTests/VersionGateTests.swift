@@ -81,7 +81,8 @@ struct VersionGateTests {
     }
 
     @Test func `A method that is too new is refused before its route is asked`() async throws {
-        try await ClusterBench.with(["a"], store: ClusterBench.upgradedStore) { _, agents in
+        let used = { (_: String) in try await ClusterBench.usedStore { Self.node(speaks: 5, $0) } }
+        try await ClusterBench.with(["a"], store: used) { _, agents in
             for (version, code) in [(5, RPCFailure.Code.conflict), (6, .notFound)] {
                 try await agents[0].replica.propose(Self.node(speaks: version, agents[0].replica))
                 let refusal = await failure {
