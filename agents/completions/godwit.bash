@@ -173,13 +173,13 @@ _godwit() {
     unset 'unparsed_words[0]'
     unparsed_words=("${unparsed_words[@]}")
     case "${subcommand}" in
-    job|checkpoint|node|cluster|status|top|ca|completions|help)
+    job|checkpoint|node|cluster|status|top|ca|access|completions|help)
         # Offer subcommand argument completions
         "_godwit_${subcommand}"
         ;;
     *)
         # Offer subcommand completions
-        COMPREPLY+=($(compgen -W 'job checkpoint node cluster status top ca completions help' -- "${cur}"))
+        COMPREPLY+=($(compgen -W 'job checkpoint node cluster status top ca access completions help' -- "${cur}"))
         ;;
     esac
 }
@@ -209,7 +209,7 @@ _godwit_job() {
 
 _godwit_job_submit() {
     repeating_flags=()
-    non_repeating_flags=(--allow-infeasible --wait --version -h --help)
+    non_repeating_flags=(--allow-infeasible --wait --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -247,7 +247,7 @@ _godwit_job_submit() {
 
 _godwit_job_plan() {
     repeating_flags=()
-    non_repeating_flags=(--version -h --help)
+    non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -285,7 +285,7 @@ _godwit_job_plan() {
 
 _godwit_job_list() {
     repeating_flags=()
-    non_repeating_flags=(-a --all -w --watch --version -h --help)
+    non_repeating_flags=(-a --all -w --watch --raw --version -h --help)
     repeating_options=(--state --agent)
     non_repeating_options=(--interval --identity --timeout -o --output --color)
     __godwit_offer_flags_options 0
@@ -322,7 +322,7 @@ _godwit_job_list() {
 
 _godwit_job_show() {
     repeating_flags=()
-    non_repeating_flags=(-w --watch --version -h --help)
+    non_repeating_flags=(-w --watch --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--interval --identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -363,7 +363,7 @@ _godwit_job_show() {
 
 _godwit_job_watch() {
     repeating_flags=()
-    non_repeating_flags=(--version -h --help)
+    non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--interval --identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -404,7 +404,7 @@ _godwit_job_watch() {
 
 _godwit_job_explain() {
     repeating_flags=()
-    non_repeating_flags=(-a --all --version -h --help)
+    non_repeating_flags=(-a --all --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--figure --limit --identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -449,7 +449,7 @@ _godwit_job_explain() {
 
 _godwit_job_logs() {
     repeating_flags=()
-    non_repeating_flags=(-f --follow --stdout --stderr -t --timestamps --version -h --help)
+    non_repeating_flags=(-f --follow --stdout --stderr -t --timestamps --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(-n --tail --identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -490,7 +490,7 @@ _godwit_job_logs() {
 
 _godwit_job_checkpoint() {
     repeating_flags=()
-    non_repeating_flags=(--stop --version -h --help)
+    non_repeating_flags=(--stop --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -528,7 +528,7 @@ _godwit_job_checkpoint() {
 
 _godwit_job_restore() {
     repeating_flags=()
-    non_repeating_flags=(--from-beginning --version -h --help)
+    non_repeating_flags=(--from-beginning --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--generation --identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -569,7 +569,7 @@ _godwit_job_restore() {
 
 _godwit_job_resize() {
     repeating_flags=()
-    non_repeating_flags=(--auto --version -h --help)
+    non_repeating_flags=(--auto --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--cpus --cpu-limit --memory --identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -618,7 +618,7 @@ _godwit_job_resize() {
 
 _godwit_job_migrate() {
     repeating_flags=()
-    non_repeating_flags=(--no-wait --version -h --help)
+    non_repeating_flags=(--no-wait --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--to --identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -660,7 +660,7 @@ _godwit_job_migrate() {
 
 _godwit_job_cancel() {
     repeating_flags=()
-    non_repeating_flags=(--version -h --help)
+    non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--grace --identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -724,7 +724,7 @@ _godwit_checkpoint() {
 
 _godwit_checkpoint_list() {
     repeating_flags=()
-    non_repeating_flags=(--version -h --help)
+    non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--node --identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -766,7 +766,7 @@ _godwit_checkpoint_list() {
 
 _godwit_checkpoint_show() {
     repeating_flags=()
-    non_repeating_flags=(--version -h --help)
+    non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--generation --identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -807,7 +807,7 @@ _godwit_checkpoint_show() {
 
 _godwit_checkpoint_verify() {
     repeating_flags=()
-    non_repeating_flags=(--version -h --help)
+    non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--generation --identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -848,7 +848,7 @@ _godwit_checkpoint_verify() {
 
 _godwit_checkpoint_export() {
     repeating_flags=()
-    non_repeating_flags=(--force --version -h --help)
+    non_repeating_flags=(--force --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--generation -f --file --identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -893,7 +893,7 @@ _godwit_checkpoint_export() {
 
 _godwit_checkpoint_import() {
     repeating_flags=()
-    non_repeating_flags=(--version -h --help)
+    non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--name --into --identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -938,7 +938,7 @@ _godwit_checkpoint_import() {
 
 _godwit_checkpoint_rm() {
     repeating_flags=()
-    non_repeating_flags=(--force --version -h --help)
+    non_repeating_flags=(--force --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--identity --timeout -o --output --color)
     __godwit_offer_flags_options 2
@@ -999,7 +999,7 @@ _godwit_node() {
 
 _godwit_node_list() {
     repeating_flags=()
-    non_repeating_flags=(-w --watch --version -h --help)
+    non_repeating_flags=(-w --watch --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--interval --identity --timeout -o --output --color)
     __godwit_offer_flags_options 0
@@ -1032,7 +1032,7 @@ _godwit_node_list() {
 
 _godwit_node_show() {
     repeating_flags=()
-    non_repeating_flags=(-w --watch --version -h --help)
+    non_repeating_flags=(-w --watch --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--interval --identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -1073,7 +1073,7 @@ _godwit_node_show() {
 
 _godwit_node_logs() {
     repeating_flags=()
-    non_repeating_flags=(-f --follow --version -h --help)
+    non_repeating_flags=(-f --follow --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(-n --tail --identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -1114,7 +1114,7 @@ _godwit_node_logs() {
 
 _godwit_node_cordon() {
     repeating_flags=()
-    non_repeating_flags=(--version -h --help)
+    non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -1152,7 +1152,7 @@ _godwit_node_cordon() {
 
 _godwit_node_drain() {
     repeating_flags=()
-    non_repeating_flags=(--now --version -h --help)
+    non_repeating_flags=(--now --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -1190,7 +1190,7 @@ _godwit_node_drain() {
 
 _godwit_node_undrain() {
     repeating_flags=()
-    non_repeating_flags=(--version -h --help)
+    non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -1228,7 +1228,7 @@ _godwit_node_undrain() {
 
 _godwit_node_leave() {
     repeating_flags=()
-    non_repeating_flags=(--force --version -h --help)
+    non_repeating_flags=(--force --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -1266,7 +1266,7 @@ _godwit_node_leave() {
 
 _godwit_node_remove() {
     repeating_flags=()
-    non_repeating_flags=(--revoke --force --version -h --help)
+    non_repeating_flags=(--revoke --force --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -1327,7 +1327,7 @@ _godwit_cluster() {
 
 _godwit_cluster_status() {
     repeating_flags=()
-    non_repeating_flags=(-w --watch --version -h --help)
+    non_repeating_flags=(-w --watch --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--interval --identity --timeout -o --output --color)
     __godwit_offer_flags_options 0
@@ -1360,7 +1360,7 @@ _godwit_cluster_status() {
 
 _godwit_cluster_members() {
     repeating_flags=()
-    non_repeating_flags=(-w --watch --version -h --help)
+    non_repeating_flags=(-w --watch --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--interval --identity --timeout -o --output --color)
     __godwit_offer_flags_options 0
@@ -1393,7 +1393,7 @@ _godwit_cluster_members() {
 
 _godwit_cluster_voters() {
     repeating_flags=()
-    non_repeating_flags=(-w --watch --version -h --help)
+    non_repeating_flags=(-w --watch --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--interval --identity --timeout -o --output --color)
     __godwit_offer_flags_options 0
@@ -1426,9 +1426,9 @@ _godwit_cluster_voters() {
 
 _godwit_cluster_events() {
     repeating_flags=()
-    non_repeating_flags=(-w --watch --version -h --help)
+    non_repeating_flags=(-w --watch --raw --version -h --help)
     repeating_options=(--agent)
-    non_repeating_options=(-n --limit --node --identity --timeout -o --output --color)
+    non_repeating_options=(-n --limit --node --user --job --since --until --identity --timeout -o --output --color)
     __godwit_offer_flags_options 0
 
     # Offer option value completions
@@ -1438,6 +1438,18 @@ _godwit_cluster_events() {
         ;;
     '--node')
         __godwit_add_completions -W "$(eval 'godwit completions nodes 2>/dev/null')"
+        return
+        ;;
+    '--user')
+        return
+        ;;
+    '--job')
+        return
+        ;;
+    '--since')
+        return
+        ;;
+    '--until')
         return
         ;;
     '--agent')
@@ -1486,7 +1498,7 @@ _godwit_cluster_keyring() {
 
 _godwit_cluster_keyring_list() {
     repeating_flags=()
-    non_repeating_flags=(--version -h --help)
+    non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--identity --timeout -o --output --color)
     __godwit_offer_flags_options 0
@@ -1516,7 +1528,7 @@ _godwit_cluster_keyring_list() {
 
 _godwit_cluster_keyring_rotate() {
     repeating_flags=()
-    non_repeating_flags=(--version -h --help)
+    non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--identity --timeout -o --output --color)
     __godwit_offer_flags_options 0
@@ -1546,7 +1558,7 @@ _godwit_cluster_keyring_rotate() {
 
 _godwit_status() {
     repeating_flags=()
-    non_repeating_flags=(-w --watch --version -h --help)
+    non_repeating_flags=(-w --watch --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--interval --identity --timeout -o --output --color)
     __godwit_offer_flags_options 0
@@ -1579,7 +1591,7 @@ _godwit_status() {
 
 _godwit_top() {
     repeating_flags=()
-    non_repeating_flags=(-w --watch --version -h --help)
+    non_repeating_flags=(-w --watch --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(-n --limit --interval --identity --timeout -o --output --color)
     __godwit_offer_flags_options 0
@@ -1638,7 +1650,7 @@ _godwit_ca() {
 
 _godwit_ca_init() {
     repeating_flags=()
-    non_repeating_flags=(--version -h --help)
+    non_repeating_flags=(--raw --version -h --help)
     repeating_options=()
     non_repeating_options=(--cluster --folder -o --output --color)
     __godwit_offer_flags_options 0
@@ -1665,7 +1677,7 @@ _godwit_ca_init() {
 
 _godwit_ca_delegate() {
     repeating_flags=()
-    non_repeating_flags=(--version -h --help)
+    non_repeating_flags=(--raw --version -h --help)
     repeating_options=()
     non_repeating_options=(--site --lifetime --out --folder -o --output --color)
     __godwit_offer_flags_options 0
@@ -1699,7 +1711,7 @@ _godwit_ca_delegate() {
 
 _godwit_ca_issue() {
     repeating_flags=()
-    non_repeating_flags=(--version -h --help)
+    non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--trust)
     non_repeating_options=(--node --site --role --user --right --lifetime --out --folder -o --output --color)
     __godwit_offer_flags_options 0
@@ -1751,7 +1763,7 @@ _godwit_ca_issue() {
 
 _godwit_ca_renew() {
     repeating_flags=()
-    non_repeating_flags=(--new-key --version -h --help)
+    non_repeating_flags=(--new-key --raw --version -h --help)
     repeating_options=()
     non_repeating_options=(--lifetime --out --folder -o --output --color)
     __godwit_offer_flags_options 1
@@ -1790,7 +1802,7 @@ _godwit_ca_renew() {
 
 _godwit_ca_show() {
     repeating_flags=()
-    non_repeating_flags=(--version -h --help)
+    non_repeating_flags=(--raw --version -h --help)
     repeating_options=()
     non_repeating_options=(-o --output --color)
     __godwit_offer_flags_options 1
@@ -1818,7 +1830,7 @@ _godwit_ca_show() {
 
 _godwit_ca_revoke() {
     repeating_flags=()
-    non_repeating_flags=(--force --version -h --help)
+    non_repeating_flags=(--force --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--reason --identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -1851,13 +1863,16 @@ _godwit_ca_revoke() {
 
 _godwit_ca_revocations() {
     repeating_flags=()
-    non_repeating_flags=(--version -h --help)
-    repeating_options=(--agent)
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--disbelieve --agent)
     non_repeating_options=(--identity --timeout -o --output --color)
     __godwit_offer_flags_options 0
 
     # Offer option value completions
     case "${prev}" in
+    '--disbelieve')
+        return
+        ;;
     '--agent')
         return
         ;;
@@ -1904,7 +1919,7 @@ _godwit_ca_trust() {
 
 _godwit_ca_trust_add() {
     repeating_flags=()
-    non_repeating_flags=(--version -h --help)
+    non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--site --identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -1945,7 +1960,7 @@ _godwit_ca_trust_add() {
 
 _godwit_ca_trust_list() {
     repeating_flags=()
-    non_repeating_flags=(--version -h --help)
+    non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--identity --timeout -o --output --color)
     __godwit_offer_flags_options 0
@@ -1975,7 +1990,7 @@ _godwit_ca_trust_list() {
 
 _godwit_ca_trust_remove() {
     repeating_flags=()
-    non_repeating_flags=(--force --version -h --help)
+    non_repeating_flags=(--force --raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
@@ -2003,9 +2018,343 @@ _godwit_ca_trust_remove() {
     esac
 }
 
-_godwit_completions() {
+_godwit_access() {
     repeating_flags=()
     non_repeating_flags=(--version -h --help)
+    repeating_options=()
+    non_repeating_options=()
+    __godwit_offer_flags_options 0
+
+    # Offer subcommand / subcommand argument completions
+    local -r subcommand="${unparsed_words[0]}"
+    unset 'unparsed_words[0]'
+    unparsed_words=("${unparsed_words[@]}")
+    case "${subcommand}" in
+    show|close|open|paths|accounts|voters)
+        # Offer subcommand argument completions
+        "_godwit_access_${subcommand}"
+        ;;
+    *)
+        # Offer subcommand completions
+        COMPREPLY+=($(compgen -W 'show close open paths accounts voters' -- "${cur}"))
+        ;;
+    esac
+}
+
+_godwit_access_show() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options 0
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_access_close() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options -1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+
+    # Offer positional completions
+    case "${positional_number}" in
+    *)
+        __godwit_add_completions -W 'unsigned-acts'$'\n''paths'
+        return
+        ;;
+    esac
+}
+
+_godwit_access_open() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options -1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+
+    # Offer positional completions
+    case "${positional_number}" in
+    *)
+        __godwit_add_completions -W 'unsigned-acts'$'\n''paths'
+        return
+        ;;
+    esac
+}
+
+_godwit_access_paths() {
+    repeating_flags=()
+    non_repeating_flags=(--version -h --help)
+    repeating_options=()
+    non_repeating_options=()
+    __godwit_offer_flags_options 0
+
+    # Offer subcommand / subcommand argument completions
+    local -r subcommand="${unparsed_words[0]}"
+    unset 'unparsed_words[0]'
+    unparsed_words=("${unparsed_words[@]}")
+    case "${subcommand}" in
+    add|remove)
+        # Offer subcommand argument completions
+        "_godwit_access_paths_${subcommand}"
+        ;;
+    *)
+        # Offer subcommand completions
+        COMPREPLY+=($(compgen -W 'add remove' -- "${cur}"))
+        ;;
+    esac
+}
+
+_godwit_access_paths_add() {
+    repeating_flags=()
+    non_repeating_flags=(--writable --raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--user --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--user')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_access_paths_remove() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--user --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--user')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_access_accounts() {
+    repeating_flags=()
+    non_repeating_flags=(--version -h --help)
+    repeating_options=()
+    non_repeating_options=()
+    __godwit_offer_flags_options 0
+
+    # Offer subcommand / subcommand argument completions
+    local -r subcommand="${unparsed_words[0]}"
+    unset 'unparsed_words[0]'
+    unparsed_words=("${unparsed_words[@]}")
+    case "${subcommand}" in
+    set|remove)
+        # Offer subcommand argument completions
+        "_godwit_access_accounts_${subcommand}"
+        ;;
+    *)
+        # Offer subcommand completions
+        COMPREPLY+=($(compgen -W 'set remove' -- "${cur}"))
+        ;;
+    esac
+}
+
+_godwit_access_accounts_set() {
+    repeating_flags=()
+    non_repeating_flags=(--allow-root --raw --version -h --help)
+    repeating_options=(--group --agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options 2
+
+    # Offer option value completions
+    case "${prev}" in
+    '--group')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_access_accounts_remove() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_access_voters() {
+    repeating_flags=()
+    non_repeating_flags=(--any --raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options -1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_completions() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--agent)
     non_repeating_options=(--identity --timeout -o --output --color)
     __godwit_offer_flags_options 1
