@@ -68,14 +68,14 @@ final class VoterWitnesses: Sendable {
     }
 
     private func votes(_ member: RaftMemberID, on node: NodeID) async -> Bool {
-        let (status, allowed) = await (replica.status, [NodeID]?.none)
-        if allowed?.contains(node) == true { return true }
+        let (status, allowed) = await (replica.status, replica.state.access.voters)
+        if allowed.contains(node) { return true }
         // A leader's log is not behind.
         if status.isLeader, await replica.isUpToDate() { return false }
         let voters = (status.membership.voters + status.membership.outgoingVoters).filter { $0 != status.member }
         let atJoin = state.withLock { status.applied < $0.atJoin.index ? $0.atJoin.voters : [] }
         return await withTaskGroup(of: PeerStanding?.self) { [peers] group in
-            for witness in Set(voters.compactMap(directory.node(of:)) + atJoin + (allowed ?? [])) {
+            for witness in Set(voters.compactMap(directory.node(of:)) + atJoin + allowed) {
                 group.addTask { try? await peers.ping(witness, timeout: .seconds(1)) }
             }
             defer { group.cancelAll() }
@@ -85,7 +85,7 @@ final class VoterWitnesses: Sendable {
                 isDenied = true
             }
             // Nobody can tell. Where any node may vote, a majority that is left must still be able to elect.
-            return !isDenied && allowed == nil
+            return !isDenied && allowed.isEmpty
         }
     }
 }

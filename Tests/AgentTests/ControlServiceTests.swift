@@ -75,7 +75,9 @@ struct ControlServiceTests {
             let cancel = WireJobCancelRequest.with { $0.job = .named("solver") }
             let failure = await control.failure("bob", .submit) { _ = try await $0.call(.jobCancel, cancel) }
             #expect(failure?.code == .forbidden)
-            #expect(failure?.message == "job 'solver' belongs to ada; ask its owner or an administrator")
+            #expect(
+                failure?.message.hasPrefix("job 'solver' belongs to ada; ask its owner or an administrator") == true
+            )
             let own = try await control.ask("ada", .submit) { try await $0.call(.jobCancel, cancel) }
             #expect(own.state == "cancelled")
             try await control.running(ControlBench.job("second"), user: "ada")

@@ -111,6 +111,28 @@ struct NodeRightsTests {
         }
     }
 
+    @Test func `Where voters are named, a worker is not followed even when no voter answers`() async throws {
+        try await RightsBench.with { rights in
+            try await rights.leader.replica.propose(
+                .access(.allowVoters([rights.leader.node], by: UserID(rawValue: "ada"), time: .epoch))
+            )
+            let other = try await rights.bench.agent("x", seeds: ["a"])
+            try await ClusterBench.until { await other.replica.state.node(other.node)?.state == .active }
+            try await ClusterBench.until { rights.worker.directory.node(of: other.replica.member) != nil }
+            await rights.leader.kill()
+            let claim = Raft.Message(
+                from: rights.worker.replica.member,
+                to: other.replica.member,
+                term: Term(rawValue: 500),
+                body: .heartbeat(commit: 0, round: 1)
+            )
+            var writer = MessageWriter()
+            rights.workersLink.send([writer.encode(claim)], to: claim.to)
+            try await ClusterBench.until { other.log.text.contains("raft.claim.refused") }
+            #expect(await other.replica.status.term < claim.term)
+        }
+    }
+
     @Test(arguments: [true, false])
     func `A member that missed a promotion follows the new leader`(isWitnessThere: Bool) async throws {
         try await RightsBench.with { rights in

@@ -86,7 +86,7 @@ struct SignedActsTests {
     @Test func `A signed submission that arrives twice makes one job`() async throws {
         try await RightsBench.with { rights in
             let payload = try Method.jobSubmit.payload(
-                .document(ControlBench.job("twice", "environment: {A: b}")),
+                .document(ControlBench.job("twice", "env: {A: b}")),
                 signedBy: PlainSignatory(identity: ClusterAgent.user)
             )
             for _ in 1...2 { #expect(await rights.pass(Method.jobSubmit.facts, payload) == nil) }
