@@ -37,6 +37,8 @@ import Transport
 final class ClusterBench: Sendable {
     let network = PeersInMemoryNetwork()
     let clock = PatientClock()
+    /// How long an early copy waits to be asked for: longer than a busy machine takes, unless a test waits for it.
+    @TaskLocal static var earlyPatience: Duration = .seconds(300)
     let fencing: FencingConfiguration
     /// Has a folder for each node, with its lease and its sealing key.
     let folder = "/tmp/godwit-cluster-test-\(UInt32.random(in: 0 ... .max))"
@@ -266,7 +268,7 @@ final class ClusterAgent: Sendable {
         settings.copies.sweepPeriod = .seconds(1)
         settings.copies.retry = .milliseconds(100)
         settings.copies.retryPatience = .milliseconds(500)
-        settings.copies.earlyPatience = .seconds(2)
+        settings.copies.earlyPatience = ClusterBench.earlyPatience
         settings.copies.limits.pause = .milliseconds(20)
         settings.copies.scrubPeriod = .milliseconds(500)
         return settings

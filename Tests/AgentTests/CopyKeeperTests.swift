@@ -158,6 +158,10 @@ struct CopyKeeperTests {
 
     @Test("what came early of a checkpoint that was given up, or that others keep, goes")
     func earlyForNothing() async throws {
+        try await ClusterBench.$earlyPatience.withValue(.seconds(2)) { try await giveUpEarlyCopy() }
+    }
+
+    private func giveUpEarlyCopy() async throws {
         try await ClusterBench.with(["a", "b"]) { _, agents in
             let (job, home) = try await Self.running("vain", on: agents)
             let other = try #require(agents.first { $0.node != home.node })
