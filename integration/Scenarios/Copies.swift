@@ -154,8 +154,8 @@ private struct CopyStory {
         try expect(try !bytes(cluster.agents[0], "data").contains(Self.plainWord), "the data can be read on the disk")
     }
 
-    /// Of the container's configuration, which is in every checkpoint; compression leaves it as it is.
-    private static let plainWord = Array("criu.config".utf8)
+    /// How CRIU's image of a process begins; compression leaves the first bytes of a file as they are.
+    private static let plainWord: [UInt8] = [0x19, 0x43, 0x56, 0x54, 0x47, 0x38, 0x05, 0x55]
 
     /// Puts a bit of the copy over that will be restored from: its node must find that out and take the third one.
     private func damage(_ job: String, _ generation: UInt32, besides home: AgentProcess) throws -> AgentProcess {
