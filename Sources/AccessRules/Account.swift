@@ -3,7 +3,9 @@ package struct Account: Sendable, Codable, Hashable, CustomStringConvertible {
     /// Most further groups of one account.
     package static let groupLimit = 64
 
+    /// As the nodes number their users.
     package let uid: UInt32
+    /// Its primary group.
     package let gid: UInt32
     /// Further groups, sorted.
     package let groups: [UInt32]

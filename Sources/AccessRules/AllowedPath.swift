@@ -4,6 +4,7 @@ package import ClusterModel
 package struct AllowedPath: Sendable, Codable, Hashable {
     /// Absolute, without `.`, `..` and needless slashes.
     package let path: String
+    /// Whether a job may mount it for writing.
     package let isWritable: Bool
     /// Whose jobs; nil means those of every user who has an account.
     package let user: UserID?

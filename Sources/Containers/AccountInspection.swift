@@ -43,7 +43,8 @@ struct AccountInspection {
 
     /// Refuses open and mapped files that the account could not open so.
     ///
-    /// The process still has two descriptors of CRIU's, which it closes before it goes on: the log and a /proc. A second
+    /// The process still has two descriptors of CRIU's, which it closes before it goes on: the log and a /proc. A
+    /// second
     /// of either would be the job's.
     func requireFiles(besides log: String) throws {
         var foreign = [FileSystem.status(log), FileSystem.status("/proc")].compactMap(\.self)

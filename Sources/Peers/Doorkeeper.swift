@@ -73,7 +73,7 @@ package struct Doorkeeper: Doorkeeping {
             return (named, .signature(try stamp(of: request), through: agent))
         } catch {
             let isOpen = await !replica.state.access.isClosed(.unsignedActs)
-            // Where a word will do, so does a signature that cannot be checked: the agent could as well have left it out.
+            // Where a word will do, so does a signature that cannot be checked: the agent could have left it out.
             if isOpen, !error.isFinal { return (named, .word(of: agent)) }
             guard method.right == .user(.read), method.scope != .output, !error.isFinal else {
                 throw RPCFailure(.forbidden, "node \(agent) passed this on for \(named) without proof: \(error.text)")

@@ -16,6 +16,7 @@ extension StateStore {
         }
     }
 
+    /// The number of the last erasure that was finished.
     package func lastErasure() async throws -> Int {
         try await reading { try Int.fetchOne($0, sql: "PRAGMA application_id") ?? 0 }
     }

@@ -6,6 +6,7 @@ import Synchronization
 package struct Signature: Sendable {
     /// In PEM: the signer's certificate, then those between it and its authority.
     package var certificates: [UInt8]
+    /// As libcrypto writes it: DER for ECDSA.
     package var bytes: [UInt8]
 
     package init(certificates: [UInt8], bytes: [UInt8]) { (self.certificates, self.bytes) = (certificates, bytes) }

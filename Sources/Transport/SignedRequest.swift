@@ -9,6 +9,7 @@ package import TLS
 package struct SignedRequest: Sendable {
     /// By the signer's clock.
     package let time: Timestamp
+    /// Drawn at random for this request.
     package let nonce: UInt64
     private let method: WireMethod
     private let content: Data
