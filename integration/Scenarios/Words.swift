@@ -134,6 +134,10 @@ struct WhoMayDoWhat: Scenario {
         let root = try await run.makeRoot()
         let agent = try AgentProcess(run)
         try await agent.start()
+        // Paths are the business of SubmitIsNotRoot.
+        var opening = WireAccessGatesRequest()
+        opening.gates = ["paths"]
+        _ = try await agent.ask { try await $0.call(.accessGates, opening) }
         let owner = try await agent.connect("owner", .submit)
         let job = try await owner.submit(
             "{name: mine, image: {rootfs: \(root)}, command: [/counter, '100000', '0']}",
