@@ -136,7 +136,7 @@ struct WhoMayDoWhat: Scenario {
         try await agent.start()
         // Paths are the business of SubmitIsNotRoot.
         var opening = WireAccessGatesRequest()
-        opening.gates = ["paths"]
+        (opening.gates, opening.open) = (["paths"], true)
         _ = try await agent.ask { try await $0.call(.accessGates, opening) }
         let owner = try await agent.connect("owner", .submit)
         let job = try await owner.submit(
