@@ -12,6 +12,7 @@ extension Capability {
             "copies",
             routes: [
                 Route(streaming: .copyFetch) { request, replies in
+                    try await keeper.requireNeed(of: replies.call.request.callingNode(), for: CopyRequest(request))
                     try await sender.send(CopyRequest(request)) { try await replies.send($0.wire) }
                 },
                 Route(.copyOffer) { request, call in

@@ -12,6 +12,7 @@ import Transport
 
 @testable import Agent
 @testable import Cluster
+@testable import Copies
 @testable import Peers
 @testable import Replication
 
@@ -85,6 +86,24 @@ struct NodeRightsTests {
                 )
             }
             #expect(await rights.worker.replica.state.job(theirs.id)?.state == .running)
+        }
+    }
+
+    @Test func `A worker is given no checkpoint that it is not to keep`() async throws {
+        try await RightsBench.with { rights in
+            let job = try await rights.leader.submit("theirs", replicas: 0, on: rights.leader.node)
+            try await ClusterBench.until { await rights.leader.replica.state.job(job)?.state == .running }
+            _ = try await rights.leader.ask(.jobCheckpoint, .with { $0.job = .named("theirs") })
+            let digest = await rights.leader.replica.state.job(job)?.newestGoodCheckpoint?.seal?.digest ?? ""
+            let request = WireCopyFetchRequest.with {
+                ($0.job, $0.generation, $0.indexSha256) = (job.rawValue, 1, digest)
+            }
+            let refusal = await failure {
+                _ = try await rights.leader.listen(.copyFetch, request, as: rights.workersIdentity)
+            }
+            #expect(refusal?.code == .forbidden)
+            let voter = PeersInMemoryNetwork.identity(rights.leader.node)
+            #expect(try await !rights.leader.listen(.copyFetch, request, as: voter).isEmpty)
         }
     }
 

@@ -1,0 +1,27 @@
+import ClusterModel
+import ClusterState
+import Replication
+import Transport
+
+extension CopyKeeper {
+    /// Refuses a checkpoint to a node that is neither to keep it nor to run its job.
+    ///
+    /// Sealing is not enough: every node once had the key of checkpoints from before version 8. What is still being
+    /// written is under its job's own key, and goes to nodes that nobody has chosen yet.
+    nonisolated func requireNeed(of caller: NodeID, for request: CopyRequest) async throws {
+        guard !request.isGrowing else { return }
+        // The caller may have applied the entry that asks it a moment before this node does.
+        for _ in 0..<100 {
+            let state = await replica.state
+            let job = state.job(request.job)
+            let keepers = job?.checkpoint(request.generation).map { $0.holders + $0.wantedCopies } ?? []
+            if !state.attributesCommands || keepers.contains(caller) || job?.isHeld(by: caller) == true { return }
+            if await replica.votes(caller) { return }
+            try await Task.sleep(for: .milliseconds(20))
+        }
+        throw RPCFailure(
+            .forbidden,
+            "node \(caller) is neither to keep this checkpoint nor to run its job; the leader chooses both"
+        )
+    }
+}
