@@ -94,11 +94,13 @@ final class BenchmarkSites {
         }
     }
 
-    /// Returns when the agent is gone.
-    func kill(_ node: String) async throws {
+    /// Returns when the agent is gone, with the moment of the signal.
+    func kill(_ node: String) async throws -> ContinuousClock.Instant {
         await connections.removeValue(forKey: node)?.client.close()
+        let moment = ContinuousClock.now
         processes.signal(number(node), SIGKILL)
         try await processes.wait(number(node))
+        return moment
     }
 
     /// A connection to an agent, as soon as that has found its cluster.

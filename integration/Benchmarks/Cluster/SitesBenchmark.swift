@@ -3,6 +3,7 @@ import ControlAPI
 import ControlMessages
 import Methods
 import SwiftProtobuf
+import Synchronization
 import Transport
 
 /// What gateways cost: sites that only they connect, beside the same sites with routes between all nodes.
@@ -70,6 +71,10 @@ struct SitesBenchmark: Benchmark {
             for _ in 0..<1000 {
                 figures.requests.append(try await ContinuousClock().measure { try await askNorth(south) }.inSeconds)
             }
+            // Else a gateway keeps the copy, and only one would relay it.
+            for gateway in ["north1", "south1", "south2"] {
+                _ = try await south.call(.nodeDrain, .with { $0.node = gateway })
+            }
             // The better of two counts: the first makes the host supply memory.
             for round in 0..<min(rounds, 2) { try await copy("noise-\(round)", sites, root: root, &figures) }
             for _ in 0..<rounds { figures.gatewayKills.append(try await killGateway(sites)) }
@@ -118,8 +123,7 @@ struct SitesBenchmark: Benchmark {
 
     private func killGateway(_ sites: BenchmarkSites) async throws -> Double {
         let (south, victim) = try await (sites.agent("south3").client, sites.gatewaysOnTheWay().first ?? "south1")
-        let began = ContinuousClock.now
-        try await sites.kill(victim)
+        let began = try await sites.kill(victim)
         let answered = try await firstSuccess { try await askNorth(south) }
         try sites.start(victim)
         _ = try await sites.agent(victim)
@@ -151,8 +155,8 @@ struct SitesBenchmark: Benchmark {
         try await Task.sleep(for: .seconds(3))
         let site = String(try await north.call(.status).leader.dropLast())
         let other = try await sites.agent(site == "north" ? "south3" : "north3").client
-        let began = ContinuousClock.now
         try sites.network("cut", [site])
+        let began = ContinuousClock.now
         let written = try await firstSuccess {
             _ = try await other.call(
                 .certificateRevoke,
@@ -168,17 +172,14 @@ struct SitesBenchmark: Benchmark {
     private func firstSuccess(
         of attempt: @escaping @Sendable () async throws -> Void
     ) async throws -> ContinuousClock.Instant {
-        try await withThrowingTaskGroup(of: ContinuousClock.Instant.self) { group in
-            for number in 0..<1500 {
-                group.addTask {
-                    try await Task.sleep(for: .milliseconds(20 * number))
-                    try await attempt()
-                    return .now
-                }
-            }
+        let first = Mutex<ContinuousClock.Instant?>(nil)
+        let note: @Sendable () -> Void = { first.withLock { $0 = $0 ?? .now } }
+        return try await withThrowingTaskGroup(of: Void.self) { group in
             defer { group.cancelAll() }
-            while let result = await group.nextResult() {
-                if case .success(let moment) = result { return moment }
+            for _ in 0..<1500 {
+                group.addTask { if (try? await attempt()) != nil { note() } }
+                try await Task.sleep(for: .milliseconds(20))
+                if let moment = first.withLock({ $0 }) { return moment }
             }
             throw BenchmarkFailure("no request succeeded within 30 s of the fault")
         }
