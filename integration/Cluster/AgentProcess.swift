@@ -104,11 +104,13 @@ actor AgentProcess {
     /// Uses the programs of another build from its next start on, with settings that not every build knows.
     func use(programs: String, settings: [String] = []) { (self.programs, buildSettings) = (programs, settings) }
 
-    /// Has its clock go wrong from its next start on.
-    func putClockAhead(seconds: Int) {
-        environment = [
-            "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1", "FAKETIME=+\(seconds)", "DONT_FAKE_MONOTONIC=1",
-        ]
+    /// Has its clock go wrong from its next start in a namespace on.
+    func putClockAhead() async throws {
+        try await ScenarioNetwork.mustRun(
+            "cc",
+            ["-shared", "-fPIC", "-o", folder + "/ahead.so", "integration/workloads/ahead.c"]
+        )
+        environment = ["LD_PRELOAD=\(folder)/ahead.so"]
     }
 
     /// Starts the agent and returns when it answers.

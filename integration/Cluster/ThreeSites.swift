@@ -89,7 +89,7 @@ struct ThreeSites: Sendable {
 
     /// Starts all agents at once, and waits until they are one cluster.
     func start() async throws {
-        try await cluster.agents[0].start()
+        try await cluster.agents[0].start(within: .seconds(60))
         try await withThrowingTaskGroup(of: Void.self) { group in
             for agent in cluster.agents.dropFirst() { group.addTask { try await agent.start(within: .seconds(60)) } }
             try await group.waitForAll()

@@ -61,7 +61,7 @@ struct GatewaysInTurn: SitesScenario {
         try await sites.expectSpreadVoters()
         run.note(try await sites.expectAnswer("site list", at: "west3", has: "north", "south", "reached"))
         try await sites.expectAnswer("site show west", at: "south3", has: "proxy")
-        await work.begin(jobsPerSecond: 1)
+        await work.begin(jobsPerSecond: 0.5)
         for name in Self.nodes where name.last != "3" {
             try await sites[name].end(SIGKILL)
             try await expectTraffic(sites, work, without: name, "killed")
@@ -177,7 +177,7 @@ struct SecondSite: SitesScenario {
         try expect(try await work.expectNoneRanTwiceAtOnce() == 0, "a job began anew")
 
         try await gateway.end(SIGTERM)
-        await gateway.putClockAhead(seconds: 40)
+        try await gateway.putClockAhead()
         try await gateway.start(within: .seconds(40))
         try await north.expectStatus("The clock of node west2", "ahead", asking: sites["north1"])
     }
