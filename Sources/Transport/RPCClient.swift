@@ -106,14 +106,15 @@ package final class RPCClient: Sendable {
     ) async throws -> RPCClient {
         precondition(tls.role == .client, "an RPC client needs a client's TLS context")
         let eventLoop = connecting.eventLoop
-        let greeting = eventLoop.makePromise(of: ClientGreeting.self)
         let connection = NIOLoopBoundBox<RPCClientConnection?>.makeEmptyBox(
             valueType: RPCClientConnection.self,
             eventLoop: eventLoop
         )
-        let channel: any Channel
+        let (channel, greeting): (any Channel, EventLoopFuture<ClientGreeting>)
         do {
-            channel = try await connecting.flatMapThrowing { channel in
+            // After a failure nothing touches the event loop: its end may be the cause.
+            (channel, greeting) = try await connecting.flatMapThrowing { channel in
+                let greeting = eventLoop.makePromise(of: ClientGreeting.self)
                 let handler = RPCClientConnection(
                     configuration: configuration,
                     cluster: tls.identity.cluster,
@@ -121,18 +122,24 @@ package final class RPCClient: Sendable {
                     greeting: greeting
                 )
                 connection.value = handler
-                let tlsHandler = try TLSHandler(context: tls, handshakeTimeout: configuration.limits.handshakeTimeout)
-                try channel.pipeline.syncOperations.addHandlers(tlsHandler, handler)
-                return channel
+                do {
+                    let tlsHandler = try TLSHandler(
+                        context: tls,
+                        handshakeTimeout: configuration.limits.handshakeTimeout
+                    )
+                    try channel.pipeline.syncOperations.addHandlers(tlsHandler, handler)
+                } catch {
+                    greeting.fail(error)
+                    channel.close(promise: nil)
+                    throw error
+                }
+                return (channel, greeting.futureResult)
             }.get()
         } catch {
-            connecting.whenSuccess { $0.close(promise: nil) }
-            let failure = connectFailure(error, place: place, timeout: configuration.connectTimeout)
-            greeting.fail(failure)
-            throw failure
+            throw connectFailure(error, place: place, timeout: configuration.connectTimeout)
         }
         let hello = try await withTaskCancellationHandler {
-            try await greeting.futureResult.get()
+            try await greeting.get()
         } onCancel: {
             channel.close(promise: nil)
         }
