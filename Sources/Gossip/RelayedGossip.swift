@@ -16,6 +16,8 @@ final class RelayedGossip: Sendable {
     private struct Table {
         var nodes: [MemberEndpoint: Entry] = [:]
         var endpoints: [NodeID: MemberEndpoint] = [:]
+        /// The addresses of this site.
+        var local: Set<MemberEndpoint> = []
     }
 
     private let own: NodeID
@@ -32,7 +34,7 @@ final class RelayedGossip: Sendable {
 
     /// Takes the members, in the order in which they joined.
     func follow(_ entries: [Entry]) {
-        var new = Table()
+        var new = Table(local: Set(entries.filter { $0.site == site }.compactMap(\.endpoint)))
         for entry in entries {
             let alias = Self.alias(entry.node)
             let free = entry.endpoint.flatMap { (new.nodes[$0]?.site ?? entry.site) == entry.site ? $0 : nil }
@@ -72,7 +74,10 @@ final class RelayedGossip: Sendable {
             // By UDP the datagram, or its answer, would go to the other owner of the address.
             let isAliased = destination == alias(entry.node) || gossip.endpoint(of: gossip.own) == alias(gossip.own)
             if isAliased || entry.site != gossip.site, gossip.ways.send(bytes, to: entry.node) { return }
-            if let endpoint = entry.endpoint { port.send(bytes, to: endpoint) }
+            guard let endpoint = entry.endpoint,
+                entry.site == gossip.site || !gossip.table.withLock({ $0.local.contains(endpoint) })
+            else { return }
+            port.send(bytes, to: endpoint)
         }
 
         func close() async {

@@ -50,7 +50,9 @@ extension Relay: PeerWays {
     }
 
     private func mayGoDirectly(to node: NodeID, at site: SiteID, isBulk: Bool) -> Bool {
-        !indirect.contains(node) && (!isBulk || limit(to: site) == nil)
+        guard !indirect.contains(node), !isBulk || limit(to: site) == nil else { return false }
+        guard let address = roster.addresses[node] else { return true }
+        return !roster.stations.contains { $0.site == own.site && roster.addresses[$0.node] == address }
     }
 
     private func note(_ node: NodeID, isIndirect: Bool) {
