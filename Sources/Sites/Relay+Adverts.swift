@@ -112,7 +112,7 @@ extension Relay {
         if exchange(&isAdvertDue, with: false) { advertise() }
         let (before, ways, stations) = (ways, map.ways(from: own), map.stations)
         shared.withLock { $0.ways = ways }
-        plan = DialPlan(stations + [own])
+        plan = DialPlan(Set(stations + links.values.map(\.peer) + [own]).sorted { $0.node < $1.node })
         let reached = Set(ways.values.compactMap(\.stations.last?.site))
         let lost = Set(stations.map(\.site)).subtracting(reached)
         lostSince = Dictionary(uniqueKeysWithValues: lost.map { ($0, lostSince[$0] ?? now()) })
