@@ -107,6 +107,7 @@ extension SiteService {
         let measured = from == own ? await roundTrip(toAnyOf: [to]) : nil
         if from.site != to.site, var relayed = await relay?.trace(from: from, to: to, isConnected: measured != nil) {
             if let measured { relayed.roundTripSeconds = measured.inSeconds }
+            if from == own, measured == nil { relayed.why += " But node \(to.node) has not answered just now." }
             return relayed
         }
         guard let measured else {
