@@ -173,13 +173,13 @@ _godwit() {
     unset 'unparsed_words[0]'
     unparsed_words=("${unparsed_words[@]}")
     case "${subcommand}" in
-    job|checkpoint|node|cluster|status|top|ca|access|completions|help)
+    job|checkpoint|node|site|cluster|status|top|ca|access|forward|completions|help)
         # Offer subcommand argument completions
         "_godwit_${subcommand}"
         ;;
     *)
         # Offer subcommand completions
-        COMPREPLY+=($(compgen -W 'job checkpoint node cluster status top ca access completions help' -- "${cur}"))
+        COMPREPLY+=($(compgen -W 'job checkpoint node site cluster status top ca access forward completions help' -- "${cur}"))
         ;;
     esac
 }
@@ -1302,6 +1302,179 @@ _godwit_node_remove() {
     esac
 }
 
+_godwit_site() {
+    repeating_flags=()
+    non_repeating_flags=(--version -h --help)
+    repeating_options=()
+    non_repeating_options=()
+    __godwit_offer_flags_options 0
+
+    # Offer subcommand / subcommand argument completions
+    local -r subcommand="${unparsed_words[0]}"
+    unset 'unparsed_words[0]'
+    unparsed_words=("${unparsed_words[@]}")
+    case "${subcommand}" in
+    list|show|trace|set)
+        # Offer subcommand argument completions
+        "_godwit_site_${subcommand}"
+        ;;
+    *)
+        # Offer subcommand completions
+        COMPREPLY+=($(compgen -W 'list show trace set' -- "${cur}"))
+        ;;
+    esac
+}
+
+_godwit_site_list() {
+    repeating_flags=()
+    non_repeating_flags=(-w --watch --raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--interval --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 0
+
+    # Offer option value completions
+    case "${prev}" in
+    '--interval')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_site_show() {
+    repeating_flags=()
+    non_repeating_flags=(-w --watch --raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--interval --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--interval')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_site_trace() {
+    repeating_flags=()
+    non_repeating_flags=(-w --watch --raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--interval --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 2
+
+    # Offer option value completions
+    case "${prev}" in
+    '--interval')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+
+    # Offer positional completions
+    case "${positional_number}" in
+    1)
+        __godwit_add_completions -W "$(eval 'godwit completions nodes 2>/dev/null')"
+        return
+        ;;
+    2)
+        __godwit_add_completions -W "$(eval 'godwit completions nodes 2>/dev/null')"
+        return
+        ;;
+    esac
+}
+
+_godwit_site_set() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--partition-timeout --link --limit --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--partition-timeout')
+        return
+        ;;
+    '--link')
+        return
+        ;;
+    '--limit')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
 _godwit_cluster() {
     repeating_flags=()
     non_repeating_flags=(--version -h --help)
@@ -2030,13 +2203,13 @@ _godwit_access() {
     unset 'unparsed_words[0]'
     unparsed_words=("${unparsed_words[@]}")
     case "${subcommand}" in
-    show|close|open|paths|accounts|voters)
+    show|close|open|paths|accounts|addresses|voters)
         # Offer subcommand argument completions
         "_godwit_access_${subcommand}"
         ;;
     *)
         # Offer subcommand completions
-        COMPREPLY+=($(compgen -W 'show close open paths accounts voters' -- "${cur}"))
+        COMPREPLY+=($(compgen -W 'show close open paths accounts addresses voters' -- "${cur}"))
         ;;
     esac
 }
@@ -2322,6 +2495,95 @@ _godwit_access_accounts_remove() {
     esac
 }
 
+_godwit_access_addresses() {
+    repeating_flags=()
+    non_repeating_flags=(--version -h --help)
+    repeating_options=()
+    non_repeating_options=()
+    __godwit_offer_flags_options 0
+
+    # Offer subcommand / subcommand argument completions
+    local -r subcommand="${unparsed_words[0]}"
+    unset 'unparsed_words[0]'
+    unparsed_words=("${unparsed_words[@]}")
+    case "${subcommand}" in
+    add|remove)
+        # Offer subcommand argument completions
+        "_godwit_access_addresses_${subcommand}"
+        ;;
+    *)
+        # Offer subcommand completions
+        COMPREPLY+=($(compgen -W 'add remove' -- "${cur}"))
+        ;;
+    esac
+}
+
+_godwit_access_addresses_add() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--node --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--node')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_access_addresses_remove() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--node --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--node')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
 _godwit_access_voters() {
     repeating_flags=()
     non_repeating_flags=(--any --raw --version -h --help)
@@ -2331,6 +2593,39 @@ _godwit_access_voters() {
 
     # Offer option value completions
     case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_forward() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--node --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 2
+
+    # Offer option value completions
+    case "${prev}" in
+    '--node')
+        return
+        ;;
     '--agent')
         return
         ;;
