@@ -4,6 +4,7 @@ package import ClusterModel
 package struct OpenAddress: Sendable, Codable, Hashable, CustomStringConvertible {
     /// By its first address.
     package let network: IPv4Prefix
+    /// A TCP port.
     package let port: UInt16
     /// The node that connects, since one address can be another machine in each site; nil means any.
     package let node: NodeID?

@@ -4,6 +4,7 @@ package import ClusterModel
 package struct Station: Sendable, Hashable {
     package let node: NodeID
     package let site: SiteID
+    /// Whether its certificate has the role of a gateway.
     package let isGateway: Bool
 
     package init(_ node: NodeID, site: SiteID, isGateway: Bool) {

@@ -24,7 +24,8 @@ package struct RaftNode: Sendable {
     let shortest: RaftConfiguration
     /// Whether this member holds back for one to whom it has given a pre-vote.
     ///
-    /// Between sites a round trip is a good part of the election timeout, so two often stand at once and split the vote.
+    /// Between sites a round trip is a good part of the election timeout, so two often stand at once and split the
+    /// vote.
     package var yieldsToRivals = false
     var state = State.follower(leader: nil)
     var hardState: HardState

@@ -43,6 +43,7 @@ struct Roster: Sendable, Equatable {
 package actor Relay {
     nonisolated let eventLoop: any EventLoop
     nonisolated private let executor: any SerialExecutor
+    /// Its event loop, so that no byte waits for a task.
     package nonisolated var unownedExecutor: UnownedSerialExecutor { unsafe executor.asUnownedSerialExecutor() }
 
     /// The most links, the most adverts, and the most connections of which nothing is known yet.
