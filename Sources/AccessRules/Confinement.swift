@@ -43,7 +43,7 @@ package struct Confinement: Sendable, Hashable {
         guard covering.isEmpty else {
             throw AccessDenial(
                 "Jobs of \(user) may read \(path) but not write it.",
-                remedy: "Mount it with `readOnly: true`, or ask an administrator for \(command)."
+                remedy: "Set `mounts.readOnly` for it, or ask an administrator for \(command)."
             )
         }
         throw AccessDenial(
@@ -88,7 +88,8 @@ extension AccessPolicy {
         if case .registry(let reference) = job.image, !reference.hasPrefix("docker://") {
             throw AccessDenial(
                 "The image \(reference) would be read with the node's rights, which takes the right admin.",
-                remedy: "Name a registry (`docker://`), an `ociLayout` or an `ociArchive`, or ask an administrator."
+                remedy:
+                    "Name a registry (`docker://`), `image.ociLayout` or `image.ociArchive`, or ask an administrator."
             )
         }
         guard let path = job.pathsOnNode.first else { return nil }

@@ -62,8 +62,7 @@ package struct FencingConfiguration: Sendable, Equatable {
 /// The node asks the leader at short intervals (the report of each second will do) and remembers when it sent the
 /// request. A leader answers with the last index of its log, and only after it has made sure that it leads, as for a
 /// linearizable read, and after ``NodeLiveness/heard(from:keeping:at:)``. From then on, and until ``deadline``, nobody
-/// declares
-/// the node lost.
+/// declares the node lost.
 ///
 /// The index is there because the node may have been declared lost before: it counts an answer only when it has applied
 /// the entries up to that index, so it has seen what was decided about it while it was away, and does not start a

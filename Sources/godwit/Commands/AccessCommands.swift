@@ -197,7 +197,9 @@ struct AccessAccountSet: GodwitCommand {
     private func numbers() throws -> (uid: UInt32, gid: UInt32) {
         let parts = account.split(separator: ":", omittingEmptySubsequences: false)
         guard parts.count == 2, let uid = UInt32(parts[0]), let gid = UInt32(parts[1]) else {
-            throw ValidationError("write the account as two numbers, such as 1000:1000; 'id NAME' on a node has them")
+            throw ValidationError(
+                "'\(account)' is no account: write two numbers, such as 1000:1000; 'id NAME' on a node has them"
+            )
         }
         return (uid, gid)
     }
