@@ -46,7 +46,7 @@ extension WireClusterEvent {
         }
         switch entry.subject {
         case .job(let id, let name, let holder): (jobID, job, node) = (id.rawValue, name, holder?.rawValue ?? "")
-        case .node(let name): node = name.rawValue
+        case .node(let name), .address(let name): node = name.rawValue
         case nil: break
         }
     }

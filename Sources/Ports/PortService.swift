@@ -57,7 +57,7 @@ final class PortService: Sendable {
             what = "\(request.address):\(request.port) from node \(from)"
         }
         if let objection = target.objection(from: from, isForAdmin: wanted.isAdmin, in: state) { throw objection }
-        let subject = job.map { ActSubject($0) } ?? .node(name: from)
+        let subject = job.map { ActSubject($0) } ?? .address(from: from)
         let entry = AttributedCommand.handedOn(act: act, subject: subject, what: "Asked to forward to \(what).")
         if let refusal = try await replica.propose(.attributed(entry)).refusal { throw refusal }
         return try await from == node ? give(wanted) : link.call(.portPass, wanted, on: from)

@@ -33,6 +33,8 @@ package enum ActSubject: Sendable, Codable, Equatable {
     /// With its name, since the audit outlives the job's record, and with the node that had it.
     case job(id: JobID, name: String, node: NodeID?)
     case node(name: NodeID)
+    /// An address that is reached from a node.
+    case address(from: NodeID)
 }
 
 /// What tells one signature from all others of its user.

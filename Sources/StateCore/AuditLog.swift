@@ -65,10 +65,10 @@ package struct AuditLog: Sendable, Codable, Equatable {
     private mutating func keep(_ entry: AuditEntry, of act: Act, on subject: ActSubject?) {
         var entry = entry
         (entry.origin, entry.subject) = (act.origin, subject)
-        if case .job = subject {
-            jobActs = (jobActs ?? Pages()).adding(entry)
-        } else {
-            clusterActs = (clusterActs ?? Pages()).adding(entry)
+        switch subject {
+        // What the right submit can cause.
+        case .job, .address: jobActs = (jobActs ?? Pages()).adding(entry)
+        case .node, nil: clusterActs = (clusterActs ?? Pages()).adding(entry)
         }
     }
 

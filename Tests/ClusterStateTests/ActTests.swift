@@ -47,12 +47,13 @@ struct ActTests {
         let (act, job) = (Self.act(signed: 0), ActSubject(Bench.running().job))
         audit.add("Revoked.", of: act, on: nil)
         for _ in 0..<AuditLog.limit + 500 {
+            audit.add("Forwarded.", of: act, on: .address(from: Bench.node))
             audit.add("Submitted.", of: act, on: job)
             audit.add("Moved.", by: "node:n1", at: act.time)
         }
         let kept = audit.entries(after: 0)
         #expect(kept.first?.what == "Revoked.")
-        #expect((AuditLog.limit...AuditLog.limit + 100).contains(kept.count { $0.subject == job }))
+        #expect((AuditLog.limit...AuditLog.limit + 100).contains(kept.count { $0.subject != nil }))
         #expect(audit.entries(after: audit.last - 2).map(\.what) == ["Submitted.", "Moved."])
     }
 
