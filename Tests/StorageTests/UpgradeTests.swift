@@ -5,7 +5,7 @@ import Testing
 struct UpgradeTests {
     let scratch = Scratch()
     var folder: String { scratch.path + "/state" }
-    var kept: String { folder + ".before-version-8" }
+    var kept: String { folder + ".before-version-7" }
 
     /// One life of an agent that stores an entry; returns the copy that it made.
     private func live(version: Int, keepsCopy: Bool = true) async throws -> String? {
