@@ -15,7 +15,7 @@ struct PeerIdentityTests {
                 )
         )
         #expect(node.uri == "spiffe://flock/site/coast/node/knot")
-        #expect(node.right == .admin)
+        #expect(node.right == .read)
         let user = try PeerIdentity(uri: "spiffe://flock/user/ada", organizationalUnit: "submit")
         #expect(
             user == .user(cluster: ClusterID(rawValue: "flock"), user: UserID(rawValue: "ada"), right: .submit)
