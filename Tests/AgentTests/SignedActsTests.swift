@@ -163,8 +163,10 @@ struct SignedActsTests {
         try await RightsBench.with { rights in
             _ = try await rights.running("theirs", on: rights.leader)
             let methods = WireMethod.allCases.compactMap { try? rights.leader.assembly.routes.route(of: $0).method }
-            // The other two make a job; all of these name theirs in field 1.
-            let naming = methods.filter { $0.scope == .ownJob && ![.jobSubmit, .checkpointImport].contains($0.number) }
+            // These name their job in field 1. Two others make one, and the scenario Forwarding tries the ports.
+            let naming = methods.filter {
+                $0.scope == .ownJob && ![.jobSubmit, .checkpointImport, .portOpen, .portConnect].contains($0.number)
+            }
             #expect(naming.count >= 8)
             for method in naming {
                 let job = ByteBuffer(message: WireJobShowRequest.with { $0.job = .named("theirs") })
