@@ -36,6 +36,11 @@ struct PlainContainer: Sendable {
             try FileSystem.writeAtomically([], to: "\(folder)/layer/skeleton/etc/\(file)")
         }
         try FileSystem.writeAtomically(try FileSystem.read("\(container)/criu.conf"), to: "\(folder)/criu.conf")
+        try FileSystem.writeAtomically(
+            try FileSystem.read(context.program("godwit-init")),
+            to: "\(folder)/layer/skeleton/.godwit-init",
+            mode: 0o755
+        )
         let name = String(container.split(separator: "/").last ?? "")
         let configuration = try FileSystem.readText("\(container)/bundle/config.json")
             .replacing("\\/", with: "/")
