@@ -60,12 +60,7 @@ struct GodwitStore: ConsensusSide {
         func write(_ key: String, timeout: Duration) async throws {
             var request = WireCertificateRevokeRequest()
             request.identity = prefix + key
-            _ = try await client.rpc.call(
-                .certificateRevoke,
-                request,
-                timeout: timeout,
-                reply: WireCertificateRevokeReply.self
-            )
+            _ = try await client.call(.certificateRevoke, request, timeout: timeout)
         }
 
         func close() async { await client.close() }
