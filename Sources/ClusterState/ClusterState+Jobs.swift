@@ -10,11 +10,49 @@ extension ClusterState {
     /// The number of the newest decision.
     package var lastDecision: UInt64 { jobTable.lastDecision }
 
-    /// Every job, by rising submission time.
+    /// Every job, by rising submission time; copies them all.
     package var jobs: [JobRecord] { jobTable.jobs }
 
-    /// Jobs that have not ended, by rising submission time.
+    /// Jobs that have not ended, by rising submission time; copies them all.
     package var liveJobs: [JobRecord] { jobTable.liveJobs }
+
+    /// Live jobs without those that only wait, by rising submission time.
+    package var activeJobs: [JobRecord] { jobTable.activeJobs }
+
+    /// Live jobs that a node runs, ran last, is to begin, or takes part in the move of.
+    package func activeJobs(on node: NodeID) -> [JobRecord] { Array(jobs(in: .on(node))) }
+
+    /// Jobs that only wait, by rising submission time.
+    package var waitingJobs: JobSequence { jobs(in: .waiting) }
+
+    /// Those of them that have an objective.
+    package var waitingDeadlineJobs: [JobRecord] { Array(jobs(in: .waitingDeadline)) }
+
+    /// How many jobs only wait.
+    package var waitingJobCount: Int { count(of: .waiting) }
+
+    /// The jobs of a group by rising submission time, all or those after a mark.
+    package func jobs(in group: JobGroup, after mark: JobMark? = nil) -> JobSequence {
+        jobTable.jobs(in: group, after: mark)
+    }
+
+    /// How many jobs a group has.
+    package func count(of group: JobGroup) -> Int { jobTable.count(of: group) }
+
+    /// How many jobs are in a state.
+    package func jobCount(in state: JobState) -> Int { jobTable.jobCount(in: state) }
+
+    /// The jobs that were stored or removed between two states, sorted; takes time for those, not for all.
+    package func changedJobs(since older: ClusterState) -> [JobID] { jobTable.changedJobs(since: older.jobTable) }
+
+    /// The job of that name that has not ended.
+    package func liveJob(named name: String) -> JobRecord? { jobTable.liveJob(named: name) }
+
+    /// The number of the newest job that left for the archive.
+    package var lastArchived: UInt64 { jobTable.lastArchived }
+
+    /// How many more ended jobs the state has than it is to keep.
+    package var surplusJobCount: Int { jobTable.surplusJobCount }
 
     /// How many jobs have not ended.
     package var liveJobCount: Int { jobTable.liveJobCount }

@@ -95,6 +95,8 @@ extension ClusterState: Codable {
         case access, spentStamps, sealing, sites
         // Only after a recovery; a program that does not know it is not heard by the others then.
         case recovery
+        // Once a job was archived.
+        case lastArchived
     }
 
     package init(from decoder: any Decoder) throws {
@@ -113,7 +115,8 @@ extension ClusterState: Codable {
         jobTable = JobTable(
             try container.decode([JobRecord].self, forKey: .jobs),
             limits: try container.decode(StateLimits.self, forKey: .limits),
-            lastDecision: try container.decode(UInt64.self, forKey: .lastDecision)
+            lastDecision: try container.decode(UInt64.self, forKey: .lastDecision),
+            lastArchived: try container.decodeIfPresent(UInt64.self, forKey: .lastArchived) ?? 0
         )
         nodeTable = NodeTable(
             try container.decodeIfPresent([NodeRecord].self, forKey: .nodes) ?? [],
@@ -135,6 +138,7 @@ extension ClusterState: Codable {
         try container.encode(version, forKey: .formatVersion)
         try container.encode(limits, forKey: .limits)
         try container.encode(lastDecision, forKey: .lastDecision)
+        if lastArchived > 0 { try container.encode(lastArchived, forKey: .lastArchived) }
         try container.encode(jobs, forKey: .jobs)
         try container.encode(nodes, forKey: .nodes)
         if sites != SiteTable() { try container.encode(sites, forKey: .sites) }

@@ -43,11 +43,13 @@ package enum JobCommand: CapabilityCommand {
     /// Forgets jobs that ended longer ago than the bounds say, and with them nodes that left and revocations that are
     /// over.
     case prune(time: Timestamp)
+    /// Moves the oldest ended jobs beyond the bounds to the archives; version 9.
+    case archive
 
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case configure, submit, requestResize, requestCancel, waiting, assign, unassign, begin, started, adopted
-        case exited, ledger, allocate, note, prune
+        case exited, ledger, allocate, note, prune, archive
     }
 
     package var requiredVersion: Int {
@@ -60,6 +62,8 @@ package enum JobCommand: CapabilityCommand {
         case .submit(let submission) where submission.specification.checkpoint.spaceLimit != nil: 6
         case .requestResize(let resize) where resize.memory == .zero: 7
         case .begin(_, _, _, .some): 5
+        case .configure(let limits) where limits.liveJobs > 100_000: 9
+        case .archive: 9
         case .configure, .submit, .requestResize, .requestCancel, .waiting, .assign, .unassign, .begin, .started,
             .adopted, .exited, .ledger, .allocate, .note, .prune:
             StateVersion.oldest
@@ -81,7 +85,7 @@ package enum JobCommand: CapabilityCommand {
             time
         case .submit(let submission): submission.time
         case .requestResize(let resize): resize.time
-        case .configure, .note: nil
+        case .configure, .note, .archive: nil
         }
     }
 }
@@ -120,7 +124,8 @@ extension JobTable {
         case .ledger(let readings, let time): record(readings, at: time, in: cluster)
         case .allocate(let changes, let time): try allocate(changes, at: time, in: cluster)
         case .note(let decisions): note(decisions, in: cluster)
-        case .prune(let time): prune(at: time)
+        case .prune(let time): prune(at: time, in: cluster)
+        case .archive: archiveSurplus()
         }
     }
 }
@@ -224,13 +229,13 @@ package struct AllocationChange: Sendable, Codable, Equatable {
 
 /// The bounds of the state.
 package struct StateLimits: Sendable, Codable, Equatable {
-    /// Jobs that have not ended; 1...100,000.
+    /// Jobs that have not ended; 1...250,000.
     package var liveJobs = 1000
-    /// Ended jobs that are remembered; the oldest are forgotten first.
+    /// Ended jobs that stay in the state; older ones are archived, and before version 9 forgotten.
     package var endedJobs = 1000
     /// How long an ended job is remembered.
     package var endedRetention: Duration = .seconds(7 * 86400)
 
-    /// The defaults.
+    /// What holds until a command says otherwise.
     package init() {}
 }

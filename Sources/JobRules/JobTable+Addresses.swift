@@ -5,7 +5,7 @@ import StateCore
 extension JobTable {
     /// Every address that a job has or has asked for, and that nobody else may have.
     package var usedAddresses: Set<IPv4Address> {
-        Set(liveJobs.compactMap { $0.address?.address ?? $0.specification.network?.address })
+        Set(jobs(in: .addressed).compactMap { $0.address?.address ?? $0.specification.network?.address })
     }
 
     /// Why a job that has an address of its own cannot begin on a node that offers this; nil when it can, and for all
@@ -54,7 +54,7 @@ extension JobTable {
     /// Refuses a submission that names the address of another job.
     func requireFree(_ network: JobSpecification.Network) throws(Refusal) {
         guard let address = network.address,
-            let holder = liveJobs.first(where: {
+            let holder = jobs(in: .addressed).first(where: {
                 ($0.address?.address ?? $0.specification.network?.address) == address
             })
         else { return }

@@ -9,7 +9,7 @@ extension JobTable {
 
     /// Jobs with a container on a node, or about to have one, by rising submission time: what a drain waits for.
     package func jobsLeft(on node: NodeID) -> [JobRecord] {
-        liveJobs.filter { job in
+        jobs(in: .on(node)).filter { job in
             (job.state.mayHaveContainer && job.node == node) || job.assignedNode == node
                 || (job.migration?.source == node && job.migration?.isSourceLost == false)
         }
@@ -31,7 +31,7 @@ extension JobTable {
         in cluster: JobSurroundings,
         into acceptance: inout Acceptance
     ) {
-        for job in liveJobs where !absentHolders(for: job, in: cluster).isEmpty {
+        for job in activeJobs where !absentHolders(for: job, in: cluster).isEmpty {
             var change = JobChange(job, at: time, in: cluster)
             change.nodeReturned(node)
             take(change, into: &acceptance)
@@ -41,7 +41,7 @@ extension JobTable {
     /// Refuses a departure that would take containers, or work that is nowhere else, with it.
     package func requireHarmless(_ departure: NodeDeparture, in cluster: JobSurroundings) throws(Refusal) {
         let node = departure.node
-        let left = liveJobs.filter {
+        let left = activeJobs.filter {
             ($0.state.mayHaveContainer && $0.node == node)
                 || ($0.migration?.isSourceLost == false && $0.occupiedNodes.contains(node))
         }
@@ -52,7 +52,7 @@ extension JobTable {
                     + "is dead, wait until it is declared lost."
             )
         }
-        let needing = liveJobs.filter {
+        let needing = activeJobs.filter {
             JobChange($0, at: departure.time, in: cluster).needsFiles(of: node)
         }
         guard needing.isEmpty || departure.abandonsCheckpoints else {
@@ -72,7 +72,7 @@ extension JobTable {
         into acceptance: inout Acceptance
     ) {
         goOn(without: node, cause: "Node \(node) left the cluster.", at: time, in: cluster, into: &acceptance)
-        for job in jobs
+        for job in jobs(in: .checkpointed)
         where job.catalog.contains(where: {
             $0.holders.contains(node) || $0.wantedCopies.contains(node) || $0.copies?.declined.contains(node) == true
         }) {
@@ -92,7 +92,8 @@ extension JobTable {
         into acceptance: inout Acceptance
     ) {
         goOn(without: node, cause: cause, at: time, in: cluster, into: &acceptance)
-        for job in jobs where job.catalog.contains(where: { $0.state == .retiring && $0.holders.contains(node) }) {
+        for job in jobs(in: .checkpointed)
+        where job.catalog.contains(where: { $0.state == .retiring && $0.holders.contains(node) }) {
             var change = JobChange(job, at: time, in: cluster)
             change.forgetRetiringFiles(of: node)
             take(change, into: &acceptance)
@@ -109,7 +110,7 @@ extension JobTable {
         in cluster: JobSurroundings,
         into acceptance: inout Acceptance
     ) throws(Refusal) {
-        for job in liveJobs {
+        for job in activeJobs {
             var change = JobChange(job, at: time, in: cluster)
             if job.state == .queued, job.assignedNode == node {
                 try change.unassign(because: "Waits for another node, because \(user) drains \(node).")
@@ -127,7 +128,7 @@ extension JobTable {
         in cluster: JobSurroundings,
         into acceptance: inout Acceptance
     ) {
-        for job in liveJobs
+        for job in activeJobs
         where job.node == node && (job.request?.isMovingAway == true || job.migration?.source == node) {
             var change = JobChange(job, at: time, in: cluster)
             change.stay()
@@ -143,7 +144,7 @@ extension JobTable {
         in cluster: JobSurroundings,
         into acceptance: inout Acceptance
     ) {
-        for job in liveJobs {
+        for job in activeJobs {
             var change = JobChange(job, at: time, in: cluster)
             guard change.depends(on: node) else { continue }
             change.nodeGone(node, cause: cause)

@@ -7,11 +7,14 @@ package struct JobSurroundings: Sendable {
     let nodes: NodeTable
     /// Whether every node knows jobs that wait for what is in the way of their restore.
     package let keepsWaitingRestores: Bool
+    /// Whether every node has an archive.
+    let archivesJobs: Bool
 
     /// Of a cluster with these nodes, all of which know this version of the state.
     package init(nodes: NodeTable, version: Int) {
         self.nodes = nodes
         keepsWaitingRestores = nodes.all.isEmpty || version >= 7
+        archivesJobs = version >= 9
     }
 }
 
@@ -22,71 +25,85 @@ package struct JobTable: Sendable, Equatable {
     /// The number of the newest decision.
     package private(set) var lastDecision: UInt64
 
-    // Found again from the records when a snapshot is read.
-    private var liveNames: [String: JobID] = [:]
-    private var submissions: [SubmissionKey: JobID] = [:]
+    /// The number of the newest job that left for the archive.
+    package internal(set) var lastArchived: UInt64
 
     /// Takes the jobs as they were stored.
-    package init(_ jobs: [JobRecord] = [], limits: StateLimits = StateLimits(), lastDecision: UInt64 = 0) {
-        (self.limits, self.lastDecision) = (limits, lastDecision)
-        for record in jobs {
-            records[record.id] = record
-            if !record.state.isFinal { liveNames[record.specification.name] = record.id }
-            if let key = record.idempotencyKey {
-                submissions[SubmissionKey(submitter: record.submitter, key: key)] = record.id
-            }
-        }
+    package init(
+        _ jobs: [JobRecord] = [],
+        limits: StateLimits = StateLimits(),
+        lastDecision: UInt64 = 0,
+        lastArchived: UInt64 = 0
+    ) {
+        (self.limits, self.lastDecision, self.lastArchived) = (limits, lastDecision, lastArchived)
+        for record in jobs { records[record.id] = record }
     }
 }
 
-/// A submitter's own mark of a submission.
-struct SubmissionKey: Hashable, Sendable {
-    var submitter: UserID
-    var key: String
-}
-
 extension JobTable {
-    /// Every job, by rising submission time.
-    package var jobs: [JobRecord] { records.bySubmission() }
+    /// Every job, by rising submission time; copies them all.
+    package var jobs: [JobRecord] { Array(jobs(in: .all)) }
 
-    /// Jobs that have not ended, by rising submission time.
-    package var liveJobs: [JobRecord] { records.bySubmission(Array(liveNames.values)) }
+    /// Jobs that have not ended, by rising submission time; copies them all.
+    package var liveJobs: [JobRecord] { Array(jobs(in: .live)) }
+
+    /// Live jobs without those that only wait, by rising submission time.
+    package var activeJobs: [JobRecord] { Array(jobs(in: .active)) }
+
+    /// The jobs of a group by rising submission time, all or those after a mark.
+    package func jobs(in group: JobGroup, after mark: JobMark? = nil) -> JobSequence {
+        records.jobs(in: group, after: mark)
+    }
+
+    /// How many jobs a group has.
+    package func count(of group: JobGroup) -> Int { records.count(of: group) }
+
+    /// How many jobs are in a state.
+    package func jobCount(in state: JobState) -> Int { records.stateCounts[state] ?? 0 }
 
     /// How many jobs have not ended.
-    package var liveJobCount: Int { liveNames.count }
+    package var liveJobCount: Int { count(of: .live) }
 
     /// How many jobs are known.
     package var jobCount: Int { records.count }
 
+    /// The jobs that were stored or removed between two tables, sorted.
+    package func changedJobs(since older: JobTable) -> [JobID] { records.changed(since: older.records) }
+
     /// The record of a job.
     package func job(_ id: JobID) -> JobRecord? { records[id] }
 
+    /// The job of that name that has not ended.
+    package func liveJob(named name: String) -> JobRecord? {
+        records.job(named: name).flatMap { $0.state.isFinal ? nil : $0 }
+    }
+
     /// The job that a user's submission with this idempotency key made, while it is remembered.
     package func job(submittedBy user: UserID, withKey key: String) -> JobID? {
-        submissions[SubmissionKey(submitter: user, key: key)]
+        records.job(submittedBy: user, withKey: key)
     }
 
     /// Finds a job by the name of one that has not ended, by its identity, by the name of the newest ended one, or by
     /// an identity's unambiguous beginning, in this order.
     package func resolve(_ reference: String) throws(Refusal) -> JobRecord {
-        if let id = liveNames[reference], let record = records[id] { return record }
-        if let record = records[JobID(rawValue: reference)] { return record }
+        if let record = liveJob(named: reference) ?? records[JobID(rawValue: reference)] { return record }
         guard !reference.isEmpty else {
             throw Refusal(.invalid, "Name a job by its name, its ID, or the first characters of its ID.")
         }
-        let known = jobs
-        if let record = known.last(where: { $0.specification.name == reference }) { return record }
-        let matches = known.filter { $0.id.rawValue.hasPrefix(reference) }
-        if let first = matches.first, matches.count == 1 { return first }
+        if let record = records.job(named: reference) { return record }
+        let matches = records.ids(beginningWith: reference)
+        let first = matches.prefix(5).compactMap(job).sorted { $0.mark < $1.mark }
+        if matches.count == 1 { return first[0] }
         if matches.count > 1 {
-            let some = matches.prefix(5).map { "\($0.id) (\($0.specification.name))" }.joined(separator: ", ")
+            let some = first.map { "\($0.id) (\($0.specification.name))" }.joined(separator: ", ")
             throw Refusal(
                 .conflict,
                 "'\(reference)' matches \(matches.count) jobs: \(some). Give more characters."
             )
         }
         var message = "There is no job '\(reference)'."
-        if let closest = closestText(to: reference, among: known.map(\.specification.name)) {
+        // Among very many names a guess takes long, and one is always near.
+        if jobCount <= 2000, let closest = closestText(to: reference, among: jobs(in: .all).map(\.specification.name)) {
             message += " Did you mean '\(closest)'?"
         }
         throw Refusal(.notFound, message + " `godwit job list --all` shows every job.")
@@ -94,13 +111,17 @@ extension JobTable {
 
     /// Checkpoints whose files are to be deleted.
     package var retiringCheckpoints: [(job: JobID, generation: CheckpointGeneration)] {
-        jobs.flatMap { job in job.catalog.filter { $0.state == .retiring }.map { (job.id, $0.generation) } }
+        jobs(in: .checkpointed).flatMap { job in
+            job.catalog.filter { $0.state == .retiring }.map { (job.id, $0.generation) }
+        }
     }
 
     /// The numbers of the keys that some checkpoint or environment is sealed under.
     package func neededKeys() -> Set<UInt64> {
-        let all = records.values
-        return Set(all.flatMap(\.catalog).compactMap(\.seal?.key) + all.compactMap(\.sealedEnvironment?.key))
+        Set(
+            jobs(in: .checkpointed).flatMap(\.catalog).compactMap(\.seal?.key)
+                + records.environmentKeys.filter { $0 != 0 }
+        )
     }
 }
 
@@ -129,16 +150,7 @@ extension JobTable {
             acceptance.changed.append(id)
             records[id] = change.record
         }
-        if change.record.state.isFinal {
-            liveNames[change.record.specification.name] = liveName(without: change.record)
-        }
         for decision in change.decisions { acceptance.decisions.append(number(decision)) }
-    }
-
-    /// Who holds an ended job's name now: nobody, unless a later job took it.
-    private func liveName(without record: JobRecord) -> JobID? {
-        let holder = liveNames[record.specification.name]
-        return holder == record.id ? nil : holder
     }
 
     private mutating func number(_ decision: Decision) -> NumberedDecision {
@@ -151,9 +163,9 @@ extension JobTable {
 
 extension JobTable {
     mutating func configure(_ new: StateLimits) throws(Refusal) -> Acceptance {
-        guard (1...100_000).contains(new.liveJobs), (0...1_000_000).contains(new.endedJobs), new.endedRetention >= .zero
+        guard (1...250_000).contains(new.liveJobs), (0...1_000_000).contains(new.endedJobs), new.endedRetention >= .zero
         else {
-            throw Refusal(.invalid, "The bounds of the state must be 1...100000 live jobs and at least 0 ended ones.")
+            throw Refusal(.invalid, "The bounds of the state must be 1...250000 live jobs and at least 0 ended ones.")
         }
         limits = new
         return Acceptance()
@@ -161,19 +173,18 @@ extension JobTable {
 
     mutating func submit(_ submission: Submission, in cluster: JobSurroundings) throws(Refusal) -> Acceptance {
         let name = submission.specification.name
-        let key = submission.idempotencyKey.map { SubmissionKey(submitter: submission.submitter, key: $0) }
-        if let key {
-            guard (1...64).contains(key.key.utf8.count) else {
+        if let key = submission.idempotencyKey {
+            guard (1...64).contains(key.utf8.count) else {
                 throw Refusal(
                     .invalid,
-                    "An idempotency key has 1 to 64 characters; this one has \(key.key.utf8.count)."
+                    "An idempotency key has 1 to 64 characters; this one has \(key.utf8.count)."
                 )
             }
-            if let known = submissions[key], let record = records[known] {
+            if let known = job(submittedBy: submission.submitter, withKey: key), let record = records[known] {
                 guard record.isRepeated(by: submission) else {
                     throw Refusal(
                         .conflict,
-                        "The idempotency key '\(key.key)' was used for job '\(record.specification.name)' with another "
+                        "The idempotency key '\(key)' was used for job '\(record.specification.name)' with another "
                             + "specification. Use a new key for a new job."
                     )
                 }
@@ -182,7 +193,7 @@ extension JobTable {
                 return acceptance
             }
         }
-        if let holder = liveNames[name] {
+        if let holder = liveJob(named: name)?.id {
             throw Refusal(
                 .conflict,
                 "The name '\(name)' belongs to job \(holder), which has not ended. Choose another name, or end that "
@@ -193,17 +204,15 @@ extension JobTable {
             throw Refusal(.conflict, "The job ID \(submission.id) is taken. Submit the job again to get another.")
         }
         if let network = submission.specification.network { try requireFree(network) }
-        guard liveNames.count < limits.liveJobs else {
+        guard liveJobCount < limits.liveJobs else {
             throw Refusal(
                 .exhausted,
-                "\(liveNames.count) jobs have not ended, and limits.jobs allows no more. Wait for one to end, or raise "
+                "\(liveJobCount) jobs have not ended, and limits.jobs allows no more. Wait for one to end, or raise "
                     + "that limit."
             )
         }
         var change = JobChange(JobRecord(submission), at: submission.time, in: cluster)
         change.submitted()
-        liveNames[name] = submission.id
-        if let key { submissions[key] = submission.id }
         var acceptance = Acceptance()
         acceptance.submitted = submission.id
         take(change, into: &acceptance)
@@ -255,26 +264,6 @@ extension JobTable {
             take(change, into: &acceptance)
         }
         acceptance.changed = Set(acceptance.changed).sorted()
-        return acceptance
-    }
-
-    mutating func prune(at time: Timestamp) -> Acceptance {
-        // A job whose checkpoint files are still on a disk is kept, so that nobody forgets to delete them.
-        let ended = records.values.compactMap { record in record.ended.map { (ended: $0, id: record.id) } }.sorted {
-            $0 < $1
-        }
-        let surplus = ended.count - limits.endedJobs
-        var acceptance = Acceptance()
-        for (rank, entry) in ended.enumerated()
-        where (rank < surplus || entry.ended + limits.endedRetention <= time)
-            && records[entry.id]?.catalog.isEmpty == true
-        {
-            if let record = records.removeValue(forKey: entry.id), let key = record.idempotencyKey {
-                submissions[SubmissionKey(submitter: record.submitter, key: key)] = nil
-            }
-            acceptance.pruned.append(entry.id)
-        }
-        acceptance.pruned.sort()
         return acceptance
     }
 }

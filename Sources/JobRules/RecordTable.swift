@@ -1,48 +1,125 @@
 import ClusterModel
 
-/// The records by identity, cheap to copy.
-///
-/// The agent applies commands to a copy of the state and keeps the original until the disk has them, so the state is
-/// copied with every write. A record is large; behind a reference only the table of references is copied, and only
-/// changed records are new.
+/// The records with their indexes, which storing a record keeps true; cheap to copy.
 struct RecordTable: Sendable, Equatable {
-    private final class Box: Sendable {
+    /// A record is large; the indexes share it, and one that has not changed is known by its reference.
+    fileprivate final class Box: Sendable {
         let record: JobRecord
+
         init(_ record: JobRecord) { self.record = record }
     }
 
-    private var boxes: [JobID: Box] = [:]
+    /// Of the jobs of one name the live one comes first, then the newest.
+    private struct NameKey: Comparable {
+        let name: String
+        let rank: Int
+        let mark: JobMark
+
+        init(_ record: JobRecord) {
+            (name, rank, mark) = (record.specification.name, record.state.isFinal ? 1 : 0, record.mark)
+        }
+
+        static func < (left: Self, right: Self) -> Bool {
+            (left.name, left.rank, right.mark) < (right.name, right.rank, left.mark)
+        }
+    }
+
+    private var boxes = SortedMap<String, Box>()
+    private var groups = SortedMap<JobGroup, SortedMap<JobMark, Box>>()
+    private var names = SortedMap<NameKey, JobID>()
+    private var submissions = SortedMap<String, JobID>()
+    private(set) var stateCounts: [JobState: Int] = [:]
 
     var count: Int { boxes.count }
 
-    /// In no particular order: sort before the order matters.
-    var values: [JobRecord] { boxes.values.map(\.record) }
-
-    /// In no particular order; copies only those that are chosen.
-    func filter(_ isChosen: (JobRecord) -> Bool) -> [JobRecord] {
-        boxes.values.filter { isChosen($0.record) }.map(\.record)
-    }
-
-    /// The records of some jobs, or of all, by rising submission time.
-    ///
-    /// References are sorted, because a record is large.
-    func bySubmission(_ ids: [JobID]? = nil) -> [JobRecord] {
-        let chosen = ids.map { $0.compactMap { boxes[$0] } } ?? Array(boxes.values)
-        return chosen.sorted { ($0.record.submitted, $0.record.id) < ($1.record.submitted, $1.record.id) }.map(\.record)
-    }
-
     subscript(id: JobID) -> JobRecord? {
-        get { boxes[id]?.record }
-        set { boxes[id] = newValue.map(Box.init) }
+        get { boxes[id.rawValue]?.record }
+        set {
+            let box = newValue.map(Box.init)
+            var old: Box?
+            boxes.update(id.rawValue) { (old, $0) = ($0, box) }
+            regroup(from: old, to: box)
+            names.move(id, from: old.map { NameKey($0.record) }, to: newValue.map(NameKey.init))
+            submissions.move(id, from: old?.record.submissionKey, to: newValue?.submissionKey)
+            if let old { stateCounts[old.record.state, default: 0] -= 1 }
+            if let newValue { stateCounts[newValue.state, default: 0] += 1 }
+        }
     }
 
-    mutating func removeValue(forKey id: JobID) -> JobRecord? { boxes.removeValue(forKey: id)?.record }
+    private mutating func regroup(from old: Box?, to new: Box?) {
+        let places = new?.record.places ?? []
+        for place in old?.record.places ?? [] where !places.contains(where: { $0 == place }) {
+            groups.update(place.group) { members in
+                members?[place.mark] = nil
+                if members?.isEmpty == true { members = nil }
+            }
+        }
+        for place in places {
+            groups.update(place.group) { members in
+                if members == nil { members = SortedMap() }
+                members?[place.mark] = new
+            }
+        }
+    }
+
+    func count(of group: JobGroup) -> Int { groups[group]?.count ?? 0 }
+
+    func jobs(in group: JobGroup, after mark: JobMark? = nil) -> JobSequence {
+        JobSequence(entries: (groups[group] ?? SortedMap()).entries { key in mark.map { key > $0 } ?? true })
+    }
+
+    /// The keys of the groups ``JobGroup/environment(key:)`` that have jobs.
+    var environmentKeys: [UInt64] {
+        var keys: [UInt64] = []
+        for entry in groups.entries(from: { $0 >= .environment(key: 0) }) {
+            guard case .environment(let key) = entry.key else { break }
+            keys.append(key)
+        }
+        return keys
+    }
+
+    /// The live job of that name, else the newest ended one.
+    func job(named name: String) -> JobRecord? {
+        var found = names.entries { $0.name >= name }
+        return found.next().flatMap { $0.key.name == name ? self[$0.value] : nil }
+    }
+
+    func job(submittedBy user: UserID, withKey key: String) -> JobID? { submissions["\(user) \(key)"] }
+
+    func ids(beginningWith text: String) -> [JobID] {
+        boxes.entries { $0 >= text }.prefix { $0.key.hasPrefix(text) }.map { JobID(rawValue: $0.key) }
+    }
+
+    func changed(since older: Self) -> [JobID] {
+        boxes.keys(differingFrom: older.boxes) { $0 === $1 }.map(JobID.init(rawValue:))
+    }
 
     static func == (left: Self, right: Self) -> Bool {
-        left.boxes.count == right.boxes.count
-            && left.boxes.allSatisfy { id, box in
-                guard let other = right.boxes[id] else { return false }
-                return box === other || box.record == other.record
-            }
+        left.count == right.count
+            && left.boxes.keys(differingFrom: right.boxes) { $0 === $1 || $0.record == $1.record }.isEmpty
+    }
+}
+
+/// The jobs of a group as they were when it was asked for; a record is copied only when its turn comes.
+package struct JobSequence: Sequence, IteratorProtocol, Sendable {
+    fileprivate var entries: SortedMap<JobMark, RecordTable.Box>.Iterator
+
+    package mutating func next() -> JobRecord? { entries.next()?.value.record }
+}
+
+extension JobRecord {
+    /// A user's name has no space.
+    fileprivate var submissionKey: String? { idempotencyKey.map { "\(submitter) \($0)" } }
+
+    fileprivate var places: [(group: JobGroup, mark: JobMark)] {
+        groups.map { ($0, $0 == .leaving ? JobMark(time: ended ?? submitted, id: id) : mark) }
+    }
+}
+
+extension SortedMap where Value == JobID {
+    fileprivate mutating func move(_ id: JobID, from old: Key?, to new: Key?) {
+        guard old != new else { return }
+        if let old, self[old] == id { self[old] = nil }
+        if let new { self[new] = id }
     }
 }

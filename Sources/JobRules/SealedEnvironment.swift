@@ -40,9 +40,9 @@ extension JobTable {
         return wasPlain
     }
 
-    /// Jobs with an environment that is not sealed under a key, by identity.
+    /// Up to a thousand jobs for each other key whose environment is not sealed under this one, by identity.
     package func jobs(notSealedUnder key: UInt64) -> [JobRecord] {
-        records.filter { !$0.specification.environment.isEmpty && $0.sealedEnvironment?.key != key }
+        records.environmentKeys.filter { $0 != key }.flatMap { jobs(in: .environment(key: $0)).prefix(1000) }
             .sorted { $0.id < $1.id }
     }
 }

@@ -20,6 +20,8 @@ package struct Acceptance: Sendable, Equatable {
     package var changed: [JobID] = []
     /// Jobs that are forgotten: their history and folders can go.
     package var pruned: [JobID] = []
+    /// Jobs that left the state and are to be kept by each agent.
+    package var archived: [ArchivedRecord] = []
     /// The job that a submission made, or found when it was a repetition.
     package var submitted: JobID?
     /// Nodes whose records changed, sorted.
@@ -29,6 +31,19 @@ package struct Acceptance: Sendable, Equatable {
 
     /// Nothing changed.
     package init() {}
+}
+
+/// A record on its way from the state to an agent's archive.
+package struct ArchivedRecord: Sendable, Equatable {
+    /// From 1, without gaps, and the same on every agent: so each knows which it lacks.
+    package var number: UInt64
+    /// Of a type that only its own rules know.
+    package var record: any Sendable
+
+    /// Takes the values as they are.
+    package init(number: UInt64, record: any Sendable) { (self.number, self.record) = (number, record) }
+
+    package static func == (left: Self, right: Self) -> Bool { left.number == right.number }
 }
 
 /// Why a command was not accepted: one line for people, with the remedy.

@@ -1,0 +1,56 @@
+package import ClusterModel
+
+/// Jobs that can be found and counted without a look at the others.
+package enum JobGroup: Sendable, Comparable {
+    case all
+    /// Those that have not ended.
+    case live
+    /// Live ones that ``JobRecord/onlyWaits`` is not true of: about as many as the nodes can run.
+    case active
+    /// Those that only wait; there may be very many.
+    case waiting
+    /// Those that only wait and have an objective.
+    case waitingDeadline
+    /// Live ones that a node runs, ran last, is to begin, or takes part in the move of.
+    case on(NodeID)
+    /// Those with checkpoints, ended or not.
+    case checkpointed
+    /// Live ones that have an address of their own, or name one.
+    case addressed
+    /// Those with an environment that is sealed under this key; 0: that is not sealed.
+    case environment(key: UInt64)
+    /// Ended ones that nothing keeps in the state; these alone are in the order of their ends.
+    case leaving
+}
+
+extension JobRecord {
+    /// Whether no node has had anything to do with the job yet.
+    package var onlyWaits: Bool { state == .queued && assignment == nil && node == nil && catalog.isEmpty }
+
+    /// Whether it has ended and nothing needs its record.
+    ///
+    /// A job whose checkpoint files are still on a disk is kept, so that nobody forgets to delete them.
+    var mayLeaveState: Bool { ended != nil && catalog.isEmpty }
+
+    /// The groups that it belongs to; they follow from the record alone.
+    var groups: [JobGroup] {
+        var groups: [JobGroup] = [.all]
+        if !catalog.isEmpty { groups.append(.checkpointed) }
+        if sealedEnvironment != nil || !specification.environment.isEmpty {
+            groups.append(.environment(key: sealedEnvironment?.key ?? 0))
+        }
+        if mayLeaveState { groups.append(.leaving) }
+        guard !state.isFinal else { return groups }
+        groups += [.live, onlyWaits ? .waiting : .active]
+        if onlyWaits, specification.objective != nil { groups.append(.waitingDeadline) }
+        if address != nil || specification.network?.address != nil { groups.append(.addressed) }
+        for case let node? in [node, assignedNode, migration?.source, migration?.destination]
+        where !groups.contains(.on(node)) {
+            groups.append(.on(node))
+        }
+        return groups
+    }
+
+    /// Where it stands in lists.
+    package var mark: JobMark { JobMark(time: submitted, id: id) }
+}
