@@ -25,7 +25,7 @@ final class EchoStream: Sendable {
     }
 
     /// Connects; throws when nobody listens.
-    init(to host: String, port: UInt16) throws {
+    init(to host: String, port: UInt16) throws(SystemError) {
         let number = Glibc.socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
         var place = sockaddr_in()
         place.sin_family = sa_family_t(AF_INET)

@@ -12,15 +12,18 @@ protocol SitesScenario: Scenario {
     static var nodes: [String] { get }
     /// Words `section.key=value` for all of them.
     static var settings: [String] { get }
+    /// The words of `integration/sites up`.
+    static var layout: [String] { get }
     func tell(_ sites: ThreeSites) async throws
 }
 
 extension SitesScenario {
     static var nodes: [String] { ThreeSites.names.flatMap { site in (1...3).map { "\(site)\($0)" } } }
     static var settings: [String] { [] }
+    static var layout: [String] { ["--delay", "10", "north:public", "south:nat", "west:tcp"] }
 
     func run(_ run: ScenarioRun) async throws {
-        let sites = try await ThreeSites(run, nodes: Self.nodes, settings: Self.settings)
+        let sites = try await ThreeSites(run, nodes: Self.nodes, settings: Self.settings, layout: Self.layout)
         do { try await tell(sites) } catch {
             sites.cluster.showLogs()
             throw error
@@ -33,7 +36,7 @@ extension SitesScenario {
 /// `integration/sites` makes them, with round trips of 20 ms. Machines 1 and 2 are gateways, 3 is a worker.
 struct ThreeSites: Sendable {
     static let names = ["north", "south", "west"]
-    private static let label = "godwit-scenario-\(getpid())"
+    static let label = "godwit-scenario-\(getpid())"
 
     let run: ScenarioRun
     let cluster: AgentCluster
@@ -47,8 +50,8 @@ struct ThreeSites: Sendable {
     }
 
     /// Makes the network, certificates and configurations; starts no agent.
-    init(_ run: ScenarioRun, nodes: [String], settings: [String]) async throws {
-        try await Self.network("up", "--delay", "10", "north:public", "south:nat", "west:tcp")
+    init(_ run: ScenarioRun, nodes: [String], settings: [String], layout: [String]) async throws {
+        try await ScenarioNetwork.mustRun("integration/sites", ["up", Self.label] + layout)
         let authority = try CertificateAuthority.create(cluster: ClusterID(rawValue: "scenario"), now: WallClock.now())
         var agents: [AgentProcess] = []
         for node in nodes {
@@ -59,15 +62,16 @@ struct ThreeSites: Sendable {
             (membership.site, membership.role) = (SiteID(rawValue: site), node.last == "3" ? .worker : .gateway)
             membership.settings = settings
             var newSettings: [String] = []
-            if site == "north", membership.role == .gateway {
+            if layout.contains("\(site):public"), membership.role == .gateway {
                 membership.settings += ["listen.address=0.0.0.0", "cluster.advertise=\(place.address)"]
                 newSettings = ["listen.secondPort=443"]
             }
-            if node == "west2" { newSettings = ["cluster.proxy=\(subnet)254:3128"] }
+            let onlyTCP = layout.contains("\(site):tcp")
+            if onlyTCP, node.last == "2" { newSettings = ["cluster.proxy=\(subnet)254:3128"] }
             if site == "north" || membership.role == .worker {
                 membership.seed = agents.first { $0.name.hasPrefix(site) }.map { "\($0.host):\($0.port)" }
             } else {
-                membership.seed = "198.19.1.1:\(site == "west" ? 443 : 7420)"
+                membership.seed = "198.19.1.1:\(onlyTCP ? 443 : 7420)"
             }
             agents.append(try AgentProcess(run, name: node, membership: membership))
             await agents.last?.use(programs: run.programs, settings: newSettings)
