@@ -11,12 +11,14 @@ package struct JobKey: Sendable {
         case objective = "What must be reached"
         case place = "Where it may run"
         case failure = "When something goes wrong"
+case flow = "In numbers, in turns, after others"
 
         /// What holds for the whole topic; may be empty.
         package var summary: String {
             switch self {
             case .program, .resources, .failure: ""
-            case .network: "Without `network` a container uses the network of its node, as any process there does."
+            case .flow: "A file with `workflow: NAME` and a list of `jobs` submits them all or none, as `NAME.JOB`."
+case .network: "Without `network` a container uses the network of its node, as any process there does."
             case .objective: "Without an `objective` a job has no deadline: it gets what the jobs with deadlines leave."
             case .place:
                 "A key that is left out allows every node; all that are written must hold. A job that no node can take waits, and "
@@ -35,7 +37,7 @@ package struct JobKey: Sendable {
     /// What the value changes: sentences without a full stop at the end.
     package let effect: String
 
-    private init(_ topic: Topic, _ path: String, _ value: String, _ standard: String, _ effect: String) {
+    init(_ topic: Topic, _ path: String, _ value: String, _ standard: String, _ effect: String) {
         self.topic = topic
         self.path = path
         self.value = value
@@ -67,7 +69,7 @@ package struct JobKey: Sendable {
         """
 
     /// Every key, in the order of the document.
-    package static let all = program + resources + network + objective + place + failure
+    package static let all = program + resources + network + objective + place + failure + flow
 
     /// What other systems call some of them.
     package static let otherWords = [
@@ -81,6 +83,8 @@ package struct JobKey: Sendable {
         "attempts": "retries.limit", "limits": "resources.memory", "requests": "resources.cpus",
         "destination": "mounts[].target", "dst": "mounts[].target", "mountpath": "mounts[].target",
         "src": "mounts[].source", "hostpath": "mounts[].source",
+"cron": "schedule", "timezone": "schedule.zone", "parallelism": "array.atOnce", "needs": "after",
+"dependson": "after", "dependency": "after", "parents": "after",
     ]
 
     private static let program: [JobKey] = [
@@ -328,7 +332,8 @@ package struct JobKey: Sendable {
             "length of time, `backoff` to `1d`",
             "`5m`, or `backoff` if longer",
             "the longest wait"
-        ),
+),
+JobKey(.failure, "retries.finalExitCodes", "a list of 1 to 255", "none", "exit codes after which the job is not tried again"),
         JobKey(
             .failure,
             "checkpoint.interval",

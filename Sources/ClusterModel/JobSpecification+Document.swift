@@ -17,7 +17,11 @@ extension JobSpecification {
             ("resources", resources.document),
             ("network", network?.document),
             ("objective", objective?.document),
-        ]
+]
+pairs += [
+("array", array?.document), ("schedule", schedule?.document),
+("after", after.map { .list($0.map(\.document)) }), ("ifNever", ifNever.map { .text($0.rawValue) }),
+]
         pairs += [
             ("policy", policy == defaults.policy ? nil : .text(policy.rawValue)),
             ("maxOverprogress", maxOverprogress == defaults.maxOverprogress ? nil : .number(maxOverprogress)),
@@ -83,11 +87,31 @@ extension JobSpecification.Objective {
     }
 }
 
+extension JobSpecification.TaskArray {
+fileprivate var document: DocumentNode {
+.mapping([("indices", .text("\(indices)")), ("atOnce", atOnce.map { .plain("\($0)") })])
+}
+}
+
+extension JobSpecification.Schedule {
+fileprivate var document: DocumentNode {
+.mapping([
+("when", .text(when)), ("zone", zone.map(DocumentNode.text)), ("missed", .text(missed.rawValue)),
+("missedAfter", .duration(missedAfter)), ("overlap", .text(overlap.rawValue)),
+])
+}
+}
+
+extension JobSpecification.Dependency {
+fileprivate var document: DocumentNode { .mapping([("job", .text(job)), ("on", .text(on.rawValue))]) }
+}
+
 extension JobSpecification.Retries {
     fileprivate var document: DocumentNode {
         .mapping([
             ("limit", .plain("\(limit)")), ("backoff", .duration(backoff)),
             ("maximumBackoff", .duration(maximumBackoff)),
+("finalExitCodes", finalExitCodes.map { .list($0.map { .plain("\($0)") }) }),
         ])
     }
 }

@@ -37,6 +37,12 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     package var checkpoint: CheckpointRules
     /// Text that users attach, sorted by key.
     package var labels: [Label]
+package var array: TaskArray?
+package var schedule: Schedule?
+/// Nil rather than empty.
+package var after: [Dependency]?
+/// Nil cancels.
+package var ifNever: IfNever?
     // Nil stands for the default in these, so that specifications of version 1 are read, and written as they were.
     var partitionRule: PartitionRule?
     var givenConstraints: Constraints?
@@ -52,6 +58,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
         case partitionRule = "onPartition"
         case givenConstraints = "constraints"
         case givenSpread = "spread"
+case array, schedule, after, ifNever
         case givenArguments = "arguments"
     }
 
@@ -165,6 +172,8 @@ extension JobSpecification {
         /// Wait before the first retry; doubles each time.
         package var backoff: Duration = .seconds(1)
         package var maximumBackoff: Duration = .seconds(300)
+/// Exit codes that no retry follows; nil rather than empty.
+package var finalExitCodes: [Int]?
         package init() {}
     }
 

@@ -68,7 +68,8 @@ package struct JobSpecificationParser {
         }
         if let node = root["weight"] { result.weight = reader.number(node, path: "weight", in: 0.01...100) ?? 1 }
         if let node = root["retries"] { result.retries = retries(node) }
-        if let node = root["checkpoint"] { result.checkpoint = checkpoint(node) }
+        flow(root, into: &result)
+if let node = root["checkpoint"] { result.checkpoint = checkpoint(node) }
         if let node = root["labels"] { result.labels = labels(node, "labels", example: "labels: {project: climate}") }
         if let node = root["constraints"] { result.constraints = constraints(node) }
         if let node = root["spread"] { result.spread = reader.choice(node, path: "spread") ?? .nodes }
@@ -463,7 +464,8 @@ extension JobSpecificationParser {
         var result = JobSpecification.Retries()
         guard let mapping = reader.mapping(node, path: "retries") else { return result }
         if let node = mapping["limit"] { result.limit = reader.integer(node, path: "retries.limit", in: 0...100) ?? 0 }
-        if let node = mapping["backoff"] {
+        if let node = mapping["finalExitCodes"] { result.finalExitCodes = finalExitCodes(node) }
+if let node = mapping["backoff"] {
             result.backoff = reader.duration(node, path: "retries.backoff", in: .zero ... .seconds(86400)) ?? .zero
             result.maximumBackoff = max(result.maximumBackoff, result.backoff)
         }

@@ -58,12 +58,8 @@ package struct WrittenMoment: Sendable, Equatable {
         default: offset = 0
         }
         guard rest.isEmpty, text.last != " " else { return nil }
-        // Days from the civil date (H. Hinnant, "chrono-compatible low-level date algorithms", `days_from_civil`).
-        let shiftedYear = month <= 2 ? year - 1 : year
-        let (era, yearOfEra) = shiftedYear.quotientAndRemainder(dividingBy: 400)
-        let dayOfYear = (153 * (month > 2 ? month - 3 : month + 9) + 2) / 5 + day - 1
-        let days = era * 146_097 + yearOfEra * 365 + yearOfEra / 4 - yearOfEra / 100 + dayOfYear - 719_468
-        let seconds = days * 86400 + hour * 3600 + minute * 60 + second
+        let days = CivilDate.days(toYear: year, month: month) + day - 1
+let seconds = days * 86400 + hour * 3600 + minute * 60 + second
         clock = Timestamp(rawValue: seconds * 1_000_000_000 + nanoseconds)
     }
 }

@@ -42,7 +42,10 @@ package struct ClusterState: Sendable, Equatable {
         // Logs hold such commands from leaders that did not ask for an objection first.
         guard required <= version else { return .refused(upgradeNeeded(to: required)) }
         do throws(Refusal) {
-            return .accepted(try accept(command))
+            var acceptance = try accept(command)
+            if case .attributed = command { return .accepted(acceptance) }
+            if version >= 9, let time = command.time { jobTable.settle(&acceptance, at: time, in: surroundings) }
+            return .accepted(acceptance)
         } catch {
             version = before
             return .refused(error)
@@ -53,6 +56,7 @@ package struct ClusterState: Sendable, Equatable {
         switch command {
         case .attributed(let command): try accept(command)
         case .job(let command): try accept(command)
+        case .flow(let command): try jobTable.apply(command, in: surroundings)
         case .checkpoint(let command): try jobTable.apply(command, in: surroundings)
         case .copy(let command): try jobTable.apply(command, in: surroundings)
         case .migration(let command): try jobTable.apply(command, in: surroundings)

@@ -8,6 +8,7 @@ package enum Command: Sendable, Equatable {
     /// One of the others, with whose it is.
     case attributed(AttributedCommand)
     case job(JobCommand)
+    case flow(FlowCommand)
     case checkpoint(CheckpointCommand)
     case copy(CopyCommand)
     case migration(MigrationCommand)
@@ -22,6 +23,7 @@ package enum Command: Sendable, Equatable {
         switch self {
         case .attributed(let command): command
         case .job(let command): command
+        case .flow(let command): command
         case .checkpoint(let command): command
         case .copy(let command): command
         case .migration(let command): command
@@ -37,7 +39,8 @@ package enum Command: Sendable, Equatable {
     private static let readers = Dictionary(
         uniqueKeysWithValues: [
             reading(Self.attributed), reading(Self.site),
-            reading(Self.job), reading(Self.checkpoint), reading(Self.copy), reading(Self.migration),
+            reading(Self.job), reading(Self.flow), reading(Self.checkpoint), reading(Self.copy),
+            reading(Self.migration),
             reading(Self.node), reading(Self.trust), reading(Self.access), reading(Self.sealing),
         ].joined()
     )

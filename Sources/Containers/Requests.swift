@@ -72,7 +72,7 @@ package struct StartRequest: Sendable {
         devices: [ContainerDevice] = []
     ) {
         self.init(id: id, image: image)
-        hostname = specification.name
+        hostname = specification.hostname
         (command, arguments) = (specification.command, specification.arguments)
         environment = specification.environment
         workingDirectory = specification.workingDirectory

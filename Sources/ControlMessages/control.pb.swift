@@ -94,6 +94,12 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
   /// JobCancelRequest -> JobCancelReply
   case jobCancel // = 26
 
+  /// JobRestartRequest -> JobRestartReply
+  case jobRestart // = 190
+
+  /// JobGraphRequest -> JobGraphReply
+  case jobGraph // = 191
+
   /// JobMigrateRequest -> JobMigrateReply
   case jobMigrate // = 27
 
@@ -314,6 +320,8 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case 116: self = .checkpointKey
     case 120: self = .trustFetch
     case 135: self = .portPass
+    case 190: self = .jobRestart
+    case 191: self = .jobGraph
     default: self = .UNRECOGNIZED(rawValue)
     }
   }
@@ -389,6 +397,8 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case .checkpointKey: return 116
     case .trustFetch: return 120
     case .portPass: return 135
+    case .jobRestart: return 190
+    case .jobGraph: return 191
     case .UNRECOGNIZED(let i): return i
     }
   }
@@ -416,6 +426,8 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     .jobRestore,
     .jobResize,
     .jobCancel,
+    .jobRestart,
+    .jobGraph,
     .jobMigrate,
     .clusterMembers,
     .clusterVoters,
@@ -2728,6 +2740,22 @@ package nonisolated struct WireJobSummary: @unchecked Sendable {
     set {_uniqueStorage()._totalIterations = newValue}
   }
 
+  /// of an array, a schedule or a workflow
+  package var counts: WireJobCounts {
+    get {_storage._counts ?? WireJobCounts()}
+    set {_uniqueStorage()._counts = newValue}
+  }
+  /// Returns true if `counts` has been explicitly set.
+  package var hasCounts: Bool {_storage._counts != nil}
+  /// Clears the value of `counts`. Subsequent reads from it will return its default value.
+  package mutating func clearCounts() {_uniqueStorage()._counts = nil}
+
+  /// of a task, a turn or a job of a workflow
+  package var parentID: String {
+    get {_storage._parentID}
+    set {_uniqueStorage()._parentID = newValue}
+  }
+
   package var checkpointCount: UInt32 {
     get {_storage._checkpointCount}
     set {_uniqueStorage()._checkpointCount = newValue}
@@ -2799,6 +2827,48 @@ package nonisolated struct WireJobReference: Sendable {
   package init() {}
 }
 
+/// How far the tasks, turns or jobs have come.
+package nonisolated struct WireJobCounts: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var done: UInt32 = 0
+
+  /// or cancelled
+  package var failed: UInt32 = 0
+
+  package var skipped: UInt32 = 0
+
+  /// run or wait
+  package var left: UInt32 = 0
+
+  package var nextTurnUnixSeconds: Double = 0
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+/// The tasks of an array that failed in the same way.
+package nonisolated struct WireFailedTasks: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// as a job file writes them; ends with ",..." after 1,000 ranges
+  package var indices: String = String()
+
+  /// "exit code 3", "signal 9", "out of memory", "failed" or "cancelled"
+  package var end: String = String()
+
+  package var count: UInt32 = 0
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
 package nonisolated struct WireJobShowRequest: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -2837,6 +2907,12 @@ package nonisolated struct WireJobShowReply: @unchecked Sendable {
   package var specificationJson: String {
     get {_storage._specificationJson}
     set {_uniqueStorage()._specificationJson = newValue}
+  }
+
+  /// of an array
+  package var failedTasks: [WireFailedTasks] {
+    get {_storage._failedTasks}
+    set {_uniqueStorage()._failedTasks = newValue}
   }
 
   package var checkpoints: [WireCheckpoint] {
@@ -3855,7 +3931,7 @@ package nonisolated struct WireJobMigration: Sendable {
 fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireMethod: SwiftProtobuf._ProtoNameProviding {
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0METHOD_UNSPECIFIED\0\u{1}METHOD_STATUS\0\u{1}METHOD_NODE_LIST\0\u{1}METHOD_NODE_SHOW\0\u{1}METHOD_NODE_CORDON\0\u{1}METHOD_NODE_DRAIN\0\u{1}METHOD_NODE_UNDRAIN\0\u{1}METHOD_NODE_REMOVE\0\u{1}METHOD_NODE_LEAVE\0\u{1}METHOD_NODE_LOGS\0\u{2}\u{7}METHOD_JOB_SUBMIT\0\u{1}METHOD_JOB_PLAN\0\u{1}METHOD_JOB_LIST\0\u{1}METHOD_JOB_SHOW\0\u{1}METHOD_JOB_WATCH\0\u{1}METHOD_JOB_EXPLAIN\0\u{1}METHOD_JOB_LOGS\0\u{1}METHOD_JOB_CHECKPOINT\0\u{1}METHOD_JOB_RESTORE\0\u{1}METHOD_JOB_RESIZE\0\u{1}METHOD_JOB_CANCEL\0\u{1}METHOD_JOB_MIGRATE\0\u{2}\u{5}METHOD_CLUSTER_MEMBERS\0\u{1}METHOD_CLUSTER_VOTERS\0\u{1}METHOD_CLUSTER_EVENTS\0\u{1}METHOD_KEYRING_LIST\0\u{1}METHOD_KEYRING_ROTATE\0\u{1}METHOD_CERTIFICATE_REVOKE\0\u{1}METHOD_REVOCATION_LIST\0\u{1}METHOD_AUTHORITY_ADD\0\u{1}METHOD_AUTHORITY_REMOVE\0\u{1}METHOD_AUTHORITY_LIST\0\u{1}METHOD_ACCESS_SHOW\0\u{1}METHOD_ACCESS_GATES\0\u{1}METHOD_ACCESS_PATH\0\u{1}METHOD_ACCESS_ACCOUNT\0\u{1}METHOD_ACCESS_VOTERS\0\u{2}\u{2}METHOD_CHECKPOINT_LIST\0\u{1}METHOD_CHECKPOINT_SHOW\0\u{1}METHOD_CHECKPOINT_VERIFY\0\u{1}METHOD_CHECKPOINT_EXPORT\0\u{1}METHOD_CHECKPOINT_IMPORT\0\u{1}METHOD_CHECKPOINT_REMOVE\0\u{2}\u{b}METHOD_ECHO\0\u{2}\u{6}METHOD_SITE_LIST\0\u{1}METHOD_SITE_SHOW\0\u{1}METHOD_SITE_TRACE\0\u{2}\u{3}METHOD_SITE_SET\0\u{2}\u{3}METHOD_PORT_OPEN\0\u{1}METHOD_PORT_CONNECT\0\u{1}METHOD_ACCESS_ADDRESS\0\u{2}\u{14}METHOD_RAFT\0\u{1}METHOD_PROPOSE\0\u{1}METHOD_JOIN\0\u{2}\u{2}METHOD_GOSSIP_EXCHANGE\0\u{1}METHOD_PEER_PING\0\u{1}METHOD_FORWARD\0\u{1}METHOD_RENEW\0\u{1}METHOD_COPY_FETCH\0\u{1}METHOD_COPY_CHECK\0\u{1}METHOD_MIGRATION_FETCH\0\u{1}METHOD_MIGRATION_PAGES\0\u{1}METHOD_MIGRATION_FRAMES\0\u{1}METHOD_COPY_OFFER\0\u{1}METHOD_SEALING_KEY\0\u{1}METHOD_JOB_ENVIRONMENT\0\u{1}METHOD_CHECKPOINT_KEY\0\u{2}\u{4}METHOD_TRUST_FETCH\0\u{2}\u{f}METHOD_PORT_PASS\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0METHOD_UNSPECIFIED\0\u{1}METHOD_STATUS\0\u{1}METHOD_NODE_LIST\0\u{1}METHOD_NODE_SHOW\0\u{1}METHOD_NODE_CORDON\0\u{1}METHOD_NODE_DRAIN\0\u{1}METHOD_NODE_UNDRAIN\0\u{1}METHOD_NODE_REMOVE\0\u{1}METHOD_NODE_LEAVE\0\u{1}METHOD_NODE_LOGS\0\u{2}\u{7}METHOD_JOB_SUBMIT\0\u{1}METHOD_JOB_PLAN\0\u{1}METHOD_JOB_LIST\0\u{1}METHOD_JOB_SHOW\0\u{1}METHOD_JOB_WATCH\0\u{1}METHOD_JOB_EXPLAIN\0\u{1}METHOD_JOB_LOGS\0\u{1}METHOD_JOB_CHECKPOINT\0\u{1}METHOD_JOB_RESTORE\0\u{1}METHOD_JOB_RESIZE\0\u{1}METHOD_JOB_CANCEL\0\u{1}METHOD_JOB_MIGRATE\0\u{2}\u{5}METHOD_CLUSTER_MEMBERS\0\u{1}METHOD_CLUSTER_VOTERS\0\u{1}METHOD_CLUSTER_EVENTS\0\u{1}METHOD_KEYRING_LIST\0\u{1}METHOD_KEYRING_ROTATE\0\u{1}METHOD_CERTIFICATE_REVOKE\0\u{1}METHOD_REVOCATION_LIST\0\u{1}METHOD_AUTHORITY_ADD\0\u{1}METHOD_AUTHORITY_REMOVE\0\u{1}METHOD_AUTHORITY_LIST\0\u{1}METHOD_ACCESS_SHOW\0\u{1}METHOD_ACCESS_GATES\0\u{1}METHOD_ACCESS_PATH\0\u{1}METHOD_ACCESS_ACCOUNT\0\u{1}METHOD_ACCESS_VOTERS\0\u{2}\u{2}METHOD_CHECKPOINT_LIST\0\u{1}METHOD_CHECKPOINT_SHOW\0\u{1}METHOD_CHECKPOINT_VERIFY\0\u{1}METHOD_CHECKPOINT_EXPORT\0\u{1}METHOD_CHECKPOINT_IMPORT\0\u{1}METHOD_CHECKPOINT_REMOVE\0\u{2}\u{b}METHOD_ECHO\0\u{2}\u{6}METHOD_SITE_LIST\0\u{1}METHOD_SITE_SHOW\0\u{1}METHOD_SITE_TRACE\0\u{2}\u{3}METHOD_SITE_SET\0\u{2}\u{3}METHOD_PORT_OPEN\0\u{1}METHOD_PORT_CONNECT\0\u{1}METHOD_ACCESS_ADDRESS\0\u{2}\u{14}METHOD_RAFT\0\u{1}METHOD_PROPOSE\0\u{1}METHOD_JOIN\0\u{2}\u{2}METHOD_GOSSIP_EXCHANGE\0\u{1}METHOD_PEER_PING\0\u{1}METHOD_FORWARD\0\u{1}METHOD_RENEW\0\u{1}METHOD_COPY_FETCH\0\u{1}METHOD_COPY_CHECK\0\u{1}METHOD_MIGRATION_FETCH\0\u{1}METHOD_MIGRATION_PAGES\0\u{1}METHOD_MIGRATION_FRAMES\0\u{1}METHOD_COPY_OFFER\0\u{1}METHOD_SEALING_KEY\0\u{1}METHOD_JOB_ENVIRONMENT\0\u{1}METHOD_CHECKPOINT_KEY\0\u{2}\u{4}METHOD_TRUST_FETCH\0\u{2}\u{f}METHOD_PORT_PASS\0\u{2}7METHOD_JOB_RESTART\0\u{1}METHOD_JOB_GRAPH\0")
 }
 
 nonisolated extension WireFailure: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
@@ -7775,7 +7851,7 @@ nonisolated extension WireAdmission.Verdict: SwiftProtobuf._ProtoNameProviding {
 
 nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobSummary"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}kind\0\u{1}state\0\u{1}node\0\u{1}policy\0\u{3}submitted_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{3}predicted_end_unix_seconds\0\u{3}slack_seconds\0\u{1}progress\0\u{3}consumed_cpu_seconds\0\u{3}desired_cpu_seconds\0\u{3}allocation_vcpus\0\u{3}usage_vcpus\0\u{3}memory_bytes\0\u{1}condition\0\u{1}message\0\u{1}incarnation\0\u{1}user\0\u{3}completed_iterations\0\u{3}total_iterations\0\u{3}checkpoint_count\0\u{1}retries\0\u{1}address\0\u{3}waits_for\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}kind\0\u{1}state\0\u{1}node\0\u{1}policy\0\u{3}submitted_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{3}predicted_end_unix_seconds\0\u{3}slack_seconds\0\u{1}progress\0\u{3}consumed_cpu_seconds\0\u{3}desired_cpu_seconds\0\u{3}allocation_vcpus\0\u{3}usage_vcpus\0\u{3}memory_bytes\0\u{1}condition\0\u{1}message\0\u{1}incarnation\0\u{1}user\0\u{3}completed_iterations\0\u{3}total_iterations\0\u{3}checkpoint_count\0\u{1}retries\0\u{1}address\0\u{3}waits_for\0\u{2}*counts\0\u{3}parent_id\0")
 
   fileprivate class _StorageClass {
     var _id: String = String()
@@ -7802,6 +7878,8 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
     var _user: String = String()
     var _completedIterations: UInt32 = 0
     var _totalIterations: UInt32 = 0
+    var _counts: WireJobCounts? = nil
+    var _parentID: String = String()
     var _checkpointCount: UInt32 = 0
     var _retries: UInt32 = 0
     var _address: String = String()
@@ -7840,6 +7918,8 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
       _user = source._user
       _completedIterations = source._completedIterations
       _totalIterations = source._totalIterations
+      _counts = source._counts
+      _parentID = source._parentID
       _checkpointCount = source._checkpointCount
       _retries = source._retries
       _address = source._address
@@ -7890,6 +7970,8 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
         case 26: try { try decoder.decodeSingularUInt32Field(value: &_storage._retries) }()
         case 27: try { try decoder.decodeSingularStringField(value: &_storage._address) }()
         case 28: try { try decoder.decodeSingularStringField(value: &_storage._waitsFor) }()
+        case 70: try { try decoder.decodeSingularMessageField(value: &_storage._counts) }()
+        case 71: try { try decoder.decodeSingularStringField(value: &_storage._parentID) }()
         default: break
         }
       }
@@ -7898,6 +7980,10 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
 
   package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
     try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every if/case branch local when no optimizations
+      // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+      // https://github.com/apple/swift-protobuf/issues/1182
       if !_storage._id.isEmpty {
         try visitor.visitSingularStringField(value: _storage._id, fieldNumber: 1)
       }
@@ -7982,6 +8068,12 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
       if !_storage._waitsFor.isEmpty {
         try visitor.visitSingularStringField(value: _storage._waitsFor, fieldNumber: 28)
       }
+      try { if let v = _storage._counts {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 70)
+      } }()
+      if !_storage._parentID.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._parentID, fieldNumber: 71)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -8015,6 +8107,8 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
         if _storage._user != rhs_storage._user {return false}
         if _storage._completedIterations != rhs_storage._completedIterations {return false}
         if _storage._totalIterations != rhs_storage._totalIterations {return false}
+        if _storage._counts != rhs_storage._counts {return false}
+        if _storage._parentID != rhs_storage._parentID {return false}
         if _storage._checkpointCount != rhs_storage._checkpointCount {return false}
         if _storage._retries != rhs_storage._retries {return false}
         if _storage._address != rhs_storage._address {return false}
@@ -8128,6 +8222,96 @@ nonisolated extension WireJobReference: SwiftProtobuf.Message, SwiftProtobuf._Me
   }
 }
 
+nonisolated extension WireJobCounts: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".JobCounts"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}done\0\u{1}failed\0\u{1}skipped\0\u{1}left\0\u{3}next_turn_unix_seconds\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt32Field(value: &self.done) }()
+      case 2: try { try decoder.decodeSingularUInt32Field(value: &self.failed) }()
+      case 3: try { try decoder.decodeSingularUInt32Field(value: &self.skipped) }()
+      case 4: try { try decoder.decodeSingularUInt32Field(value: &self.left) }()
+      case 5: try { try decoder.decodeSingularDoubleField(value: &self.nextTurnUnixSeconds) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.done != 0 {
+      try visitor.visitSingularUInt32Field(value: self.done, fieldNumber: 1)
+    }
+    if self.failed != 0 {
+      try visitor.visitSingularUInt32Field(value: self.failed, fieldNumber: 2)
+    }
+    if self.skipped != 0 {
+      try visitor.visitSingularUInt32Field(value: self.skipped, fieldNumber: 3)
+    }
+    if self.left != 0 {
+      try visitor.visitSingularUInt32Field(value: self.left, fieldNumber: 4)
+    }
+    if self.nextTurnUnixSeconds.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.nextTurnUnixSeconds, fieldNumber: 5)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireJobCounts, rhs: WireJobCounts) -> Bool {
+    if lhs.done != rhs.done {return false}
+    if lhs.failed != rhs.failed {return false}
+    if lhs.skipped != rhs.skipped {return false}
+    if lhs.left != rhs.left {return false}
+    if lhs.nextTurnUnixSeconds != rhs.nextTurnUnixSeconds {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireFailedTasks: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".FailedTasks"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}indices\0\u{1}end\0\u{1}count\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.indices) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.end) }()
+      case 3: try { try decoder.decodeSingularUInt32Field(value: &self.count) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.indices.isEmpty {
+      try visitor.visitSingularStringField(value: self.indices, fieldNumber: 1)
+    }
+    if !self.end.isEmpty {
+      try visitor.visitSingularStringField(value: self.end, fieldNumber: 2)
+    }
+    if self.count != 0 {
+      try visitor.visitSingularUInt32Field(value: self.count, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireFailedTasks, rhs: WireFailedTasks) -> Bool {
+    if lhs.indices != rhs.indices {return false}
+    if lhs.end != rhs.end {return false}
+    if lhs.count != rhs.count {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
 nonisolated extension WireJobShowRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobShowRequest"
   package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0")
@@ -8164,11 +8348,12 @@ nonisolated extension WireJobShowRequest: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobShowReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{3}specification_json\0\u{1}checkpoints\0\u{3}recent_decisions\0\u{1}exit\0\u{1}speed\0\u{3}throttled_seconds\0\u{3}cpu_pressure\0\u{1}admission\0\u{3}memory_limit_bytes\0\u{3}memory_peak_bytes\0\u{3}age_seconds\0\u{1}migration\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{3}specification_json\0\u{1}checkpoints\0\u{3}recent_decisions\0\u{1}exit\0\u{1}speed\0\u{3}throttled_seconds\0\u{3}cpu_pressure\0\u{1}admission\0\u{3}memory_limit_bytes\0\u{3}memory_peak_bytes\0\u{3}age_seconds\0\u{1}migration\0\u{4}9failed_tasks\0")
 
   fileprivate class _StorageClass {
     var _job: WireJobSummary? = nil
     var _specificationJson: String = String()
+    var _failedTasks: [WireFailedTasks] = []
     var _checkpoints: [WireCheckpoint] = []
     var _recentDecisions: [WireDecision] = []
     var _exit: String = String()
@@ -8192,6 +8377,7 @@ nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._Me
     init(copying source: _StorageClass) {
       _job = source._job
       _specificationJson = source._specificationJson
+      _failedTasks = source._failedTasks
       _checkpoints = source._checkpoints
       _recentDecisions = source._recentDecisions
       _exit = source._exit
@@ -8234,6 +8420,7 @@ nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._Me
         case 11: try { try decoder.decodeSingularUInt64Field(value: &_storage._memoryPeakBytes) }()
         case 12: try { try decoder.decodeSingularDoubleField(value: &_storage._ageSeconds) }()
         case 13: try { try decoder.decodeSingularMessageField(value: &_storage._migration) }()
+        case 70: try { try decoder.decodeRepeatedMessageField(value: &_storage._failedTasks) }()
         default: break
         }
       }
@@ -8285,6 +8472,9 @@ nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._Me
       try { if let v = _storage._migration {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 13)
       } }()
+      if !_storage._failedTasks.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._failedTasks, fieldNumber: 70)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -8296,6 +8486,7 @@ nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._Me
         let rhs_storage = _args.1
         if _storage._job != rhs_storage._job {return false}
         if _storage._specificationJson != rhs_storage._specificationJson {return false}
+        if _storage._failedTasks != rhs_storage._failedTasks {return false}
         if _storage._checkpoints != rhs_storage._checkpoints {return false}
         if _storage._recentDecisions != rhs_storage._recentDecisions {return false}
         if _storage._exit != rhs_storage._exit {return false}

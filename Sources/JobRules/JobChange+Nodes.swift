@@ -8,6 +8,7 @@ extension JobChange {
         guard record.state == .queued else {
             throw refuse("only a queued job is assigned to a node", "There is nothing to do.")
         }
+        try requireUngated()
         guard let target = nodes[node] else {
             throw Refusal(.notFound, "There is no node \(node). `godwit node list` shows all nodes.")
         }

@@ -91,7 +91,7 @@ extension JobChange {
 
     mutating func wait(because reason: String) throws(Refusal) {
         guard record.state == .queued else { throw refuse("only a queued job waits", "There is nothing to do.") }
-        guard record.message != reason else { return }
+        guard record.message != reason, !record.isGated else { return }
         enter(.queued, reason)
         decide(.queued, reason)
     }
@@ -114,6 +114,7 @@ extension JobChange {
         if let notBefore = record.notBefore, time < notBefore {
             throw refuse("its next try is due in \((notBefore - time).text)", "Begin it then.")
         }
+        try requireUngated()
         try requireAssigned(to: node)
         record.node = node
         record.notBefore = nil
@@ -296,6 +297,9 @@ extension JobChange {
             )
         }
         let retries = record.specification.retries
+        if case .exited(let code) = exit, retries.finalExitCodes?.contains(Int(code)) == true {
+            return finish(.failed, "\(diagnosis.sentence) That is one of `retries.finalExitCodes`.")
+        }
         guard record.retriesUsed < retries.limit else {
             let tries = retries.limit > 0 ? " All \(retries.limit) retries are used." : ""
             return finish(.failed, diagnosis.sentence + tries)

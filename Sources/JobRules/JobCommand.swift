@@ -54,6 +54,7 @@ package enum JobCommand: CapabilityCommand {
 
     package var requiredVersion: Int {
         switch self {
+        case .submit(let submission) where submission.needsFlows: 9
         case .submit(let submission) where submission.account != nil: 8
         case .submit(let submission) where submission.sealedEnvironment != nil: 8
         case .submit(let submission) where !submission.specification.arguments.isEmpty: 7
@@ -100,9 +101,7 @@ extension JobTable {
             try change(resize.job, at: resize.time, in: cluster) { (change) throws(Refusal) in try change.resize(resize)
             }
         case .requestCancel(let job, let grace, let user, let time):
-            try change(job, at: time, in: cluster) { (change) throws(Refusal) in
-                try change.requestCancel(grace: grace, by: user)
-            }
+            try cancel(job, grace: grace, by: user, at: time, in: cluster)
         case .waiting(let job, let reason, let time):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.wait(because: reason) }
         case .assign(let job, let node, let reason, let time):
@@ -143,6 +142,8 @@ package struct Submission: Sendable, Codable, Equatable {
     package var admission: AdmissionSummary?
     /// With whose rights it uses paths of a node; nil when it uses none, or is free to use any; version 8.
     package var account: Account?
+    /// What the leader has found out about its ties to other jobs; version 9.
+    package var flow: Flow?
 
     /// Takes the values as they are; `apply(_:)` checks them.
     package init(

@@ -17,6 +17,16 @@ package enum JobGroup: Sendable, Comparable {
     case checkpointed
     /// Live ones that have an address of their own, or name one.
     case addressed
+    /// The live tasks, turns or jobs of a parent.
+    case children(of: JobID)
+    /// Those of them that it does not let run yet.
+    case throttled(by: JobID)
+    /// Those of them that it lets run, and that only wait.
+    case next(of: JobID)
+    /// Live ones that wait for the end of a job or task of this name.
+    case after(String)
+    /// Schedules with a turn to come.
+    case scheduled
     /// Those with an environment that is sealed under this key; 0: that is not sealed.
     case environment(key: UInt64)
     /// Ended ones that nothing keeps in the state; these alone are in the order of their ends.
@@ -42,7 +52,8 @@ extension JobRecord {
         if mayLeaveState { groups.append(.leaving) }
         guard !state.isFinal else { return groups }
         groups += [.live, onlyWaits ? .waiting : .active]
-        if onlyWaits, specification.objective != nil { groups.append(.waitingDeadline) }
+        groups += flowGroups
+        if onlyWaits, !isGated, specification.objective != nil { groups.append(.waitingDeadline) }
         if address != nil || specification.network?.address != nil { groups.append(.addressed) }
         for case let node? in [node, assignedNode, migration?.source, migration?.destination]
         where !groups.contains(.on(node)) {

@@ -6,20 +6,22 @@ package import ClusterModel
 /// Records change only through `ClusterState.apply(_:)`. What an agent must do about a record follows from the record
 /// alone (`task`), so an agent that was killed at any moment reads it again and goes on.
 package struct JobRecord: Sendable, Codable, Equatable {
-    package let id: JobID
+    package internal(set) var id: JobID
     /// The values of its environment are empty once there is a ``sealedEnvironment``.
     package internal(set) var specification: JobSpecification
     /// Nil for a job without variables, and before version 8.
     package internal(set) var sealedEnvironment: SealedEnvironment?
     package let submitter: UserID
-    package let submitted: Timestamp
+    package internal(set) var submitted: Timestamp
     /// The submitter's own mark of the request: a second submission with the same mark finds this job instead of making
     /// one.
-    package let idempotencyKey: String?
+    package internal(set) var idempotencyKey: String?
     /// What admission control said when the job came; nil when nobody asked.
     package let admission: AdmissionSummary?
     /// With whose rights it uses paths of a node; nil when it uses none, or is free to use any.
     package let account: Account?
+    /// Nil for a job that has nothing to do with others.
+    package internal(set) var flow: Flow?
 
     package internal(set) var state: JobState = .queued
     package internal(set) var stateSince: Timestamp
@@ -106,6 +108,7 @@ package struct JobRecord: Sendable, Codable, Equatable {
         specification = submission.specification
         sealedEnvironment = submission.sealedEnvironment
         submitter = submission.submitter
+        flow = submission.flow
         submitted = submission.time
         idempotencyKey = submission.idempotencyKey
         admission = submission.admission
@@ -124,7 +127,8 @@ extension JobRecord {
 
     /// When the job must be done; nil without an objective.
     package var deadline: Timestamp? {
-        switch specification.objective {
+        if isParent { return nil }
+        return switch specification.objective {
         case .cpuTime(_, let frame): submitted + frame
         case .iterations(_, _, _, let deadline): submitted + deadline
         case nil: nil
@@ -229,6 +233,7 @@ extension JobRecord {
     /// What the agent of `node` must do about this job now.
     package var task: JobTask {
         switch state {
+        case .queued where isGated: .none
         case .queued: .wait(until: notBefore)
         case .starting: .start(incarnation)
         case .restoring: resumption.map { .restore(incarnation, from: $0.generation) } ?? .start(incarnation)

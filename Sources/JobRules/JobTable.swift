@@ -90,8 +90,10 @@ extension JobTable {
         guard !reference.isEmpty else {
             throw Refusal(.invalid, "Name a job by its name, its ID, or the first characters of its ID.")
         }
+        if let task = try task(named: reference) ?? unborn(JobID(rawValue: reference)) { return task }
         if let record = records.job(named: reference) { return record }
-        let matches = records.ids(beginningWith: reference)
+        // The identities of tasks begin with that of their array.
+        let matches = records.ids(beginningWith: reference).filter { $0.lineage == nil }
         let first = matches.prefix(5).compactMap(job).sorted { $0.mark < $1.mark }
         if matches.count == 1 { return first[0] }
         if matches.count > 1 {
@@ -133,7 +135,7 @@ extension JobTable {
         in cluster: JobSurroundings,
         _ body: (inout JobChange) throws(Refusal) -> Void
     ) throws(Refusal) -> Acceptance {
-        guard let record = records[id] else {
+        guard let record = records[id] ?? unborn(id) else {
             throw Refusal(.notFound, "There is no job \(id); it may have been forgotten.")
         }
         var change = JobChange(record, at: time, in: cluster)
@@ -213,9 +215,11 @@ extension JobTable {
         }
         var change = JobChange(JobRecord(submission), at: submission.time, in: cluster)
         change.submitted()
+        try link(&change)
         var acceptance = Acceptance()
         acceptance.submitted = submission.id
         take(change, into: &acceptance)
+        succeed(with: change.record, in: cluster, into: &acceptance)
         return acceptance
     }
 

@@ -7,6 +7,8 @@ package struct SealedEnvironment: Sendable, Codable, Equatable {
     package var key: UInt64
     /// In base64.
     package var box: String
+    /// The job that it was sealed for, where a task or turn has it from its parent.
+    package internal(set) var job: JobID?
 
     /// Takes the values as they are.
     package init(key: UInt64, box: String) { (self.key, self.box) = (key, box) }

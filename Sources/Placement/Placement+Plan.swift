@@ -25,7 +25,7 @@ extension Placement {
         guard state.nodes.contains(where: { $0.state != .left }) else { return [] }
         let jobs = state.liveJobs
         let open = jobs.indices.filter { index in
-            guard jobs[index].state == .queued else { return false }
+            guard jobs[index].state == .queued, !jobs[index].isGated else { return false }
             guard let node = jobs[index].assignment?.node else {
                 return jobs[index].notBefore.map { $0 <= now } ?? true
             }

@@ -52,7 +52,7 @@ package struct OwnKeys: Sendable {
     /// The values of a job's environment; nil when they are not sealed for this node.
     func values(of record: JobRecord, in state: ClusterState) -> [String]? {
         guard let sealed = record.sealedEnvironment else { return record.specification.environment.map(\.value) }
-        return open(state.checkpointKey(sealed.key))?.values(in: sealed, of: record.id)
+        return open(state.checkpointKey(sealed.key))?.values(in: sealed, of: sealed.job ?? record.id)
     }
 
     /// Names the live jobs whose secrets this node cannot open, with the remedy; nil when there are none.

@@ -1,0 +1,90 @@
+/// The five fields of crontab(5).
+struct CronLine: Sendable {
+    /// Minutes, hours, days, months and weekdays, each rising.
+    private var fields: [[Int64]] = []
+    /// Where day and weekday are both given, either will do.
+    private let takesEitherDay: Bool
+    /// Such a line runs once when a change of the clocks skips or repeats its time; others follow the clocks.
+    private let isFixedTime: Bool
+
+    private static let words = [
+        "@hourly": "0 * * * *", "@daily": "0 0 * * *", "@midnight": "0 0 * * *", "@weekly": "0 0 * * 0",
+        "@monthly": "0 0 1 * *", "@yearly": "0 0 1 1 *", "@annually": "0 0 1 1 *",
+    ]
+    private static let kinds: [(name: String, range: ClosedRange<Int64>, words: String)] = [
+        ("minute", 0...59, ""), ("hour", 0...23, ""), ("day", 1...31, ""),
+        ("month", 1...12, "jan feb mar apr may jun jul aug sep oct nov dec"),
+        ("weekday", 0...7, "sun mon tue wed thu fri sat"),
+    ]
+
+    init(text: String) throws(QuantityTextError) {
+        let parts = (Self.words[text.lowercased()] ?? text.lowercased()).split { $0.isWhitespace }
+            .map { $0 == "?" ? "*" : $0 }
+        guard parts.count == 5 else {
+            throw QuantityTextError(
+                "'\(text)' is no schedule; write minute, hour, day, month and weekday as in \"30 2 * * mon-fri\", "
+                    + "or a repeating interval such as R/2027-01-01T02:30:00Z/PT6H"
+            )
+        }
+        takesEitherDay = parts[2].first != "*" && parts[4].first != "*"
+        isFixedTime = parts[0].first != "*" && parts[1].first != "*"
+        for (part, kind) in zip(parts, Self.kinds) {
+            var all: Set<Int64> = []
+            for item in part.split(separator: ",", omittingEmptySubsequences: false) {
+                guard let some = Self.values(item, in: kind.range, words: kind.words.split(separator: " ")) else {
+                    throw QuantityTextError(
+                        "'\(item)' is no \(kind.name); write \(kind.range.lowerBound) to \(kind.range.upperBound), "
+                            + "a rising range as in 1-5, * or */2"
+                    )
+                }
+                all.formUnion(some)
+            }
+            fields.append(all.sorted())
+        }
+    }
+
+    private static func values(_ item: Substring, in range: ClosedRange<Int64>, words: [Substring]) -> [Int64]? {
+        func number(_ text: Substring) -> Int64? {
+            Int64(text) ?? words.firstIndex(of: text).map { Int64($0) + range.lowerBound }
+        }
+        let stepped = item.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
+        let ends = stepped[0].split(separator: "-", maxSplits: 1, omittingEmptySubsequences: false)
+        guard let first = stepped[0] == "*" ? range.lowerBound : number(ends[0]) else { return nil }
+        var last: Int64? = stepped[0] == "*" || stepped.count == 2 ? range.upperBound : first
+        if ends.count == 2 { last = number(ends[1]).map { ends[1] == "sun" && first > 0 ? 7 : $0 } }
+        guard let last, range.contains(first), range.contains(last), first <= last,
+            let step = stepped.count == 2 ? Int(stepped[1]) : 1, (1...range.count).contains(step)
+        else { return nil }
+        return Array(stride(from: first, through: last, by: step))
+    }
+
+    private func matches(day: Int64) -> Bool {
+        let date = CivilDate(daysSinceEpoch: day)
+        guard fields[3].contains(date.month) else { return false }
+        let isDay = fields[2].contains(date.day)
+        let isWeekday = fields[4].contains { $0 % 7 == CivilDate.weekday(ofDay: day) }
+        return takesEitherDay ? isDay || isWeekday : isDay && isWeekday
+    }
+
+    func next(after moment: Int64, in zone: ZoneRules) -> Int64? {
+        // Near a change of the clocks an earlier reading may be the later moment.
+        let offsets = [zone.offset(at: moment - 86400), zone.offset(at: moment + 86400)].sorted()
+        let earliest = moment + offsets[0]
+        var best: (moment: Int64, clock: Int64)?
+        // The 29th of February may take forty years to fall on a given weekday.
+        for day in (earliest / 86400)...(earliest / 86400 + 41 * 366) where matches(day: day) {
+            for hour in fields[1] {
+                for minute in fields[0] {
+                    let clock: Int64 = day * 86400 + hour * 3600 + minute * 60
+                    guard clock > earliest else { continue }
+                    if let best, clock > best.clock + offsets[1] - offsets[0] { return best.moment }
+                    for found in isFixedTime ? [zone.moment(reaching: clock)] : zone.moments(showing: clock)
+                    where found > moment && found < best?.moment ?? .max {
+                        best = (found, clock)
+                    }
+                }
+            }
+        }
+        return best?.moment
+    }
+}

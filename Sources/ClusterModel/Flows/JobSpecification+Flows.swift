@@ -1,0 +1,69 @@
+extension JobSpecification {
+    /// Runs the job once for each index.
+    package struct TaskArray: Sendable, Codable, Equatable {
+        package var indices: TaskIndices
+        /// The most tasks that run at once; nil leaves it to the room.
+        package var atOnce: Int?
+
+        package init(indices: TaskIndices, atOnce: Int? = nil) { (self.indices, self.atOnce) = (indices, atOnce) }
+    }
+
+    /// Runs the job again and again; each time is a turn.
+    package struct Schedule: Sendable, Codable, Equatable {
+        /// What becomes of turns that nobody took in time.
+        package enum Missed: String, Sendable, Codable, CaseIterable {
+            case skip, once, all
+        }
+
+        /// What becomes of a turn that is due before the last one has ended.
+        package enum Overlap: String, Sendable, Codable, CaseIterable {
+            case skip, wait, allow, replace
+        }
+
+        /// As the user wrote it; see ``Recurrence``.
+        package var when: String
+        /// A name of the IANA database; nil is UTC.
+        package var zone: String?
+        package var missed = Missed.once
+        /// A turn that is later than this is missed.
+        package var missedAfter = Duration.seconds(60)
+        package var overlap = Overlap.skip
+
+        package init(when: String) { self.when = when }
+    }
+
+    /// Something that must have ended before the job starts.
+    package struct Dependency: Sendable, Codable, Equatable {
+        /// How it must have ended; who was cancelled did not succeed.
+        package enum Condition: String, Sendable, Codable, CaseIterable {
+            case success, failure, end
+        }
+
+        /// A name or an ID, with `[17]` for a task.
+        package var job: String
+        package var on: Condition
+
+        package init(job: String, on: Condition = .success) { (self.job, self.on) = (job, on) }
+    }
+
+    /// What a job does when one of its dependencies has ended in the wrong way.
+    package enum IfNever: String, Sendable, Codable, CaseIterable {
+        case cancel, wait
+    }
+
+    /// Whether it comes in numbers, repeats or depends.
+    package var hasFlow: Bool { array != nil || schedule != nil || after != nil }
+
+    /// The name as a DNS label: `sweep-17` of the task `sweep[17]`, `etl-load` of the job `load` in a workflow.
+    package var hostname: String {
+        String(name.split { "[].".contains($0) }.joined(separator: "-").suffix(63).drop { $0 == "-" })
+    }
+}
+
+/// Splits `sweep[17]` into `sweep` and 17; nil for what does not end with an index.
+package func splitIndex(_ reference: String) -> (parent: String, index: Int)? {
+    guard reference.last == "]", reference.utf8.count <= 200, let open = reference.lastIndex(of: "["),
+        let index = UInt32(reference[open...].dropFirst().dropLast())
+    else { return nil }
+    return (String(reference[..<open]), Int(index))
+}

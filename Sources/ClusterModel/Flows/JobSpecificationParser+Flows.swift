@@ -1,0 +1,91 @@
+// Arrays, schedules and dependencies in a job's document.
+extension JobSpecificationParser {
+    private static let dependencyLimit = 1000
+
+    mutating func flow(_ root: DocumentMapping, into result: inout JobSpecification) {
+        if let node = root["array"] { result.array = array(node) }
+        if let node = root["schedule"] { result.schedule = schedule(node) }
+        if let node = root["after"] { result.after = dependencies(node, of: result.name) }
+        if let node = root["ifNever"] {
+            let choice = reader.choice(node, path: "ifNever", of: JobSpecification.IfNever.self)
+            result.ifNever = result.after == nil ? nil : choice
+        }
+        if let node = root["network"], result.network?.address != nil, result.array != nil || result.schedule != nil {
+            reader.report(node.place, "network.address", "tasks and turns cannot share an address; write automatic")
+        }
+    }
+
+    /// The value of the one key that a mapping must have, which may stand in the mapping's place.
+    private mutating func main(
+        _ key: String,
+        of node: DocumentNode,
+        _ path: String
+    ) -> (text: String, place: DocumentPlace, rest: DocumentMapping?)? {
+        if case .scalar(let text, _) = node.content { return (text, node.place, nil) }
+        guard let mapping = reader.mapping(node, path: path) else { return nil }
+        guard let value = mapping[key] else {
+            reader.report(node.place, path, "'\(key)' is missing; add it")
+            return nil
+        }
+        return reader.text(value, path: "\(path).\(key)").map { ($0, value.place, mapping) }
+    }
+
+    private mutating func array(_ node: DocumentNode) -> JobSpecification.TaskArray? {
+        guard let (text, place, rest) = main("indices", of: node, "array") else { return nil }
+        let counts = 1...TaskIndices.countLimit
+        if rest == nil, decimalNumber(text) != nil {
+            return reader.integer(node, path: "array", in: counts).map { .init(indices: TaskIndices(count: $0)) }
+        }
+        let parts = text.split(separator: "%", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+        let suffix = parts.dropFirst().first.map {
+            DocumentNode(content: .scalar(text: $0, isQuoted: false), place: place)
+        }
+        let atOnce = (rest?["atOnce"] ?? suffix).flatMap { reader.integer($0, path: "array.atOnce", in: counts) }
+        do { return .init(indices: try TaskIndices(text: parts[0]), atOnce: atOnce) } catch {
+            reader.report(place, "array", error.description)
+            return nil
+        }
+    }
+
+    private mutating func schedule(_ node: DocumentNode) -> JobSpecification.Schedule? {
+        guard let (text, place, rest) = main("when", of: node, "schedule") else { return nil }
+        var result = JobSpecification.Schedule(when: text)
+        do { _ = try Recurrence(text: text) } catch { reader.report(place, "schedule", error.description) }
+        if let node = rest?["zone"] { result.zone = reader.text(node, path: "schedule.zone") }
+        if let node = rest?["missed"] { result.missed = reader.choice(node, path: "schedule.missed") ?? .once }
+        if let node = rest?["overlap"] { result.overlap = reader.choice(node, path: "schedule.overlap") ?? .skip }
+        if let node = rest?["missedAfter"] {
+            let range = Duration.seconds(1) ... .seconds(365 * 86400)
+            result.missedAfter = reader.duration(node, path: "schedule.missedAfter", in: range) ?? .zero
+        }
+        return result
+    }
+
+    private mutating func dependencies(_ node: DocumentNode, of name: String) -> [JobSpecification.Dependency]? {
+        var result: [JobSpecification.Dependency] = []
+        for (position, element) in node.oneOrSeveral.enumerated() {
+            let path = "after[\(position)]"
+            guard let (job, place, rest) = main("job", of: element, path) else { continue }
+            if splitIndex(job)?.parent ?? job == name {
+                reader.report(place, path, "'\(name)' cannot wait for itself; name an earlier job by its ID")
+            } else if job.isEmpty || job.contains(where: { " ,".contains($0) }) {
+                reader.report(place, path, "'\(job)' is not the name of a job; write a list such as [first, second]")
+            }
+            let on: JobSpecification.Dependency.Condition? = rest?["on"].flatMap { reader.choice($0, path: "\(path).on") }
+            result.append(.init(job: job, on: on ?? .success))
+        }
+        if result.count > Self.dependencyLimit {
+            reader.report(node.place, "after", "a job waits for at most \(Self.dependencyLimit); make them an array")
+        }
+        return result.isEmpty ? nil : result
+    }
+
+    mutating func finalExitCodes(_ node: DocumentNode) -> [Int]? {
+        let codes = node.oneOrSeveral.compactMap { reader.integer($0, path: "retries.finalExitCodes", in: 1...255) }
+        return codes.isEmpty ? nil : Set(codes).sorted()
+    }
+}
+
+extension DocumentNode {
+    fileprivate var oneOrSeveral: [DocumentNode] { if case .sequence(let all) = content { all } else { [self] } }
+}

@@ -1,0 +1,107 @@
+/// When the turns of a schedule are, to the second: a cron line, or a repeating interval of ISO 8601.
+package struct Recurrence: Sendable {
+    private enum Form {
+        case cron(CronLine)
+        case interval(RepeatingInterval)
+    }
+
+    private let form: Form
+
+    /// Reads either form.
+    package init(text: String) throws(QuantityTextError) {
+        let text = text.split { $0.isWhitespace }.joined(separator: " ")
+        let isInterval = text.uppercased().first == "R"
+        form = try isInterval ? .interval(RepeatingInterval(text: text.uppercased())) : .cron(CronLine(text: text))
+    }
+
+    /// The first turn of a schedule that is submitted now; nil when there is none.
+    package func first(at now: Timestamp, in zone: ZoneRules?) -> Timestamp? {
+        next(after: now - .seconds(1), submitted: now, in: zone)
+    }
+
+    /// The first turn after a moment; nil when none is left before the year 2200.
+    package func next(after moment: Timestamp, submitted: Timestamp, in zone: ZoneRules?) -> Timestamp? {
+        let next =
+            switch form {
+            case .cron(let line): line.next(after: moment.wholeSeconds, in: zone ?? ZoneRules())
+            case .interval(let interval): interval.next(after: moment.wholeSeconds, submitted: submitted, in: zone)
+            }
+        guard let next, next < CivilDate.days(toYear: 2200, month: 1) * 86400 else { return nil }
+        return .epoch + .seconds(next)
+    }
+}
+
+/// `R[count]/[start]/period` as Chronos reads it, or `R[count]/start/end`.
+///
+/// Months and days follow the zone's calendar, so `P1D` keeps the time of day and `PT24H` does not.
+private struct RepeatingInterval {
+    private let count: Int64?
+    private let start: WrittenMoment?
+    private var months: Int64 = 0
+    private var days: Int64 = 0
+    private var seconds: Int64 = 0
+
+    init(text: String) throws(QuantityTextError) {
+        var parts = text.dropFirst().split(separator: "/", omittingEmptySubsequences: false).map(String.init)
+        if parts.count == 2 { parts.insert("", at: 1) }
+        count = UInt32(parts[0]).map(Int64.init)
+        guard parts.count == 3, count ?? 0 > 0 || ["", "-1"].contains(parts[0]) else {
+            throw QuantityTextError(
+                "'\(text)' is no repeating interval; write R/START/PERIOD, or R5/START/PERIOD for five turns"
+            )
+        }
+        start = WrittenMoment(text: parts[1]) ?? WrittenMoment(text: parts[1] + "T00:00")
+        guard start != nil || parts[1].isEmpty else {
+            throw QuantityTextError("'\(parts[1])' is no start; write 2027-01-01T02:30:00Z, or nothing for now")
+        }
+        if let begin = start?.moment, let end = Timestamp(text: parts[2]), end - begin >= .seconds(1) {
+            seconds = end.wholeSeconds - begin.wholeSeconds
+        } else if !read(period: parts[2]) {
+            throw QuantityTextError("'\(parts[2])' is no period; write whole numbers as in PT90S, PT6H, P1D or P1M")
+        }
+    }
+
+    private mutating func read(period: String) -> Bool {
+        var (rest, isTime) = (period.dropFirst(), false)
+        while !rest.isEmpty {
+            if rest.first == "T", !isTime { (rest, isTime) = (rest.dropFirst(), true) }
+            let digits = rest.prefix { $0.isNumber }
+            guard let number = UInt32(digits).map(Int64.init), period.count < 64 else { return false }
+            rest = rest.dropFirst(digits.count)
+            switch (rest.popFirst(), isTime) {
+            case ("Y", false): months += 12 * number
+            case ("M", false): months += number
+            case ("W", false): days += 7 * number
+            case ("D", false): days += number
+            case ("H", true): seconds += 3600 * number
+            case ("M", true): seconds += 60 * number
+            case ("S", true): seconds += number
+            default: return false
+            }
+        }
+        return period.first == "P" && months < 12_000 && months + days + seconds > 0
+    }
+
+    func next(after moment: Int64, submitted: Timestamp, in zone: ZoneRules?) -> Int64? {
+        let zone = zone ?? ZoneRules(offset: start?.offset ?? 0)
+        let exact = (start == nil ? submitted : start?.moment)?.wholeSeconds
+        let clock = exact.map { $0 + zone.offset(at: $0) } ?? start?.clock.wholeSeconds ?? 0
+        let first = exact ?? zone.moment(reaching: clock)
+        let date = CivilDate(daysSinceEpoch: clock / 86400)
+        // Each is counted from the start: the 31st comes back after a short month.
+        func turn(_ number: Int64) -> Int64 {
+            guard number > 0, months + days > 0 else { return first + number * seconds }
+            let month = date.month + number * months
+            let last = CivilDate.days(toYear: date.year, month: month + 1) - 1
+            let day = min(CivilDate.days(toYear: date.year, month: month) + date.day - 1, last) + number * days
+            return zone.moment(reaching: day * 86400 + clock % 86400) + number * seconds
+        }
+        let shortest: Int64 = (months * 28 + days) * 86400 + seconds
+        let number = (0..<(max(0, moment - first) / shortest + 2)).firstSortedIndex { turn($0) > moment }
+        return number < count ?? .max ? turn(number) : nil
+    }
+}
+
+extension Timestamp {
+    fileprivate var wholeSeconds: Int64 { rawValue / 1_000_000_000 }
+}

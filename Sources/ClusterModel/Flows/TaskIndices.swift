@@ -1,0 +1,80 @@
+/// The indices of an array, rising, written as Slurm does: `0-99`, `1,5,10-50:10`.
+package struct TaskIndices: Sendable, Codable, Equatable, CustomStringConvertible {
+    private struct Run: Sendable, Codable, Equatable {
+        var first: Int
+        var count: Int
+        var step: Int
+        var last: Int { first + (count - 1) * step }
+    }
+
+    private var runs: [Run] = []
+
+    /// The most tasks of one array.
+    package static let countLimit = 100_000
+    private static let runLimit = 1000
+
+    /// So many, from 0.
+    package init(count: Int) { runs = [Run(first: 0, count: count, step: 1)] }
+
+    /// Reads a list of indices and ranges.
+    package init(text: String) throws(QuantityTextError) {
+        for part in text.split(separator: ",", omittingEmptySubsequences: false) {
+            let stepped = part.split(separator: ":", omittingEmptySubsequences: false)
+            let ends = stepped[0].split(separator: "-", omittingEmptySubsequences: false)
+            let numbers = (ends + stepped.dropFirst()).compactMap {
+                UInt32($0.split(separator: " ").joined(separator: " ")).map(Int.init)
+            }
+            guard ends.count <= 2, stepped.count <= ends.count, numbers.count == ends.count + stepped.count - 1,
+                numbers[0] <= numbers[ends.count - 1], numbers.count < 3 || numbers[2] > 0
+            else {
+                throw QuantityTextError("'\(part)' is no index and no rising range; write 7, 1-100 or 0-90:10")
+            }
+            // 10,000 would be the tasks 10 and 0.
+            if !runs.isEmpty, part.count == 3, part.first == "0", ends.count == 1 {
+                throw QuantityTextError("a comma separates indices; write numbers without it and without leading 0")
+            }
+            let step = numbers.count == 3 ? numbers[2] : 1
+            let count = (numbers[ends.count - 1] - numbers[0]) / step + 1
+            runs.append(Run(first: numbers[0], count: count, step: count == 1 ? 1 : step))
+        }
+        runs.sort { $0.first < $1.first }
+        for (run, next) in zip(runs, runs.dropFirst()) where next.first <= run.last {
+            throw QuantityTextError("the ranges overlap at \(next.first); let each begin after the one before")
+        }
+        guard count <= Self.countLimit, runs.count <= Self.runLimit else {
+            throw QuantityTextError(
+                "an array has at most \(Self.countLimit) tasks in \(Self.runLimit) ranges, not \(count) in "
+                    + "\(runs.count); split it"
+            )
+        }
+    }
+
+    /// How many there are.
+    package var count: Int { runs.reduce(0) { $0 + $1.count } }
+
+    /// The index at a position below ``count``.
+    package subscript(position: Int) -> Int {
+        var rest = position
+        for run in runs {
+            if rest < run.count { return run.first + rest * run.step }
+            rest -= run.count
+        }
+        preconditionFailure("\(self) has no position \(position)")
+    }
+
+    /// Where an index stands; nil when it is none of these.
+    package func position(of index: Int) -> Int? {
+        var before = 0
+        for run in runs where run.first <= index {
+            let (steps, rest) = (index - run.first).quotientAndRemainder(dividingBy: run.step)
+            if index <= run.last { return rest == 0 ? before + steps : nil }
+            before += run.count
+        }
+        return nil
+    }
+
+    package var description: String {
+        runs.map { $0.count == 1 ? "\($0.first)" : "\($0.first)-\($0.last)\($0.step == 1 ? "" : ":\($0.step)")" }
+            .joined(separator: ",")
+    }
+}

@@ -1,0 +1,84 @@
+/// Several jobs of one document, which are submitted together or not at all.
+package struct Workflow: Sendable, Equatable {
+    package var name: String
+    /// Each is named `WORKFLOW.JOB`, also in `after`, and stands behind all that it waits for.
+    package private(set) var jobs: [JobSpecification] = []
+
+    /// So many fit into one entry of the log.
+    package static let jobLimit = 500
+
+    /// Reads a document as ``JobSpecificationParser`` does; nil when it is not that of a workflow.
+    package init?(_ document: DocumentNode, folder: String, now: Timestamp) throws(DocumentProblems) {
+        let keys = ["workflow", "jobs"]
+        guard case .mapping(let pairs) = document.content, pairs.contains(where: { keys.contains($0.key.text) }) else {
+            return nil
+        }
+        var reader = DocumentReader(keys: keys, otherWords: ["name": "workflow", "steps": "jobs", "tasks": "jobs"])
+        let root = reader.mapping(document, path: "")
+        name = root?["workflow"].flatMap { reader.text($0, path: "workflow") } ?? ""
+        if !isLabel(name) {
+            let place = root?["workflow"]?.place ?? document.place
+            reader.report(place, "workflow", "give it a name of 1 to 63 of a-z, 0-9 and -, as in workflow: my-flow")
+        }
+        let nodes = root?["jobs"].flatMap { reader.list($0, path: "jobs", expected: "a list of jobs") } ?? []
+        if !(1...Self.jobLimit).contains(nodes.count), reader.problems.isEmpty {
+            reader.report(document.place, "jobs", "list 1 to \(Self.jobLimit) jobs; for many alike take an array")
+        }
+        var positions: [String: Int] = [:]
+        for (position, node) in nodes.prefix(Self.jobLimit).enumerated() {
+            let path = "jobs[\(position)]"
+            do {
+                let job = try JobSpecificationParser.parse(node, folder: folder, now: now)
+                if positions.updateValue(position, forKey: "\(name).\(job.name)") != nil {
+                    reader.report(node.place, "\(path).name", "two jobs are called '\(job.name)'; rename one")
+                }
+                jobs.append(job)
+            } catch {
+                for problem in error.problems {
+                    reader.report(problem.place, problem.path.isEmpty ? path : "\(path).\(problem.path)", problem.message)
+                }
+            }
+        }
+        guard reader.problems.isEmpty else { throw DocumentProblems(reader.problems) }
+        jobs = jobs.map { qualified($0, among: positions) }
+        try sort(positions, places: nodes.map(\.place))
+    }
+
+    private func qualified(_ job: JobSpecification, among positions: [String: Int]) -> JobSpecification {
+        var result = job
+        result.name = "\(name).\(job.name)"
+        result.after = job.after?.map {
+            positions["\(name).\($0.wholeJob)"] == nil ? $0 : .init(job: "\(name).\($0.job)", on: $0.on)
+        }
+        return result
+    }
+
+    private mutating func sort(_ positions: [String: Int], places: [DocumentPlace]) throws(DocumentProblems) {
+        var (order, isPlaced) = ([Int](), jobs.map { _ in false })
+        // Who waits for the whole workflow waits for itself.
+        let before = jobs.enumerated().map { position, job in
+            (job.after ?? []).compactMap { $0.wholeJob == name ? position : positions[$0.wholeJob] }
+        }
+        for first in jobs.indices where !isPlaced[first] {
+            var path = [first]
+            while let last = path.last {
+                guard let next = before[last].first(where: { !isPlaced[$0] }) else {
+                    isPlaced[last] = true
+                    order.append(path.removeLast())
+                    continue
+                }
+                if let again = path.firstIndex(of: next) {
+                    let cycle = (path[again...] + [next]).map { jobs[$0].name }.joined(separator: " after ")
+                    let message = "this is a cycle: \(cycle); remove one of these dependencies"
+                    throw DocumentProblems([.init(place: places[last], path: "jobs[\(last)].after", message: message)])
+                }
+                path.append(next)
+            }
+        }
+        jobs = order.map { jobs[$0] }
+    }
+}
+
+extension JobSpecification.Dependency {
+    fileprivate var wholeJob: String { String(job.prefix { $0 != "[" }) }
+}

@@ -1,0 +1,111 @@
+/// What the clocks of a time zone show; all numbers are seconds, moments since 1970 and offsets east of Greenwich.
+///
+/// The C library knows one zone for a whole process, and Foundation's zones come with all of ICU.
+package struct ZoneRules: Sendable, Codable, Equatable {
+    private struct Change: Sendable, Codable, Equatable {
+        var moment: Int64
+        var offset: Int64
+    }
+
+    /// A change on the same weekday of every year; week 5 is the last.
+    private struct Yearly: Sendable, Codable, Equatable {
+        var month: Int64
+        var week: Int64
+        var weekday: Int64
+        /// After that day's midnight in Greenwich.
+        var time: Int64
+        var offset: Int64
+
+        func change(in year: Int64) -> Change {
+            let first = CivilDate.days(toYear: year, month: month)
+            var day = first + (weekday - CivilDate.weekday(ofDay: first)).flooredRemainder(by: 7) + (week - 1) * 7
+            if day >= CivilDate.days(toYear: year, month: month + 1) { day -= 7 }
+            return Change(moment: day * 86400 + time, offset: offset)
+        }
+    }
+
+    private var firstOffset: Int64
+    private var changes: [Change] = []
+    /// What holds after the last of `changes`.
+    private var yearly: [Yearly] = []
+
+    /// A zone whose clocks never change.
+    package init(offset: Int64 = 0) { firstOffset = offset }
+
+    /// Reads a file of the IANA database (RFC 8536, version 2 or later), without what was before 1970.
+    package init?(file bytes: [UInt8]) {
+        func number(_ at: Int, _ size: Int) -> Int64 {
+            bytes[(at + 1)..<(at + size)].reduce(Int64(Int8(bitPattern: bytes[at]))) { $0 << 8 | Int64($1) }
+        }
+        func block(_ at: Int, timeSize: Int) -> (changes: Int, types: Int, end: Int)? {
+            guard at + 44 <= bytes.count, bytes[at...].starts(with: "TZif".utf8) else { return nil }
+            let counts = (0..<6).map { Int(number(at + 20 + 4 * $0, 4) & 0xFFFF_FFFF) }
+            let sizes: [Int] = [1, 1, timeSize + 4, timeSize + 1, 6, 1]
+            let end = zip(counts, sizes).map(*).reduce(at + 44, +)
+            return end <= bytes.count && counts[4] > 0 ? (counts[3], counts[4], end) : nil
+        }
+        guard let old = block(0, timeSize: 4), let new = block(old.end, timeSize: 8) else { return nil }
+        let times = old.end + 44
+        let types = times + 9 * new.changes
+        firstOffset = number(types, 4)
+        for position in 0..<new.changes {
+            let type = Int(bytes[times + 8 * new.changes + position])
+            guard type < new.types else { return nil }
+            let change = Change(moment: number(times + 8 * position, 8), offset: number(types + 6 * type, 4))
+            if change.moment < 0 { firstOffset = change.offset } else { changes.append(change) }
+        }
+        guard let rule = Self.yearly(String(decoding: bytes[new.end...].filter { $0 != 10 }, as: UTF8.self)) else {
+            return nil
+        }
+        yearly = rule
+    }
+
+    /// Reads `CET-1CEST,M3.5.0,M10.5.0/3`, whose offsets count to the west.
+    private static func yearly(_ footer: String) -> [Yearly]? {
+        func seconds(_ text: Substring) -> Int64 {
+            let parts = text.split(separator: ":").map { abs(Int64(Int16($0) ?? 0)) }
+            return zip(parts, [3600, 60, 1]).map(*).reduce(0, +) * (text.first == "-" ? -1 : 1)
+        }
+        let parts = footer.split(separator: ",")
+        guard parts.count == 3 else { return [] }
+        let offsets = parts[0].split(separator: ">").flatMap { $0.prefix { $0 != "<" }.split { $0.isLetter } }
+            .map { -seconds($0) }
+        guard let winter = offsets.first else { return nil }
+        let summer = offsets.count > 1 ? offsets[1] : winter + 3600
+        var result: [Yearly] = []
+        for (text, before, after) in [(parts[1], winter, summer), (parts[2], summer, winter)] {
+            let halves = text.dropFirst().split(separator: "/", omittingEmptySubsequences: false)
+            let date = halves[0].split(separator: ".").compactMap { UInt8($0).map(Int64.init) }
+            guard text.first == "M", date.count == 3 else { return nil }
+            let time = (halves.count > 1 ? seconds(halves[1]) : 7200) - before
+            result.append(Yearly(month: date[0], week: date[1], weekday: date[2], time: time, offset: after))
+        }
+        return result
+    }
+
+    /// The offset at a moment.
+    package func offset(at moment: Int64) -> Int64 {
+        let past = changes.firstSortedIndex { $0.moment > moment }
+        var last = past > 0 ? changes[past - 1] : Change(moment: .min, offset: firstOffset)
+        guard past == changes.count else { return last.offset }
+        let year = CivilDate(daysSinceEpoch: moment / 86400).year
+        for change in yearly.flatMap({ [$0.change(in: year - 1), $0.change(in: year)] })
+        where change.moment > last.moment && change.moment <= moment {
+            last = change
+        }
+        return last.offset
+    }
+
+    /// When the clocks show this: never where they skip it, twice where they are set back across it.
+    func moments(showing clock: Int64) -> [Int64] {
+        Set([clock - 86400, clock + 86400].map { clock - offset(at: $0) }).filter { $0 + offset(at: $0) == clock }
+            .sorted()
+    }
+
+    /// When the clocks first show this, or jump across it.
+    func moment(reaching clock: Int64) -> Int64 {
+        if let first = moments(showing: clock).first { return first }
+        let around = (clock - 86400)..<(clock + 86400)
+        return around.firstSortedIndex { $0 + offset(at: $0) >= clock }
+    }
+}

@@ -1,0 +1,165 @@
+package import ClusterModel
+package import StateCore
+
+/// What ties a job to others.
+///
+/// An array, a schedule and a workflow are parents: jobs without a container, which stay queued until their children
+/// have ended.
+package struct Flow: Sendable, Codable, Equatable {
+    package var parent: JobID?
+    /// Of a task or a turn.
+    package var index: Int?
+    /// Set while its parent lets no more children run.
+    var isThrottled: Bool?
+    /// What tells its container which task or turn it is.
+    package var variables: [JobSpecification.EnvironmentVariable]?
+    /// One for each of the specification's `after`.
+    package var awaited: [Awaited]?
+    /// Of an array.
+    package var tasks: TaskTable?
+    /// Of a schedule.
+    package var turns: Turns?
+    /// Of a workflow, each behind those that it waits for.
+    package var steps: [WorkflowStep]?
+
+    /// Ties to nothing.
+    package init() {}
+}
+
+/// A dependency, bound to the job that its name meant.
+package struct Awaited: Sendable, Codable, Equatable {
+    /// The array, where a task is meant.
+    package var job: JobID
+    package var name: String
+    package var index: Int?
+    package var on: JobSpecification.Dependency.Condition
+    /// How it has ended; kept here, because its record leaves the state.
+    package var end: JobState?
+
+    /// Waits for a job that has not ended.
+    package init(job: JobID, name: String, index: Int? = nil, on: JobSpecification.Dependency.Condition) {
+        (self.job, self.name, self.index, self.on) = (job, name, index, on)
+    }
+
+    /// Whether it has ended as it should.
+    package var isMet: Bool { end != nil && (on == .end || (on == .success) == (end == .completed)) }
+    /// Whether it has ended otherwise.
+    package var isBroken: Bool { end != nil && !isMet }
+    /// What users call it.
+    package var reference: String { index.map { "\(name)[\($0)]" } ?? name }
+
+    /// Takes note of how the job stands, or refuses an index that it does not have.
+    package mutating func look(at record: JobRecord) throws(Refusal) {
+        job = record.id
+        guard let index else { return end = record.state.isFinal ? record.state : nil }
+        let position = try record.position(ofTask: index)
+        end = record.tasks?[position].end
+    }
+}
+
+/// A job of a workflow.
+package struct WorkflowStep: Sendable, Codable, Equatable {
+    package var job: JobID
+    package var name: String
+    package var end: JobState?
+    /// Whether it was cancelled because its condition did not hold, which is no failure of the workflow.
+    package var isSkipped = false
+
+    /// One that has not ended.
+    package init(job: JobID, name: String) { (self.job, self.name) = (job, name) }
+}
+
+/// How far the children of a parent have come.
+package struct FlowCounts: Sendable, Codable, Equatable, CustomStringConvertible {
+    package var done = 0
+    /// Also those that were cancelled.
+    package var failed = 0
+    package var skipped = 0
+    /// Those that run or wait.
+    package var left = 0
+
+    package var description: String {
+        "\(done) done, \(failed) failed, \(skipped > 0 ? "\(skipped) skipped, " : "")\(left) left"
+    }
+
+    mutating func add(_ count: Int, endedAs end: JobState?) {
+        switch end {
+        case nil: left += count
+        case .completed: done += count
+        default: failed += count
+        }
+    }
+}
+
+extension JobRecord {
+    /// The array, schedule or workflow that it belongs to.
+    package var parent: JobID? { flow?.parent }
+    /// Which task or turn it is.
+    package var index: Int? { flow?.index }
+    /// The tasks of an array.
+    package var tasks: TaskTable? { flow?.tasks }
+    /// Whether it is an array, a schedule or a workflow.
+    package var isParent: Bool { flow.map { $0.tasks != nil || $0.turns != nil || $0.steps != nil } ?? false }
+    /// Whether it is a task of an array.
+    package var isTask: Bool { flow?.variables?.contains { $0.name == Self.indexVariable } ?? false }
+    /// Whether no node may begin it whatever the room.
+    package var isGated: Bool { flow != nil && (isParent || isThrottled || awaitsOthers) }
+
+    static let indexVariable = "GODWIT_TASK_INDEX"
+    var isThrottled: Bool { flow?.isThrottled == true }
+    var isOnHold: Bool { false }
+    var awaitsOthers: Bool { flow?.awaited?.contains { !$0.isMet } ?? false }
+    var mayBeget: Bool { state == .queued && request == nil && !awaitsOthers && !isThrottled && !isOnHold }
+
+    /// How far its children have come; nil unless it is a parent.
+    package var counts: FlowCounts? {
+        tasks?.counts ?? flow?.turns?.counts
+            ?? flow?.steps?.reduce(into: FlowCounts()) {
+                if $1.isSkipped { $0.skipped += 1 } else { $0.add(1, endedAs: $1.end) }
+            }
+    }
+
+    /// The groups that a live job is in for its ties.
+    var flowGroups: [JobGroup] {
+        guard let flow else { return [] }
+        var groups: [JobGroup] = flow.turns?.due == nil ? [] : [.scheduled]
+        if let parent {
+            groups.append(.children(of: parent))
+            if isThrottled { groups.append(.throttled(by: parent)) }
+            if !isThrottled, onlyWaits { groups.append(.next(of: parent)) }
+        }
+        let unmet = (flow.awaited ?? []).filter { !$0.isMet }
+        return groups + Set(unmet.map(\.name) + unmet.map(\.reference)).sorted().map(JobGroup.after)
+    }
+
+    /// A copy of a parent, so that it has the same owner, account, terms and sealed environment.
+    func child(_ index: Int, id childID: JobID, variables: [(String, String)]) -> JobRecord {
+        var (child, ties) = (self, Flow())
+        (ties.parent, ties.index) = (id, index)
+        ties.variables = (flow?.variables ?? []) + variables.map { .init(name: $0, value: $1) }
+        (child.id, child.flow, child.idempotencyKey, child.request) = (childID, ties, nil, nil)
+        (child.state, child.firstStarted, child.ended, child.message) = (
+            .queued, nil, nil, "Waits for its first start."
+        )
+        child.specification.name += "[\(index)]"
+        (child.specification.schedule, child.specification.after, child.specification.ifNever) = (nil, nil, nil)
+        child.sealedEnvironment?.job = sealedEnvironment?.job ?? id
+        return child
+    }
+}
+
+extension JobID {
+    /// Of a task or turn; padded, so that identities sort as indices do.
+    package func child(_ index: Int, round: Int = 0) -> JobID {
+        let zeros = String(repeating: "0", count: max(0, 6 - String(index).utf8.count))
+        return JobID(rawValue: "\(self)-\(zeros)\(index)\(round > 0 ? "r\(round)" : "")")
+    }
+
+    /// What ``child(_:round:)`` was made of.
+    var lineage: (parent: JobID, index: Int)? {
+        guard let dash = rawValue.lastIndex(of: "-"),
+            let index = Int(rawValue[dash...].dropFirst().prefix { $0 != "r" })
+        else { return nil }
+        return (JobID(rawValue: String(rawValue[..<dash])), index)
+    }
+}

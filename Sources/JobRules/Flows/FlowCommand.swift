@@ -1,0 +1,58 @@
+package import ClusterModel
+package import StateCore
+
+/// What workflows, restarts and schedules need beyond the commands of single jobs.
+package enum FlowCommand: CapabilityCommand {
+    /// Submits all or none; `first` is the workflow, where there is a new one, and has the idempotency key.
+    case submitTogether(first: Submission, others: [Submission])
+    /// Lets ended tasks of a live array wait again, or the one with an index.
+    case restartTasks(job: JobID, index: Int?, onlyFailed: Bool, by: UserID, time: Timestamp)
+    /// Takes the turn that is `due`, unless another leader has; only the leader reads calendars, so it says the `next`.
+    case takeTurn(job: JobID, due: Timestamp, next: Timestamp?, time: Timestamp)
+
+    /// The names in the stored form.
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case submitTogether, restartTasks, takeTurn
+    }
+
+    package var requiredVersion: Int { 9 }
+
+    package var time: Timestamp? {
+        switch self {
+        case .submitTogether(let first, _): first.time
+        case .restartTasks(_, _, _, _, let time), .takeTurn(_, _, _, let time): time
+        }
+    }
+}
+
+extension Submission {
+    var needsFlows: Bool { flow != nil || specification.hasFlow || specification.retries.finalExitCodes != nil }
+}
+
+extension JobTable {
+    /// Carries a command out, or refuses it and changes nothing.
+    package mutating func apply(_ command: FlowCommand, in cluster: JobSurroundings) throws(Refusal) -> Acceptance {
+        switch command {
+        case .submitTogether(let first, let others):
+            var table = self
+            var acceptance = try table.submit(first, in: cluster)
+            // A repetition has found what it made before.
+            guard !acceptance.changed.isEmpty else { return acceptance }
+            for submission in others {
+                let more = try table.submit(submission, in: cluster)
+                acceptance.changed += more.changed
+                acceptance.decisions += more.decisions
+            }
+            self = table
+            return acceptance
+        case .restartTasks(let job, let index, let onlyFailed, let user, let time):
+            var acceptance = try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.restartTasks(index, onlyFailed: onlyFailed, by: user)
+            }
+            if let array = records[job] { tellDependents(of: array, at: time, in: cluster, into: &acceptance) }
+            return acceptance
+        case .takeTurn(let job, let due, let next, let time):
+            return try takeTurn(of: job, due: due, next: next, at: time, in: cluster)
+        }
+    }
+}

@@ -1,0 +1,125 @@
+import ClusterModel
+import StateCore
+
+// Jobs that wait for the end of others.
+extension JobTable {
+    /// Ties a job that is being submitted to those that it waits for, or refuses it.
+    func link(_ change: inout JobChange) throws(Refusal) {
+        let (id, specification) = (change.record.id, change.record.specification)
+        guard change.record.flow != nil || specification.hasFlow else { return }
+        var flow = change.record.flow ?? Flow()
+        guard flow.awaited?.count == specification.after?.count, (flow.turns == nil) == (specification.schedule == nil)
+        else { throw Refusal(.invalid, "A job with `after` or `schedule` comes by `godwit job submit` alone.") }
+        if let array = specification.array, flow.turns == nil, flow.tasks == nil {
+            flow.tasks = TaskTable(count: array.indices.count, of: id)
+        }
+        for (position, awaited) in (flow.awaited ?? []).enumerated() where awaited.end == nil {
+            guard let other = records[awaited.job] else {
+                throw Refusal(.conflict, "'\(awaited.name)' has ended just now. Submit '\(specification.name)' again.")
+            }
+            try flow.awaited?[position].look(at: other)
+        }
+        change.record.flow = flow
+        try requireNoCycle(through: change.record)
+        change.judgeDependencies()
+    }
+
+    /// A job can name only older ones, so a cycle needs one that takes the place of another which is waited for.
+    private func requireNoCycle(through job: JobRecord) throws(Refusal) {
+        let name = job.specification.name
+        guard count(of: .after(name)) > 0 || job.parent.flatMap({ records[$0] })?.firstStarted != nil else { return }
+        var (open, seen) = ([job], Set<JobID>())
+        while let next = open.popLast() {
+            let unmet = (next.flow?.awaited ?? []).filter { !$0.isMet }
+            guard next.id != job.parent, !unmet.contains(where: { next.means(job, by: $0) }) else {
+                throw Refusal(
+                    .conflict,
+                    "This is a cycle: '\(name)' would wait for '\(next.specification.name)', which waits for "
+                        + "'\(name)'. Remove the dependency, or cancel that job."
+                )
+            }
+            let before = unmet.map(\.job) + (next.flow?.steps ?? []).map(\.job)
+            open += before.filter { seen.insert($0).inserted }.compactMap { records[$0] }.filter { !$0.state.isFinal }
+        }
+    }
+
+    /// Lets a new job take the place of an ended one of its name: in its workflow, and for those that wait in vain.
+    mutating func succeed(with job: JobRecord, in cluster: JobSurroundings, into acceptance: inout Acceptance) {
+        let name = job.specification.name
+        if let workflow = job.parent.flatMap({ records[$0] }), !workflow.state.isFinal,
+            let position = workflow.flow?.steps?.firstIndex(where: { $0.name == name })
+        {
+            var change = JobChange(workflow, at: job.submitted, in: cluster)
+            change.record.flow?.steps?[position] = WorkflowStep(job: job.id, name: name)
+            take(change, into: &acceptance)
+        }
+        tellDependents(of: job, at: job.submitted, in: cluster, into: &acceptance)
+    }
+
+    /// Lets those that wait for a job, or for the task of a name, look at it again.
+    mutating func tellDependents(
+        of job: JobRecord,
+        task: String? = nil,
+        at time: Timestamp,
+        in cluster: JobSurroundings,
+        into acceptance: inout Acceptance
+    ) {
+        let group = JobGroup.after(task ?? job.specification.name)
+        guard count(of: group) > 0 else { return }
+        for dependent in Array(jobs(in: group)) {
+            var change = JobChange(dependent, at: time, in: cluster)
+            for (position, awaited) in (dependent.flow?.awaited ?? []).enumerated()
+            where !awaited.isMet && dependent.means(job, by: awaited) {
+                // A successor without that task leaves it as it is.
+                try? change.record.flow?.awaited?[position].look(at: job)
+            }
+            guard change.record.flow?.awaited != dependent.flow?.awaited else { continue }
+            change.judgeDependencies()
+            take(change, into: &acceptance)
+        }
+    }
+}
+
+extension JobRecord {
+    /// Names are free for all, so only a job of the same owner takes another's place.
+    fileprivate func means(_ other: JobRecord, by awaited: Awaited) -> Bool {
+        awaited.job == other.id
+            || awaited.isBroken && awaited.name == other.specification.name && other.submitter == submitter
+                && !other.state.isFinal && other.id != id
+    }
+}
+
+extension JobChange {
+    func requireUngated() throws(Refusal) {
+        if record.isGated { throw Refusal(.stale, "Job \(record.id) is not to be begun. \(record.message)") }
+    }
+
+    func requireNoParent() throws(Refusal) {
+        guard record.isParent else { return }
+        let name = record.specification.name
+        let child = record.flow?.steps?.first?.name ?? "\(name)[\(record.identity(ofTaskAt: 0)?.index ?? 1)]"
+        throw Refusal(.conflict, "'\(name)' has no container of its own. Name one of its jobs, such as '\(child)'.")
+    }
+
+    fileprivate mutating func judgeDependencies() {
+        guard let awaited = record.flow?.awaited else { return }
+        var what = "All that it waited for has happened."
+        if let broken = awaited.first(where: \.isBroken), let end = broken.end {
+            let how = end == .cancelled ? "was cancelled" : "has \(end.rawValue)"
+            what = "It needs the \(broken.on.rawValue) of '\(broken.reference)', which \(how)"
+            guard record.specification.ifNever == .wait else {
+                record.flow?.tasks?.cancel { $0.end == nil }
+                record.flow?.turns?.due = nil
+                return finish(.cancelled, "\(what), so it does not run.")
+            }
+            let failed = end == .completed ? "" : " --failed"
+            what += "; it waits for `godwit job restart '\(broken.reference)'\(failed)`."
+        } else if let open = awaited.first(where: { !$0.isMet }) {
+            let others = awaited.count { !$0.isMet } - 1
+            what = "Waits for the \(open.on.rawValue) of '\(open.reference)'\(others > 0 ? " and \(others) more" : "")."
+        }
+        guard what != record.message else { return }
+        if !record.isOnHold { enter(.queued, what) }
+        decide(awaited.contains(where: \.isBroken) ? .warned : .queued, what)
+    }
+}
