@@ -51,11 +51,16 @@ let package = Package(
         .target(name: "AccessRules", dependencies: ["ClusterModel", "StateCore"]),
         .target(name: "NodeRules", dependencies: ["ClusterModel", "StateCore"]),
         .target(name: "SiteRules", dependencies: ["ClusterModel", "StateCore"]),
-        .target(name: "JobRules", dependencies: ["ClusterModel", "StateCore", "AccessRules", "NodeRules"]),
+        .target(name: "ShareRules", dependencies: ["ClusterModel", "StateCore"]),
+        .target(
+            name: "JobRules",
+            dependencies: ["ClusterModel", "StateCore", "AccessRules", "NodeRules", "ShareRules"]
+        ),
         .target(
             name: "ClusterState",
             dependencies: [
                 "ClusterModel", "StateCore", "TrustRules", "AccessRules", "NodeRules", "SiteRules", "JobRules",
+                "ShareRules",
             ]
         ),
         .target(name: "Placement", dependencies: ["ClusterModel", "QoS", "ClusterState"]),

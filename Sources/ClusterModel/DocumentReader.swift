@@ -66,7 +66,8 @@ package struct DocumentReader {
         _ neighbours: [String]
     ) -> String {
         let same = known.first { $0.lowercased() == key.lowercased() }
-        if same == nil, let home = keys.first(where: { Self.name(of: $0) == key }) {
+        // `time` is a key somewhere, and means more where it is another system's word.
+        if same == nil, otherWords[key] == nil, let home = keys.first(where: { Self.name(of: $0) == key }) {
             guard let dot = home.lastIndex(of: ".") else {
                 return "'\(key)' belongs at the top level, not under '\(path)'; move it there"
             }

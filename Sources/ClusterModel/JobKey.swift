@@ -9,16 +9,18 @@ package struct JobKey: Sendable {
         case resources = "What it may use"
         case network = "Its network"
         case objective = "What must be reached"
+        case terms = "Its place in the queue"
         case place = "Where it may run"
         case failure = "When something goes wrong"
-case flow = "In numbers, in turns, after others"
+        case flow = "In numbers, in turns, after others"
 
         /// What holds for the whole topic; may be empty.
         package var summary: String {
             switch self {
             case .program, .resources, .failure: ""
             case .flow: "A file with `workflow: NAME` and a list of `jobs` submits them all or none, as `NAME.JOB`."
-case .network: "Without `network` a container uses the network of its node, as any process there does."
+            case .terms: "`godwit account list` and `godwit queue list` show what administrators have set."
+            case .network: "Without `network` a container uses the network of its node, as any process there does."
             case .objective: "Without an `objective` a job has no deadline: it gets what the jobs with deadlines leave."
             case .place:
                 "A key that is left out allows every node; all that are written must hold. A job that no node can take waits, and "
@@ -69,7 +71,7 @@ case .network: "Without `network` a container uses the network of its node, as a
         """
 
     /// Every key, in the order of the document.
-    package static let all = program + resources + network + objective + place + failure + flow
+    package static let all = program + resources + network + objective + terms + place + failure + flow
 
     /// What other systems call some of them.
     package static let otherWords = [
@@ -77,14 +79,14 @@ case .network: "Without `network` a container uses the network of its node, as a
         "binds": "mounts", "workdir": "workingDirectory", "cwd": "workingDirectory", "ram": "resources.memory",
         "cores": "resources.cpus", "threads": "resources.cpus", "ntasks": "resources.cpus",
         "pids": "resources.processes",
-        "time": "objective.frame", "timeout": "objective.frame", "walltime": "objective.frame",
-        "priority": "weight", "nodeselector": "constraints.labels", "nodelist": "constraints.node",
+        "time": "longestRun", "timeout": "longestRun", "walltime": "longestRun", "partition": "queue",
+        "nodeselector": "constraints.labels", "nodelist": "constraints.node",
         "backofflimit": "retries.limit", "restart": "retries", "retry": "retries", "count": "retries.limit",
         "attempts": "retries.limit", "limits": "resources.memory", "requests": "resources.cpus",
         "destination": "mounts[].target", "dst": "mounts[].target", "mountpath": "mounts[].target",
         "src": "mounts[].source", "hostpath": "mounts[].source",
-"cron": "schedule", "timezone": "schedule.zone", "parallelism": "array.atOnce", "needs": "after",
-"dependson": "after", "dependency": "after", "parents": "after",
+        "cron": "schedule", "timezone": "schedule.zone", "parallelism": "array.atOnce", "needs": "after",
+        "dependson": "after", "dependency": "after", "parents": "after",
     ]
 
     private static let program: [JobKey] = [
@@ -221,7 +223,10 @@ case .network: "Without `network` a container uses the network of its node, as a
             "no limit",
             "a container that uses more is ended by the kernel"
         ),
-        JobKey(.resources, "resources.gpus", "0 to 64", "0", "whole GPU devices"),
+        JobKey(.resources, "resources.gpus", "0 to 64, or the keys below", "0", "whole GPU devices"),
+        JobKey(.resources, "resources.gpus.count", "1 to 64", "1", "how many"),
+        JobKey(.resources, "resources.gpus.model", "a text", "any", "whole words of the device's name: `A100`"),
+        JobKey(.resources, "resources.gpus.memory", "memory", "any", "the least that each device has"),
         JobKey(.resources, "resources.processes", "1 to 4194304", "4096", "the most processes and threads"),
     ]
 
@@ -332,8 +337,14 @@ case .network: "Without `network` a container uses the network of its node, as a
             "length of time, `backoff` to `1d`",
             "`5m`, or `backoff` if longer",
             "the longest wait"
-),
-JobKey(.failure, "retries.finalExitCodes", "a list of 1 to 255", "none", "exit codes after which the job is not tried again"),
+        ),
+        JobKey(
+            .failure,
+            "retries.finalExitCodes",
+            "a list of 1 to 255",
+            "none",
+            "exit codes after which the job is not tried again"
+        ),
         JobKey(
             .failure,
             "checkpoint.interval",

@@ -17,11 +17,12 @@ extension JobSpecification {
             ("resources", resources.document),
             ("network", network?.document),
             ("objective", objective?.document),
-]
-pairs += [
-("array", array?.document), ("schedule", schedule?.document),
-("after", after.map { .list($0.map(\.document)) }), ("ifNever", ifNever.map { .text($0.rawValue) }),
-]
+        ]
+        pairs += [
+            ("array", array?.document), ("schedule", schedule?.document),
+            ("after", after.map { .list($0.map(\.document)) }), ("ifNever", ifNever.map { .text($0.rawValue) }),
+        ]
+        pairs += terms.documentPairs
         pairs += [
             ("policy", policy == defaults.policy ? nil : .text(policy.rawValue)),
             ("maxOverprogress", maxOverprogress == defaults.maxOverprogress ? nil : .number(maxOverprogress)),
@@ -61,9 +62,33 @@ extension JobSpecification.Resources {
             ("cpus", .number(cpus.rawValue)),
             ("cpuLimit", cpuLimit.map { .number($0.rawValue) }),
             ("memory", memory.map { .plain($0.documentText) }),
-            ("gpus", gpus == 0 ? nil : .plain("\(gpus)")),
+            ("gpus", gpus == 0 ? nil : gpuKind?.document(count: gpus) ?? .plain("\(gpus)")),
             ("processes", processLimit == Self().processLimit ? nil : .plain("\(processLimit)")),
         ])
+    }
+}
+
+extension GPUKind {
+    fileprivate func document(count: Int) -> DocumentNode {
+        .mapping([
+            ("count", .plain("\(count)")), ("model", model.map(DocumentNode.text)),
+            ("memory", memory.map { .plain($0.documentText) }),
+        ])
+    }
+}
+
+extension JobTerms {
+    fileprivate var documentPairs: [(String, DocumentNode?)] {
+        var run = longestRun.map(DocumentNode.duration)
+        if let time = run, let warning {
+            run = .mapping([("time", time), ("signal", .text(warning.signalName)), ("grace", .duration(warning.grace))])
+        }
+        func name(_ text: String?) -> DocumentNode? { text.map(DocumentNode.text) }
+        return [
+            ("account", name(account?.rawValue)), ("queue", name(queue?.rawValue)),
+            ("reservation", name(reservation?.rawValue)), ("priority", priority == 0 ? nil : .plain("\(priority)")),
+            ("longestRun", run),
+        ]
     }
 }
 
@@ -88,22 +113,22 @@ extension JobSpecification.Objective {
 }
 
 extension JobSpecification.TaskArray {
-fileprivate var document: DocumentNode {
-.mapping([("indices", .text("\(indices)")), ("atOnce", atOnce.map { .plain("\($0)") })])
-}
+    fileprivate var document: DocumentNode {
+        .mapping([("indices", .text("\(indices)")), ("atOnce", atOnce.map { .plain("\($0)") })])
+    }
 }
 
 extension JobSpecification.Schedule {
-fileprivate var document: DocumentNode {
-.mapping([
-("when", .text(when)), ("zone", zone.map(DocumentNode.text)), ("missed", .text(missed.rawValue)),
-("missedAfter", .duration(missedAfter)), ("overlap", .text(overlap.rawValue)),
-])
-}
+    fileprivate var document: DocumentNode {
+        .mapping([
+            ("when", .text(when)), ("zone", zone.map(DocumentNode.text)), ("missed", .text(missed.rawValue)),
+            ("missedAfter", .duration(missedAfter)), ("overlap", .text(overlap.rawValue)),
+        ])
+    }
 }
 
 extension JobSpecification.Dependency {
-fileprivate var document: DocumentNode { .mapping([("job", .text(job)), ("on", .text(on.rawValue))]) }
+    fileprivate var document: DocumentNode { .mapping([("job", .text(job)), ("on", .text(on.rawValue))]) }
 }
 
 extension JobSpecification.Retries {
@@ -111,7 +136,7 @@ extension JobSpecification.Retries {
         .mapping([
             ("limit", .plain("\(limit)")), ("backoff", .duration(backoff)),
             ("maximumBackoff", .duration(maximumBackoff)),
-("finalExitCodes", finalExitCodes.map { .list($0.map { .plain("\($0)") }) }),
+            ("finalExitCodes", finalExitCodes.map { .list($0.map { .plain("\($0)") }) }),
         ])
     }
 }

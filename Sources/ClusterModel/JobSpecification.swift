@@ -37,16 +37,17 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     package var checkpoint: CheckpointRules
     /// Text that users attach, sorted by key.
     package var labels: [Label]
-package var array: TaskArray?
-package var schedule: Schedule?
-/// Nil rather than empty.
-package var after: [Dependency]?
-/// Nil cancels.
-package var ifNever: IfNever?
+    package var array: TaskArray?
+    package var schedule: Schedule?
+    /// Nil rather than empty.
+    package var after: [Dependency]?
+    /// Nil cancels.
+    package var ifNever: IfNever?
     // Nil stands for the default in these, so that specifications of version 1 are read, and written as they were.
     var partitionRule: PartitionRule?
     var givenConstraints: Constraints?
     var givenSpread: Spread?
+    var givenTerms: JobTerms?
     var givenArguments: [String]?
     /// The address of the container's own; nil means that it uses the node's network, as any process of the node does.
     package var network: Network?
@@ -58,7 +59,8 @@ package var ifNever: IfNever?
         case partitionRule = "onPartition"
         case givenConstraints = "constraints"
         case givenSpread = "spread"
-case array, schedule, after, ifNever
+        case givenTerms = "terms"
+        case array, schedule, after, ifNever
         case givenArguments = "arguments"
     }
 
@@ -143,6 +145,8 @@ extension JobSpecification {
         package var memory: ByteCount?
         /// Whole GPU devices.
         package var gpus: Int = 0
+        /// What each of them must be; nil means any.
+        package var gpuKind: GPUKind?
         /// Processes and threads; default 4096.
         package var processLimit: Int = 4096
         package init() {}
@@ -172,8 +176,8 @@ extension JobSpecification {
         /// Wait before the first retry; doubles each time.
         package var backoff: Duration = .seconds(1)
         package var maximumBackoff: Duration = .seconds(300)
-/// Exit codes that no retry follows; nil rather than empty.
-package var finalExitCodes: [Int]?
+        /// Exit codes that no retry follows; nil rather than empty.
+        package var finalExitCodes: [Int]?
         package init() {}
     }
 

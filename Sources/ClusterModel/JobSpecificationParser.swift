@@ -67,9 +67,10 @@ package struct JobSpecificationParser {
             result.maxOverprogress = reader.number(node, path: "maxOverprogress", in: 0...10) ?? 0
         }
         if let node = root["weight"] { result.weight = reader.number(node, path: "weight", in: 0.01...100) ?? 1 }
+        result.terms = terms(root)
         if let node = root["retries"] { result.retries = retries(node) }
         flow(root, into: &result)
-if let node = root["checkpoint"] { result.checkpoint = checkpoint(node) }
+        if let node = root["checkpoint"] { result.checkpoint = checkpoint(node) }
         if let node = root["labels"] { result.labels = labels(node, "labels", example: "labels: {project: climate}") }
         if let node = root["constraints"] { result.constraints = constraints(node) }
         if let node = root["spread"] { result.spread = reader.choice(node, path: "spread") ?? .nodes }
@@ -440,7 +441,7 @@ extension JobSpecificationParser {
             result.cpuLimit = reader.vcpus(node, path: "resources.cpuLimit", in: vcpus)
         }
         if let node = mapping["memory"] { result.memory = memory(node) }
-        if let node = mapping["gpus"] { result.gpus = reader.integer(node, path: "resources.gpus", in: 0...64) ?? 0 }
+        if let node = mapping["gpus"] { (result.gpus, result.gpuKind) = gpus(node) }
         if let node = mapping["processes"] {
             result.processLimit = reader.integer(node, path: "resources.processes", in: 1...4_194_304) ?? 1
         }
@@ -465,7 +466,7 @@ extension JobSpecificationParser {
         guard let mapping = reader.mapping(node, path: "retries") else { return result }
         if let node = mapping["limit"] { result.limit = reader.integer(node, path: "retries.limit", in: 0...100) ?? 0 }
         if let node = mapping["finalExitCodes"] { result.finalExitCodes = finalExitCodes(node) }
-if let node = mapping["backoff"] {
+        if let node = mapping["backoff"] {
             result.backoff = reader.duration(node, path: "retries.backoff", in: .zero ... .seconds(86400)) ?? .zero
             result.maximumBackoff = max(result.maximumBackoff, result.backoff)
         }

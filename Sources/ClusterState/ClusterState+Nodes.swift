@@ -31,6 +31,7 @@ extension ClusterState {
         let wasLost = nodeTable[node]?.state == .lost
         let isFurtherSite = !nodes.isEmpty && !nodes.contains { $0.site == registration.site }
         guard try nodeTable.register(registration, version: version, audit: &auditLog) else { return Acceptance() }
+        _ = bind(node)
         if isFurtherSite, version >= 8 { sites.noteFurtherSite(at: registration.time) }
         var acceptance = Acceptance(changing: node)
         raiseVersion()
@@ -51,6 +52,7 @@ extension ClusterState {
         }
         try jobTable.requireHarmless(departure, in: surroundings)
         nodeTable.leave(departure, audit: &auditLog)
+        shares.forget(node)
         if !isSettling { sites.keep(knownSites) }
         var acceptance = Acceptance(changing: node)
         jobTable.nodeLeft(node, at: departure.time, in: surroundings, into: &acceptance)

@@ -25,6 +25,8 @@ package struct ClusterState: Sendable, Equatable {
     var trustRecords = TrustRecords()
     /// What administrators allow.
     package internal(set) var access = AccessPolicy()
+    /// Accounts, queues and reservations.
+    package internal(set) var shares = ShareTable()
     var keys = CheckpointKeys()
     var sealing = SealingRecords()
     var auditLog = AuditLog()
@@ -59,6 +61,8 @@ package struct ClusterState: Sendable, Equatable {
         case .flow(let command): try jobTable.apply(command, in: surroundings)
         case .checkpoint(let command): try jobTable.apply(command, in: surroundings)
         case .copy(let command): try jobTable.apply(command, in: surroundings)
+        case .steer(let command): try jobTable.apply(command, shares: shares, in: surroundings)
+        case .share(let command): try accept(command)
         case .migration(let command): try jobTable.apply(command, in: surroundings)
         case .site(let command): try accept(command)
         case .sealing(let command): try accept(command)
@@ -79,6 +83,8 @@ package struct ClusterState: Sendable, Equatable {
         // What else is over is forgotten together with the jobs.
         if case .prune(let time) = command {
             spentStamps.prune(at: time)
+            shares.prune(at: time)
+            jobTable.usage.prune(at: time)
             nodeTable.prune(after: limits.endedRetention, at: time, into: &acceptance)
             trustRecords.pruneRevocations(at: time, into: &acceptance)
         }
@@ -97,6 +103,8 @@ extension ClusterState: Codable {
         case checkpointKeys
         // From version 8.
         case access, spentStamps, sealing, sites
+        // From version 9.
+        case shares, usage
         // Only after a recovery; a program that does not know it is not heard by the others then.
         case recovery
         // Once a job was archived.
@@ -130,6 +138,8 @@ extension ClusterState: Codable {
         spentStamps = try container.decodeIfPresent(SpentStamps.self, forKey: .spentStamps) ?? SpentStamps()
         trustRecords = try container.decodeIfPresent(TrustRecords.self, forKey: .trust) ?? TrustRecords()
         access = try container.decodeIfPresent(AccessPolicy.self, forKey: .access) ?? AccessPolicy()
+        shares = try container.decodeIfPresent(ShareTable.self, forKey: .shares) ?? ShareTable()
+        jobTable.usage = try container.decodeIfPresent(UsageLedger.self, forKey: .usage) ?? UsageLedger()
         auditLog = try container.decodeIfPresent(AuditLog.self, forKey: .audit) ?? AuditLog()
         keys = CheckpointKeys(try container.decodeIfPresent([CheckpointKey].self, forKey: .checkpointKeys) ?? [])
         sealing = try container.decodeIfPresent(SealingRecords.self, forKey: .sealing) ?? SealingRecords()
@@ -150,6 +160,8 @@ extension ClusterState: Codable {
         if spentStamps != SpentStamps() { try container.encode(spentStamps, forKey: .spentStamps) }
         try container.encode(trustRecords, forKey: .trust)
         if access != AccessPolicy() { try container.encode(access, forKey: .access) }
+        if shares != ShareTable() { try container.encode(shares, forKey: .shares) }
+        if usage != UsageLedger() { try container.encode(usage, forKey: .usage) }
         try container.encode(auditLog, forKey: .audit)
         if !keys.all.isEmpty { try container.encode(keys.all, forKey: .checkpointKeys) }
         if sealing != SealingRecords() { try container.encode(sealing, forKey: .sealing) }

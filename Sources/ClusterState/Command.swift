@@ -11,6 +11,8 @@ package enum Command: Sendable, Equatable {
     case flow(FlowCommand)
     case checkpoint(CheckpointCommand)
     case copy(CopyCommand)
+    case steer(SteeringCommand)
+    case share(ShareCommand)
     case migration(MigrationCommand)
     case node(NodeCommand)
     case site(SiteCommand)
@@ -26,6 +28,8 @@ package enum Command: Sendable, Equatable {
         case .flow(let command): command
         case .checkpoint(let command): command
         case .copy(let command): command
+        case .steer(let command): command
+        case .share(let command): command
         case .migration(let command): command
         case .node(let command): command
         case .site(let command): command
@@ -39,6 +43,7 @@ package enum Command: Sendable, Equatable {
     private static let readers = Dictionary(
         uniqueKeysWithValues: [
             reading(Self.attributed), reading(Self.site),
+            reading(Self.steer), reading(Self.share),
             reading(Self.job), reading(Self.flow), reading(Self.checkpoint), reading(Self.copy),
             reading(Self.migration),
             reading(Self.node), reading(Self.trust), reading(Self.access), reading(Self.sealing),

@@ -2,6 +2,7 @@
 @_exported public import AccessRules
 @_exported public import JobRules
 @_exported public import NodeRules
+@_exported public import ShareRules
 @_exported public import SiteRules
 @_exported public import StateCore
 @_exported public import TrustRules

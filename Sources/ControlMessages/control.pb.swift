@@ -190,6 +190,24 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
   /// AccessAddressRequest -> AccessReply
   case accessAddress // = 80
 
+  /// Messages in shares.proto.
+  case sharesShow // = 175
+
+  /// AccountSetRequest -> SharesReply
+  case accountSet // = 176
+
+  /// QueueSetRequest -> SharesReply
+  case queueSet // = 177
+
+  /// QueueReserveRequest -> SharesReply
+  case queueReserve // = 178
+
+  /// NodeLabelRequest -> NodeLabelReply
+  case nodeLabel // = 179
+
+  /// JobSteerRequest -> JobSteerReply
+  case jobSteer // = 180
+
   /// From 100 on: what agents ask each other; messages in peer.proto. Users are refused.
   case raft // = 100
 
@@ -320,6 +338,12 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case 116: self = .checkpointKey
     case 120: self = .trustFetch
     case 135: self = .portPass
+    case 175: self = .sharesShow
+    case 176: self = .accountSet
+    case 177: self = .queueSet
+    case 178: self = .queueReserve
+    case 179: self = .nodeLabel
+    case 180: self = .jobSteer
     case 190: self = .jobRestart
     case 191: self = .jobGraph
     default: self = .UNRECOGNIZED(rawValue)
@@ -397,6 +421,12 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case .checkpointKey: return 116
     case .trustFetch: return 120
     case .portPass: return 135
+    case .sharesShow: return 175
+    case .accountSet: return 176
+    case .queueSet: return 177
+    case .queueReserve: return 178
+    case .nodeLabel: return 179
+    case .jobSteer: return 180
     case .jobRestart: return 190
     case .jobGraph: return 191
     case .UNRECOGNIZED(let i): return i
@@ -458,6 +488,12 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     .portOpen,
     .portConnect,
     .accessAddress,
+    .sharesShow,
+    .accountSet,
+    .queueSet,
+    .queueReserve,
+    .nodeLabel,
+    .jobSteer,
     .raft,
     .propose,
     .join,
@@ -1214,6 +1250,11 @@ package nonisolated struct WireNode: @unchecked Sendable {
   package var kernel: String {
     get {_storage._kernel}
     set {_uniqueStorage()._kernel = newValue}
+  }
+
+  package var labels: Dictionary<String,String> {
+    get {_storage._labels}
+    set {_uniqueStorage()._labels = newValue}
   }
 
   /// HOST:PORT by which other agents reach it
@@ -2730,6 +2771,45 @@ package nonisolated struct WireJobSummary: @unchecked Sendable {
     set {_uniqueStorage()._user = newValue}
   }
 
+  /// empty: the one of the user's name
+  package var account: String {
+    get {_storage._account}
+    set {_uniqueStorage()._account = newValue}
+  }
+
+  package var queue: String {
+    get {_storage._queue}
+    set {_uniqueStorage()._queue = newValue}
+  }
+
+  package var reservation: String {
+    get {_storage._reservation}
+    set {_uniqueStorage()._reservation = newValue}
+  }
+
+  package var priority: Int32 {
+    get {_storage._priority}
+    set {_uniqueStorage()._priority = newValue}
+  }
+
+  /// 0: none
+  package var longestRunSeconds: Double {
+    get {_storage._longestRunSeconds}
+    set {_uniqueStorage()._longestRunSeconds = newValue}
+  }
+
+  /// how much of that is used
+  package var runSeconds: Double {
+    get {_storage._runSeconds}
+    set {_uniqueStorage()._runSeconds = newValue}
+  }
+
+  /// held or paused, beside the state; else empty
+  package var halt: String {
+    get {_storage._halt}
+    set {_uniqueStorage()._halt = newValue}
+  }
+
   package var completedIterations: UInt32 {
     get {_storage._completedIterations}
     set {_uniqueStorage()._completedIterations = newValue}
@@ -3931,7 +4011,7 @@ package nonisolated struct WireJobMigration: Sendable {
 fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireMethod: SwiftProtobuf._ProtoNameProviding {
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0METHOD_UNSPECIFIED\0\u{1}METHOD_STATUS\0\u{1}METHOD_NODE_LIST\0\u{1}METHOD_NODE_SHOW\0\u{1}METHOD_NODE_CORDON\0\u{1}METHOD_NODE_DRAIN\0\u{1}METHOD_NODE_UNDRAIN\0\u{1}METHOD_NODE_REMOVE\0\u{1}METHOD_NODE_LEAVE\0\u{1}METHOD_NODE_LOGS\0\u{2}\u{7}METHOD_JOB_SUBMIT\0\u{1}METHOD_JOB_PLAN\0\u{1}METHOD_JOB_LIST\0\u{1}METHOD_JOB_SHOW\0\u{1}METHOD_JOB_WATCH\0\u{1}METHOD_JOB_EXPLAIN\0\u{1}METHOD_JOB_LOGS\0\u{1}METHOD_JOB_CHECKPOINT\0\u{1}METHOD_JOB_RESTORE\0\u{1}METHOD_JOB_RESIZE\0\u{1}METHOD_JOB_CANCEL\0\u{1}METHOD_JOB_MIGRATE\0\u{2}\u{5}METHOD_CLUSTER_MEMBERS\0\u{1}METHOD_CLUSTER_VOTERS\0\u{1}METHOD_CLUSTER_EVENTS\0\u{1}METHOD_KEYRING_LIST\0\u{1}METHOD_KEYRING_ROTATE\0\u{1}METHOD_CERTIFICATE_REVOKE\0\u{1}METHOD_REVOCATION_LIST\0\u{1}METHOD_AUTHORITY_ADD\0\u{1}METHOD_AUTHORITY_REMOVE\0\u{1}METHOD_AUTHORITY_LIST\0\u{1}METHOD_ACCESS_SHOW\0\u{1}METHOD_ACCESS_GATES\0\u{1}METHOD_ACCESS_PATH\0\u{1}METHOD_ACCESS_ACCOUNT\0\u{1}METHOD_ACCESS_VOTERS\0\u{2}\u{2}METHOD_CHECKPOINT_LIST\0\u{1}METHOD_CHECKPOINT_SHOW\0\u{1}METHOD_CHECKPOINT_VERIFY\0\u{1}METHOD_CHECKPOINT_EXPORT\0\u{1}METHOD_CHECKPOINT_IMPORT\0\u{1}METHOD_CHECKPOINT_REMOVE\0\u{2}\u{b}METHOD_ECHO\0\u{2}\u{6}METHOD_SITE_LIST\0\u{1}METHOD_SITE_SHOW\0\u{1}METHOD_SITE_TRACE\0\u{2}\u{3}METHOD_SITE_SET\0\u{2}\u{3}METHOD_PORT_OPEN\0\u{1}METHOD_PORT_CONNECT\0\u{1}METHOD_ACCESS_ADDRESS\0\u{2}\u{14}METHOD_RAFT\0\u{1}METHOD_PROPOSE\0\u{1}METHOD_JOIN\0\u{2}\u{2}METHOD_GOSSIP_EXCHANGE\0\u{1}METHOD_PEER_PING\0\u{1}METHOD_FORWARD\0\u{1}METHOD_RENEW\0\u{1}METHOD_COPY_FETCH\0\u{1}METHOD_COPY_CHECK\0\u{1}METHOD_MIGRATION_FETCH\0\u{1}METHOD_MIGRATION_PAGES\0\u{1}METHOD_MIGRATION_FRAMES\0\u{1}METHOD_COPY_OFFER\0\u{1}METHOD_SEALING_KEY\0\u{1}METHOD_JOB_ENVIRONMENT\0\u{1}METHOD_CHECKPOINT_KEY\0\u{2}\u{4}METHOD_TRUST_FETCH\0\u{2}\u{f}METHOD_PORT_PASS\0\u{2}7METHOD_JOB_RESTART\0\u{1}METHOD_JOB_GRAPH\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0METHOD_UNSPECIFIED\0\u{1}METHOD_STATUS\0\u{1}METHOD_NODE_LIST\0\u{1}METHOD_NODE_SHOW\0\u{1}METHOD_NODE_CORDON\0\u{1}METHOD_NODE_DRAIN\0\u{1}METHOD_NODE_UNDRAIN\0\u{1}METHOD_NODE_REMOVE\0\u{1}METHOD_NODE_LEAVE\0\u{1}METHOD_NODE_LOGS\0\u{2}\u{7}METHOD_JOB_SUBMIT\0\u{1}METHOD_JOB_PLAN\0\u{1}METHOD_JOB_LIST\0\u{1}METHOD_JOB_SHOW\0\u{1}METHOD_JOB_WATCH\0\u{1}METHOD_JOB_EXPLAIN\0\u{1}METHOD_JOB_LOGS\0\u{1}METHOD_JOB_CHECKPOINT\0\u{1}METHOD_JOB_RESTORE\0\u{1}METHOD_JOB_RESIZE\0\u{1}METHOD_JOB_CANCEL\0\u{1}METHOD_JOB_MIGRATE\0\u{2}\u{5}METHOD_CLUSTER_MEMBERS\0\u{1}METHOD_CLUSTER_VOTERS\0\u{1}METHOD_CLUSTER_EVENTS\0\u{1}METHOD_KEYRING_LIST\0\u{1}METHOD_KEYRING_ROTATE\0\u{1}METHOD_CERTIFICATE_REVOKE\0\u{1}METHOD_REVOCATION_LIST\0\u{1}METHOD_AUTHORITY_ADD\0\u{1}METHOD_AUTHORITY_REMOVE\0\u{1}METHOD_AUTHORITY_LIST\0\u{1}METHOD_ACCESS_SHOW\0\u{1}METHOD_ACCESS_GATES\0\u{1}METHOD_ACCESS_PATH\0\u{1}METHOD_ACCESS_ACCOUNT\0\u{1}METHOD_ACCESS_VOTERS\0\u{2}\u{2}METHOD_CHECKPOINT_LIST\0\u{1}METHOD_CHECKPOINT_SHOW\0\u{1}METHOD_CHECKPOINT_VERIFY\0\u{1}METHOD_CHECKPOINT_EXPORT\0\u{1}METHOD_CHECKPOINT_IMPORT\0\u{1}METHOD_CHECKPOINT_REMOVE\0\u{2}\u{b}METHOD_ECHO\0\u{2}\u{6}METHOD_SITE_LIST\0\u{1}METHOD_SITE_SHOW\0\u{1}METHOD_SITE_TRACE\0\u{2}\u{3}METHOD_SITE_SET\0\u{2}\u{3}METHOD_PORT_OPEN\0\u{1}METHOD_PORT_CONNECT\0\u{1}METHOD_ACCESS_ADDRESS\0\u{2}\u{14}METHOD_RAFT\0\u{1}METHOD_PROPOSE\0\u{1}METHOD_JOIN\0\u{2}\u{2}METHOD_GOSSIP_EXCHANGE\0\u{1}METHOD_PEER_PING\0\u{1}METHOD_FORWARD\0\u{1}METHOD_RENEW\0\u{1}METHOD_COPY_FETCH\0\u{1}METHOD_COPY_CHECK\0\u{1}METHOD_MIGRATION_FETCH\0\u{1}METHOD_MIGRATION_PAGES\0\u{1}METHOD_MIGRATION_FRAMES\0\u{1}METHOD_COPY_OFFER\0\u{1}METHOD_SEALING_KEY\0\u{1}METHOD_JOB_ENVIRONMENT\0\u{1}METHOD_CHECKPOINT_KEY\0\u{2}\u{4}METHOD_TRUST_FETCH\0\u{2}\u{f}METHOD_PORT_PASS\0\u{2}(METHOD_SHARES_SHOW\0\u{1}METHOD_ACCOUNT_SET\0\u{1}METHOD_QUEUE_SET\0\u{1}METHOD_QUEUE_RESERVE\0\u{1}METHOD_NODE_LABEL\0\u{1}METHOD_JOB_STEER\0\u{2}\u{a}METHOD_JOB_RESTART\0\u{1}METHOD_JOB_GRAPH\0")
 }
 
 nonisolated extension WireFailure: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
@@ -5059,7 +5139,7 @@ nonisolated extension WireJobDeparture: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Node"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}site\0\u{1}role\0\u{1}state\0\u{1}version\0\u{3}capacity_vcpus\0\u{3}allocated_vcpus\0\u{3}used_vcpus\0\u{3}memory_bytes\0\u{3}memory_used_bytes\0\u{1}gpus\0\u{1}capabilities\0\u{3}running_jobs\0\u{3}uptime_seconds\0\u{1}kernel\0\u{1}address\0\u{3}reported_unix_seconds\0\u{3}certificate_not_after_unix_seconds\0\u{1}processor\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}site\0\u{1}role\0\u{1}state\0\u{1}version\0\u{3}capacity_vcpus\0\u{3}allocated_vcpus\0\u{3}used_vcpus\0\u{3}memory_bytes\0\u{3}memory_used_bytes\0\u{1}gpus\0\u{1}capabilities\0\u{3}running_jobs\0\u{3}uptime_seconds\0\u{1}kernel\0\u{1}address\0\u{3}reported_unix_seconds\0\u{3}certificate_not_after_unix_seconds\0\u{1}processor\0\u{2}\u{1f}labels\0")
 
   fileprivate class _StorageClass {
     var _name: String = String()
@@ -5077,6 +5157,7 @@ nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
     var _runningJobs: UInt32 = 0
     var _uptimeSeconds: Double = 0
     var _kernel: String = String()
+    var _labels: Dictionary<String,String> = [:]
     var _address: String = String()
     var _reportedUnixSeconds: Double = 0
     var _certificateNotAfterUnixSeconds: Double = 0
@@ -5106,6 +5187,7 @@ nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
       _runningJobs = source._runningJobs
       _uptimeSeconds = source._uptimeSeconds
       _kernel = source._kernel
+      _labels = source._labels
       _address = source._address
       _reportedUnixSeconds = source._reportedUnixSeconds
       _certificateNotAfterUnixSeconds = source._certificateNotAfterUnixSeconds
@@ -5147,6 +5229,7 @@ nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
         case 17: try { try decoder.decodeSingularDoubleField(value: &_storage._reportedUnixSeconds) }()
         case 18: try { try decoder.decodeSingularDoubleField(value: &_storage._certificateNotAfterUnixSeconds) }()
         case 19: try { try decoder.decodeSingularMessageField(value: &_storage._processor) }()
+        case 50: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: &_storage._labels) }()
         default: break
         }
       }
@@ -5216,6 +5299,9 @@ nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
       try { if let v = _storage._processor {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 19)
       } }()
+      if !_storage._labels.isEmpty {
+        try visitor.visitMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: _storage._labels, fieldNumber: 50)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -5240,6 +5326,7 @@ nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
         if _storage._runningJobs != rhs_storage._runningJobs {return false}
         if _storage._uptimeSeconds != rhs_storage._uptimeSeconds {return false}
         if _storage._kernel != rhs_storage._kernel {return false}
+        if _storage._labels != rhs_storage._labels {return false}
         if _storage._address != rhs_storage._address {return false}
         if _storage._reportedUnixSeconds != rhs_storage._reportedUnixSeconds {return false}
         if _storage._certificateNotAfterUnixSeconds != rhs_storage._certificateNotAfterUnixSeconds {return false}
@@ -7851,7 +7938,7 @@ nonisolated extension WireAdmission.Verdict: SwiftProtobuf._ProtoNameProviding {
 
 nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobSummary"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}kind\0\u{1}state\0\u{1}node\0\u{1}policy\0\u{3}submitted_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{3}predicted_end_unix_seconds\0\u{3}slack_seconds\0\u{1}progress\0\u{3}consumed_cpu_seconds\0\u{3}desired_cpu_seconds\0\u{3}allocation_vcpus\0\u{3}usage_vcpus\0\u{3}memory_bytes\0\u{1}condition\0\u{1}message\0\u{1}incarnation\0\u{1}user\0\u{3}completed_iterations\0\u{3}total_iterations\0\u{3}checkpoint_count\0\u{1}retries\0\u{1}address\0\u{3}waits_for\0\u{2}*counts\0\u{3}parent_id\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}kind\0\u{1}state\0\u{1}node\0\u{1}policy\0\u{3}submitted_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{3}predicted_end_unix_seconds\0\u{3}slack_seconds\0\u{1}progress\0\u{3}consumed_cpu_seconds\0\u{3}desired_cpu_seconds\0\u{3}allocation_vcpus\0\u{3}usage_vcpus\0\u{3}memory_bytes\0\u{1}condition\0\u{1}message\0\u{1}incarnation\0\u{1}user\0\u{3}completed_iterations\0\u{3}total_iterations\0\u{3}checkpoint_count\0\u{1}retries\0\u{1}address\0\u{3}waits_for\0\u{2}\u{16}account\0\u{1}queue\0\u{1}reservation\0\u{1}priority\0\u{3}longest_run_seconds\0\u{3}run_seconds\0\u{1}halt\0\u{2}\u{e}counts\0\u{3}parent_id\0")
 
   fileprivate class _StorageClass {
     var _id: String = String()
@@ -7876,6 +7963,13 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
     var _message: String = String()
     var _incarnation: UInt32 = 0
     var _user: String = String()
+    var _account: String = String()
+    var _queue: String = String()
+    var _reservation: String = String()
+    var _priority: Int32 = 0
+    var _longestRunSeconds: Double = 0
+    var _runSeconds: Double = 0
+    var _halt: String = String()
     var _completedIterations: UInt32 = 0
     var _totalIterations: UInt32 = 0
     var _counts: WireJobCounts? = nil
@@ -7916,6 +8010,13 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
       _message = source._message
       _incarnation = source._incarnation
       _user = source._user
+      _account = source._account
+      _queue = source._queue
+      _reservation = source._reservation
+      _priority = source._priority
+      _longestRunSeconds = source._longestRunSeconds
+      _runSeconds = source._runSeconds
+      _halt = source._halt
       _completedIterations = source._completedIterations
       _totalIterations = source._totalIterations
       _counts = source._counts
@@ -7970,6 +8071,13 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
         case 26: try { try decoder.decodeSingularUInt32Field(value: &_storage._retries) }()
         case 27: try { try decoder.decodeSingularStringField(value: &_storage._address) }()
         case 28: try { try decoder.decodeSingularStringField(value: &_storage._waitsFor) }()
+        case 50: try { try decoder.decodeSingularStringField(value: &_storage._account) }()
+        case 51: try { try decoder.decodeSingularStringField(value: &_storage._queue) }()
+        case 52: try { try decoder.decodeSingularStringField(value: &_storage._reservation) }()
+        case 53: try { try decoder.decodeSingularInt32Field(value: &_storage._priority) }()
+        case 54: try { try decoder.decodeSingularDoubleField(value: &_storage._longestRunSeconds) }()
+        case 55: try { try decoder.decodeSingularDoubleField(value: &_storage._runSeconds) }()
+        case 56: try { try decoder.decodeSingularStringField(value: &_storage._halt) }()
         case 70: try { try decoder.decodeSingularMessageField(value: &_storage._counts) }()
         case 71: try { try decoder.decodeSingularStringField(value: &_storage._parentID) }()
         default: break
@@ -8068,6 +8176,27 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
       if !_storage._waitsFor.isEmpty {
         try visitor.visitSingularStringField(value: _storage._waitsFor, fieldNumber: 28)
       }
+      if !_storage._account.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._account, fieldNumber: 50)
+      }
+      if !_storage._queue.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._queue, fieldNumber: 51)
+      }
+      if !_storage._reservation.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._reservation, fieldNumber: 52)
+      }
+      if _storage._priority != 0 {
+        try visitor.visitSingularInt32Field(value: _storage._priority, fieldNumber: 53)
+      }
+      if _storage._longestRunSeconds.bitPattern != 0 {
+        try visitor.visitSingularDoubleField(value: _storage._longestRunSeconds, fieldNumber: 54)
+      }
+      if _storage._runSeconds.bitPattern != 0 {
+        try visitor.visitSingularDoubleField(value: _storage._runSeconds, fieldNumber: 55)
+      }
+      if !_storage._halt.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._halt, fieldNumber: 56)
+      }
       try { if let v = _storage._counts {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 70)
       } }()
@@ -8105,6 +8234,13 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
         if _storage._message != rhs_storage._message {return false}
         if _storage._incarnation != rhs_storage._incarnation {return false}
         if _storage._user != rhs_storage._user {return false}
+        if _storage._account != rhs_storage._account {return false}
+        if _storage._queue != rhs_storage._queue {return false}
+        if _storage._reservation != rhs_storage._reservation {return false}
+        if _storage._priority != rhs_storage._priority {return false}
+        if _storage._longestRunSeconds != rhs_storage._longestRunSeconds {return false}
+        if _storage._runSeconds != rhs_storage._runSeconds {return false}
+        if _storage._halt != rhs_storage._halt {return false}
         if _storage._completedIterations != rhs_storage._completedIterations {return false}
         if _storage._totalIterations != rhs_storage._totalIterations {return false}
         if _storage._counts != rhs_storage._counts {return false}

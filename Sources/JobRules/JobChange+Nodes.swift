@@ -24,6 +24,7 @@ extension JobChange {
                 "Assign it there."
             )
         }
+        try requireReleased()
         guard record.assignedNode != node else { return }
         record.assignment = JobAssignment(node: node, time: time, reason: reason)
         enter(.queued, reason)

@@ -10,12 +10,14 @@ struct JobChange {
     let nodes: NodeTable
     /// See `JobSurroundings.keepsWaitingRestores`.
     let keepsWaitingRestores: Bool
+    let countsUsage: Bool
     private(set) var decisions: [Decision] = []
 
     init(_ record: JobRecord, at time: Timestamp, in cluster: JobSurroundings) {
         self.record = record
         self.time = time
         nodes = cluster.nodes
+        countsUsage = cluster.countsUsage
         keepsWaitingRestores = cluster.keepsWaitingRestores
     }
 
@@ -116,6 +118,7 @@ extension JobChange {
         }
         try requireUngated()
         try requireAssigned(to: node)
+        try requireReleased()
         record.node = node
         record.notBefore = nil
         nextIncarnation()
@@ -230,6 +233,8 @@ extension JobChange {
         case .checkpoint, nil:
             if exit.isSuccess {
                 succeeded(ran: ran ?? .zero, consumed: record.ledger.total - base, vcpus: vcpus)
+            } else if let sentence = timeOut(exit) {
+                finish(.failed, sentence)
             } else if ExitDiagnosis.isLoss(exit) {
                 recover(exit, ran: ran, cause: cause)
             } else {

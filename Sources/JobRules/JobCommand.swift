@@ -55,6 +55,7 @@ package enum JobCommand: CapabilityCommand {
     package var requiredVersion: Int {
         switch self {
         case .submit(let submission) where submission.needsFlows: 9
+        case .submit(let submission) where submission.specification.hasTerms: 9
         case .submit(let submission) where submission.account != nil: 8
         case .submit(let submission) where submission.sealedEnvironment != nil: 8
         case .submit(let submission) where !submission.specification.arguments.isEmpty: 7

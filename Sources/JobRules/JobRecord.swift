@@ -1,5 +1,6 @@
 package import AccessRules
 package import ClusterModel
+import ShareRules
 
 /// Everything the cluster knows about one job: what was asked for, where it stands, and what it has behind it.
 ///
@@ -69,6 +70,16 @@ package struct JobRecord: Sendable, Codable, Equatable {
     /// A queued job is not started before this.
     package internal(set) var notBefore: Timestamp?
 
+    /// Who keeps it from starting.
+    package internal(set) var hold: JobHalt?
+    /// Who wants it to stand still.
+    package internal(set) var pause: JobHalt?
+    /// The container that its node has frozen for that.
+    package internal(set) var frozen: Incarnation?
+    /// How long it has run; nil before it did, and before version 9.
+    var clock: RunClock?
+    /// What the usage of its account grows by.
+    var charged: Amounts?
     /// What a user asked for and what is not done yet; survives a crash of the agent.
     package internal(set) var request: PendingRequest?
     /// The checkpoint that is being taken, while the state is `checkpointing`.
@@ -199,7 +210,7 @@ extension JobRecord {
     ///
     /// `fallback` is the interval where the job gives none.
     package func nextCheckpointDue(now: Timestamp, everyNow fallback: Duration? = nil) -> Timestamp? {
-        guard let interval = specification.checkpoint.interval ?? fallback, state == .running,
+        guard let interval = specification.checkpoint.interval ?? fallback, state == .running, pause == nil,
             let started = incarnationStarted
         else {
             return nil
@@ -432,6 +443,8 @@ package struct CatalogEntry: Sendable, Codable, Equatable {
     package var stored: ByteCount
     /// The ledger at that moment: a restore falls back to it.
     package var consumed: Duration
+    /// How long the job had run then; nil before version 9.
+    var runTime: Duration?
     /// Iterations that were complete at that moment.
     package var completedIterations: Int
     package internal(set) var state: State = .complete

@@ -1,10 +1,13 @@
 package import ClusterModel
 package import NodeRules
+package import ShareRules
 package import StateCore
 
 /// What the rules of jobs need to know of the rest of the state.
 package struct JobSurroundings: Sendable {
     let nodes: NodeTable
+    /// Whether every node counts run times and the usage of accounts.
+    let countsUsage: Bool
     /// Whether every node knows jobs that wait for what is in the way of their restore.
     package let keepsWaitingRestores: Bool
     /// Whether every node has an archive.
@@ -13,6 +16,7 @@ package struct JobSurroundings: Sendable {
     /// Of a cluster with these nodes, all of which know this version of the state.
     package init(nodes: NodeTable, version: Int) {
         self.nodes = nodes
+        countsUsage = version >= 9
         keepsWaitingRestores = nodes.all.isEmpty || version >= 7
         archivesJobs = version >= 9
     }
@@ -21,6 +25,8 @@ package struct JobSurroundings: Sendable {
 /// All jobs, and the count of the decisions about them.
 package struct JobTable: Sendable, Equatable {
     package private(set) var limits: StateLimits
+    /// What the jobs of each account hold, and have held.
+    package var usage = UsageLedger()
     var records = RecordTable()
     /// The number of the newest decision.
     package private(set) var lastDecision: UInt64
@@ -147,6 +153,8 @@ extension JobTable {
 
     /// Stores a changed record and numbers its decisions.
     mutating func take(_ change: JobChange, into acceptance: inout Acceptance) {
+        var change = change
+        change.count(in: &usage)
         let id = change.record.id
         if records[id] != change.record {
             acceptance.changed.append(id)

@@ -26,7 +26,10 @@ extension JobSpecification {
 extension JobRecord {
     /// Whether a submission asks for this job; sealed values are left to the leader, which can open them.
     func isRepeated(by submission: Submission) -> Bool {
-        sealedEnvironment == nil && submission.sealedEnvironment == nil
+        // The leader settles the terms, and users update them.
+        var specification = specification
+        specification.terms = submission.specification.terms
+        return sealedEnvironment == nil && submission.sealedEnvironment == nil
             ? specification == submission.specification
             : specification.withoutValues() == submission.specification.withoutValues()
     }

@@ -26,6 +26,7 @@ package enum NodeCommand: CapabilityCommand {
 
     package var requiredVersion: Int {
         switch self {
+        case .registerNode(let registration) where registration.gpus != nil: 9
         case .registerNode(let registration) where registration.platform != nil: 6
         case .registerNode(let registration) where registration.network != nil: 5
         case .registerNode, .nodeLeft, .nodeLost, .cordon, .drain, .undrain: StateVersion.oldest
@@ -34,7 +35,9 @@ package enum NodeCommand: CapabilityCommand {
 
     package var safeVersion: Int {
         // Version 6 would drop the length of a page, and place memory where it cannot go on.
-        if case .registerNode(let registration) = self, registration.platform?.largePageBytes != nil { return 7 }
+        if case .registerNode(let registration) = self, registration.platform?.largePageBytes != nil {
+            return max(7, requiredVersion)
+        }
         return requiredVersion
     }
 
@@ -63,6 +66,8 @@ package struct NodeRegistration: Sendable, Codable, Equatable {
     package var memory: ByteCount
     /// GPU devices that jobs may use; at most 4096.
     package var deviceCount: Int
+    /// What each of them is; version 9.
+    package var gpus: [GPUKind]?
     /// Whether it takes jobs that do not ask for it by node or role.
     package var takesJobs: Bool
     /// What it offers to containers with an address of their own; version 5.
@@ -119,6 +124,7 @@ package struct NodeRegistration: Sendable, Codable, Equatable {
     /// Without what a cluster of this version does not know yet; the node says the rest once the version has risen.
     package func reduced(to version: Int) -> NodeRegistration {
         var reduced = self
+        if version < 9 { reduced.gpus = nil }
         if version < 7 { reduced.platform?.largePageBytes = nil }
         if version < 6 { reduced.platform = nil }
         if version < 5 { reduced.network = nil }

@@ -30,6 +30,11 @@ package struct NodeRecord: Sendable, Codable, Equatable {
     package internal(set) var memory: ByteCount
     /// GPU devices that jobs may use.
     package internal(set) var deviceCount: Int
+    /// What each of them is; nil without any, and before version 9.
+    package internal(set) var gpus: [GPUKind]?
+    /// What follows for it from the settings of administrators, so that a record alone tells which jobs fit.
+    var givenLabels: [JobSpecification.Label]?
+    var queues: [QueueID]?
     /// Whether it takes jobs that do not ask for it by node or role (`limits.schedulesJobs`).
     package internal(set) var takesJobs: Bool
     /// What it offers to containers with an address of their own; nil means nothing, as from agents before version 5.
@@ -63,6 +68,7 @@ package struct NodeRecord: Sendable, Codable, Equatable {
         vcpus = registration.vcpus
         memory = registration.memory
         deviceCount = registration.deviceCount
+        gpus = registration.gpus
         takesJobs = registration.takesJobs
         network = registration.network
         platform = registration.platform
@@ -78,6 +84,7 @@ package struct NodeRecord: Sendable, Codable, Equatable {
         var updated = NodeRecord(registration)
         if state == .active { updated.state = .active }
         (updated.isCordoned, updated.isDraining) = (isCordoned, isDraining)
+        (updated.givenLabels, updated.queues) = (givenLabels, queues)
         if state != .left { updated.joined = joined }
         if state == .left { (updated.isCordoned, updated.isDraining) = (false, false) }
         if updated.state == state { (updated.since, updated.reason) = (since, reason) }
@@ -86,6 +93,15 @@ package struct NodeRecord: Sendable, Codable, Equatable {
 
     /// Whether new jobs may be assigned here.
     package var acceptsAssignments: Bool { state == .active && !isCordoned && !isDraining }
+
+    /// Those of its agent, and those of `godwit node label`.
+    package var allLabels: [JobSpecification.Label] { givenLabels.map { $0 + labels } ?? labels }
+
+    /// Whether it has the labels of a queue.
+    package func serves(_ queue: QueueID) -> Bool { queues?.contains(queue) ?? false }
+
+    /// How many of its devices are of a kind.
+    package func gpuCount(of kind: GPUKind) -> Int { gpus?.count(where: kind.isMet) ?? 0 }
 
     /// The text of a label; nil when the node does not have it.
     package func label(_ key: String) -> String? { labels.first { $0.key == key }?.value }

@@ -108,6 +108,10 @@ extension NodeTable {
         )
         try require(registration.memory >= .zero, "it has less than no memory")
         try require((0...4096).contains(registration.deviceCount), "it has \(registration.deviceCount) devices")
+        if let gpus = registration.gpus {
+            let areShort = gpus.allSatisfy { $0.model?.utf8.count ?? 0 <= 256 }
+            try require(areShort && gpus.count == registration.deviceCount, "the list of its devices is wrong")
+        }
         if let network = registration.network {
             try require(
                 network.subnet.network == network.subnet && network.subnet.contains(network.range.first)
@@ -183,6 +187,14 @@ extension NodeTable {
         guard self[node] != record else { return false }
         self[node] = record
         return true
+    }
+
+    /// Takes note of the labels that administrators gave a node, and of its queues; says whether that is news.
+    package mutating func bind(_ node: NodeID, labels: [JobSpecification.Label], queues: [QueueID]) -> Bool {
+        let isNews = try? change(node) {
+            ($0.givenLabels, $0.queues) = (labels.isEmpty ? nil : labels, queues.isEmpty ? nil : queues)
+        }
+        return isNews ?? false
     }
 
     /// Gives a node another number in the Raft group, for a history that begins anew.

@@ -9,6 +9,10 @@ package enum Obstacle: Sendable, Equatable {
     /// The job asks for other sites, roles, nodes or labels.
     case site, role, name
     case label(key: String, wanted: String, found: String?)
+    /// It lacks the labels of the job's queue.
+    case queue(QueueID)
+    /// It has too few devices of the kind that the job wants.
+    case gpuKind(GPUKind)
     /// The node takes only jobs that name it or its role.
     case takesNoJobs
     /// Its disk has no room for another container.
@@ -36,7 +40,7 @@ package enum Obstacle: Sendable, Equatable {
         case .memory(_, let total, let wanted): wanted <= total
         case .devices(_, let total, let wanted): wanted <= total
         case .cordoned, .draining, .site, .role, .name, .label, .takesNoJobs, .checkpoint, .platform, .vcpus, .pinned,
-            .bridge, .subnet:
+            .bridge, .subnet, .queue, .gpuKind:
             false
         }
     }
@@ -55,6 +59,8 @@ package enum Obstacle: Sendable, Equatable {
         case .name: "is not among the nodes that the job names"
         case .label(let key, let wanted, let found):
             "has \(found.map { "\(key): \($0)" } ?? "no label \(key)"), the job wants \(key): \(wanted)"
+        case .queue(let queue): "lacks the labels of queue \(queue)"
+        case .gpuKind(let kind): "has too few GPUs \(kind)"
         case .takesNoJobs: "takes only jobs that name it or its role"
         case .fullDisk: "has a full or missing disk"
         case .checkpoint(let holders):
@@ -81,6 +87,8 @@ package enum Obstacle: Sendable, Equatable {
         case .role: "of another role"
         case .name: "not named by the job"
         case .label(let key, let wanted, _): "without label \(key): \(wanted)"
+        case .queue(let queue): "without the labels of queue \(queue)"
+        case .gpuKind(let kind): "with too few GPUs \(kind)"
         case .takesNoJobs: "taking only jobs that name them"
         case .fullDisk: "with a full or missing disk"
         case .checkpoint: "without its checkpoint"
@@ -139,12 +147,16 @@ package enum Obstacle: Sendable, Equatable {
 
     /// What the job's constraints say against a node of the cluster; nil when they allow it.
     package static func constraint(of specification: JobSpecification, on record: NodeRecord) -> Obstacle? {
-        constraint(
+        if let queue = specification.terms.queue, !record.serves(queue) { return .queue(queue) }
+        if let kind = specification.resources.gpuKind, record.gpuCount(of: kind) < specification.resources.gpus {
+            return .gpuKind(kind)
+        }
+        return constraint(
             of: specification.constraints,
             on: record.node,
             site: record.site,
             role: record.role,
-            labels: record.labels
+            labels: record.allLabels
         )
     }
 

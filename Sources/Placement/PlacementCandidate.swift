@@ -98,6 +98,7 @@ package struct PlacementCandidate: Sendable {
         isUnconstrained =
             checkpoint == nil && specification.network == nil
             && specification.constraints == JobSpecification.Constraints()
+            && specification.terms.queue == nil && specification.resources.gpuKind == nil
     }
 
     /// The same job after a time in which it does not run; nil when its deadline passes meanwhile.

@@ -71,6 +71,10 @@ extension ClusterState {
         case .onJob(let id, let what):
             guard acceptance.changed.contains(id), let record = job(id) else { break }
             auditLog.add("\(what) job '\(record.specification.name)'.", of: act, on: ActSubject(record))
+        case .onJobs(let ids, let what):
+            for record in Set(ids).intersection(acceptance.changed).sorted().compactMap(job) {
+                auditLog.add("\(what) job '\(record.specification.name)'.", of: act, on: ActSubject(record))
+            }
         case .onNode(let node): auditLog.attribute(after: before, to: act, on: .node(name: node))
         case .onCluster, nil: auditLog.attribute(after: before, to: act, on: nil)
         }

@@ -32,6 +32,7 @@ extension Command {
         case .job(let command): command.claim
         case .checkpoint(let command): command.claim
         case .copy(let command): command.claim
+        case .steer(.frozen(let job, _, _, _)): .job(job)
         case .migration(let command): command.claim
         case .node(.registerNode(let registration)): .itself(registration.node)
         case .node(.nodeLeft(let departure)) where departure.by == nil: .itself(departure.node)

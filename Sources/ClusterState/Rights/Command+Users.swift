@@ -6,6 +6,7 @@ extension Command {
     enum UserAct {
         /// With the beginning of a sentence that ends with the job.
         case onJob(JobID, String)
+        case onJobs([JobID], String)
         case onNode(NodeID)
         case onCluster
     }
@@ -27,6 +28,10 @@ extension Command {
         case .checkpoint(.removeCheckpoint(let removal)):
             .onJob(removal.job, "Removed checkpoint \(removal.generation) of")
         case .migration(.beginMigration(let order)): .onJob(order.job, "Asked node \(order.to) to take over")
+        case .steer(.steer(let steering, let jobs)): .onJobs(jobs, steering.verb.past)
+        case .steer: nil
+        case .share(.labelNode(let node, _, _, _)): .onNode(node)
+        case .share: .onCluster
         case .site(.setSite): .onCluster
         case .site: nil
         case .node(.cordon(let node, _, _)), .node(.drain(let node, _, _, _)), .node(.undrain(let node, _, _)):

@@ -31,6 +31,7 @@ extension JobChange {
         entry.state = .complete
         entry.damage = nil
         entry.copies = nil
+        entry.runTime = record.clock?.reading(at: entry.taken)
         entry.platform = nodes[entry.node]?.platform
         // Of a past iteration, or of a job that has ended: nobody can use it.
         if record.state.isFinal || entry.completedIterations != record.completedIterations { entry.state = .retiring }

@@ -107,7 +107,6 @@ extension JobRecord {
 
     static let indexVariable = "GODWIT_TASK_INDEX"
     var isThrottled: Bool { flow?.isThrottled == true }
-    var isOnHold: Bool { false }
     var awaitsOthers: Bool { flow?.awaited?.contains { !$0.isMet } ?? false }
     var mayBeget: Bool { state == .queued && request == nil && !awaitsOthers && !isThrottled && !isOnHold }
 

@@ -119,7 +119,7 @@ extension JobChange {
             what = "Waits for the \(open.on.rawValue) of '\(open.reference)'\(others > 0 ? " and \(others) more" : "")."
         }
         guard what != record.message else { return }
-        if !record.isOnHold { enter(.queued, what) }
+        enter(.queued, what)
         decide(awaited.contains(where: \.isBroken) ? .warned : .queued, what)
     }
 }

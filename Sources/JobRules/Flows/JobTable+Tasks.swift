@@ -96,7 +96,6 @@ extension JobTable {
 extension JobRecord {
     mutating func throttle() {
         flow?.isThrottled = true
-        guard !isOnHold else { return }
         message = isTask ? "Waits until its array lets it start." : "Waits for the end of the turn before it."
     }
 }
