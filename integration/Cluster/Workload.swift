@@ -172,11 +172,11 @@ actor Workload {
         let began = ContinuousClock.now
         for job in acknowledged where !job.ends {
             try await run.eventually("the cancellation of \(job.name)") {
-                try await anyAgent().ask { try await $0.cancel(job.id) }
+                try await anyAgent(but: shutOut).ask { try await $0.cancel(job.id) }
             }
         }
         let ended = try await run.eventually("the end of all jobs", within: limit, every: .milliseconds(500)) {
-            let all = try await anyAgent().ask { try await $0.allJobs() }
+            let all = try await anyAgent(but: shutOut).ask { try await $0.allJobs() }
             let open = all.filter { $0.endedUnixSeconds == 0 }
             guard let one = open.first else { return all }
             throw NotYet("\(open.count) have not ended; \(one.name) is \(one.state) on '\(one.node)': \(one.message)")
@@ -212,8 +212,10 @@ actor Workload {
         )
     }
 
-    private func anyAgent() -> AgentProcess {
-        cluster.agents[Int.random(in: 0..<cluster.agents.count, using: &generator)]
+    /// One that is shut out would hold a request for as long as it hopes for a leader.
+    private func anyAgent(but shutOut: AgentProcess?) -> AgentProcess {
+        let agents = cluster.agents.filter { $0 !== shutOut }
+        return agents[Int.random(in: agents.indices, using: &generator)]
     }
 
     /// Looks at what the jobs' own processes wrote: never two of one job at once, and none that completed without

@@ -15,8 +15,10 @@ struct DeadlinesAreSaved: Scenario {
 
     /// What each node has, by its configuration and by the kernel: two jobs of one node get half of that each.
     static let capacity = 0.3
-    /// CPU time of each of two jobs, and the time they have: beside each other they would need 120 s.
-    private static let (amount, frame) = (18, 108)
+    /// CPU time of each of two jobs, and the time they have: beside each other they would need 147 s.
+    ///
+    /// Nobody is moved in the first minute, so what is left after it must do for a job that got next to nothing.
+    private static let (amount, frame) = (22, 137)
 
     func run(_ run: ScenarioRun) async throws {
         let network = try await ScenarioNetwork.make(count: 3)
