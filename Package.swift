@@ -377,6 +377,11 @@ if let names = Context.environment["GODWIT_TARGETS"] {
 // What protoc generates is not ours to make memory-safe by annotation; it is a target of its own so that all else is.
 let generated: Set = ["ControlMessages"]
 
+// These mostly wait for others. Optimised for size, they are compiled sooner.
+let waiting: Set = [
+    "godwit", "Agent", "AgentConfiguration", "Certificates", "Cluster", "Containers", "Network", "Secrets", "Tunnels",
+]
+
 for target in package.targets where target.type != .system {
     target.swiftSettings =
         (target.swiftSettings ?? []) + [
@@ -390,5 +395,8 @@ for target in package.targets where target.type != .system {
         ]
     if !generated.contains(target.name) {
         target.swiftSettings?.append(.strictMemorySafety())
+    }
+    if waiting.contains(target.name) {
+        target.swiftSettings?.append(.unsafeFlags(["-Osize"], .when(configuration: .release)))
     }
 }
