@@ -50,7 +50,7 @@ package enum Revocation: Sendable, Hashable {
 /// An agent fills it from the replicated state whenever that changes. Connections that are open already are the
 /// business of who holds them: `revokes(_:)` says which to close.
 package final class RevocationList: Sendable {
-    private struct Contents {
+    struct Contents: Equatable {
         var serials: Set<String> = []
         var identities: [String: Timestamp] = [:]
         /// Fingerprints of authorities that vouch for the nodes of one site and for nobody else.
@@ -62,6 +62,9 @@ package final class RevocationList: Sendable {
         var digest: UInt64 = 0
     }
     private let contents = Mutex(Contents())
+
+    /// All that its answers depend on.
+    var current: Contents { contents.withLock { $0 } }
 
     /// Refuses nothing.
     package init() {}

@@ -41,9 +41,9 @@ extension TLSContext: Signatory {
     }
 
     package func signer(of message: [UInt8], _ signature: Signature) throws -> PeerIdentity {
-        let chain = try signers.chain(signature.certificates)
+        let chain = try settings.withLock { $0.signers }
+            .chain(signature.certificates, under: revocations, judge: requireTrusted)
         defer { withExtendedLifetime(chain) {} }
-        try requireTrusted(chain)
         let (context, key) = unsafe (EVP_MD_CTX_new(), X509_get0_pubkey(chain[0].pointer))
         defer { unsafe EVP_MD_CTX_free(context) }
         guard unsafe context != nil, unsafe EVP_DigestVerifyInit(context, nil, nil, nil, key) == 1,
@@ -85,21 +85,35 @@ extension TLSContext: Signatory {
     }
 }
 
-/// The certificates of recent signatures, read: that costs libcrypto more than to check them.
+/// The certificates of recent signatures: to read and to judge them costs libcrypto more than the signature.
 final class KnownSigners: Sendable {
+    private struct Trusted {
+        var chain: [Certificate]
+        /// Certificates end at whole seconds, so the verdict holds throughout this one.
+        var second: Int
+        var revocations: RevocationList.Contents
+    }
+
     private static let limit = 256
     /// As in a handshake.
     private static let byteLimit = 16 << 10
-    private let chains = Mutex<[[UInt8]: [Certificate]]>([:])
+    private let trusted = Mutex<[[UInt8]: Trusted]>([:])
 
-    /// At least one certificate; whether they are trusted is not known.
-    func chain(_ pem: [UInt8]) throws -> [Certificate] {
-        if let known = chains.withLock({ $0[pem] }) { return known }
-        let chain = (1...Self.byteLimit).contains(pem.count) ? try PEMContents(pem).certificates : []
+    /// At least one certificate, which `judge` has accepted within this second and under the same revocations.
+    func chain(
+        _ pem: [UInt8],
+        under list: RevocationList,
+        judge: ([Certificate]) throws -> Void
+    ) throws -> [Certificate] {
+        let (known, revocations) = (trusted.withLock { $0[pem] }, list.current)
+        let second = time(nil)
+        if let known, known.second == second, known.revocations == revocations { return known.chain }
+        let chain = try known?.chain ?? ((1...Self.byteLimit).contains(pem.count) ? PEMContents(pem).certificates : [])
         guard !chain.isEmpty else { throw TLSError(.certificateRefused, "its certificate cannot be read") }
-        chains.withLock { chains in
-            if chains.count >= Self.limit { chains = [:] }
-            chains[pem] = chain
+        try judge(chain)
+        trusted.withLock { trusted in
+            if trusted.count >= Self.limit { trusted = [:] }
+            trusted[pem] = Trusted(chain: chain, second: second, revocations: revocations)
         }
         return chain
     }

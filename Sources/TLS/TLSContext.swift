@@ -20,7 +20,6 @@ package final class TLSContext: Sendable {
     /// Whom no handshake lets in, whatever the authorities say.
     package let revocations: RevocationList
     let settings: Mutex<LibSSLContext>
-    let signers = KnownSigners()
 
     /// Makes a context that shows the bundle's certificate and trusts the bundle's authorities and the further ones.
     package init(
@@ -66,6 +65,8 @@ final class LibSSLContext: @unchecked Sendable {
     let bundle: IdentityBundle
     /// What goes with a signature: the certificate and those between it and its authority, in PEM.
     let certificates: [UInt8]
+    /// Kept here, so that no verdict outlives the authorities by which it was found.
+    let signers = KnownSigners()
 
     init(
         _ role: TLSRole,

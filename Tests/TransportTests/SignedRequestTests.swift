@@ -48,6 +48,15 @@ struct SignedRequestTests {
         #expect(signer(passed(), judge) == nil)
     }
 
+    @Test func `A verdict ends with its authority`() throws {
+        let other = try CertificateAuthority.create(cluster: cluster, now: now)
+        let judge = try TLSContext(.server, node, trusting: [other.certificate])
+        let request = try submission(of: other.issueUser(ada, right: .admin, now: now))
+        #expect(signer(request, judge) == request.peer)
+        try judge.use(node)
+        #expect(signer(request, judge) == nil)
+    }
+
     @Test func `Only whom a handshake lets in can sign`() throws {
         let ofSite = try CertificateAuthority.create(cluster: cluster, now: now)
         let stranger = try CertificateAuthority.create(cluster: cluster, now: now)
