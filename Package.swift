@@ -83,7 +83,7 @@ let package = Package(
             name: "Transport",
             dependencies: ["TLS", "WireFormat", "ClusterModel", "ControlMessages", nio, protobuf]
         ),
-        .target(name: "Storage", dependencies: ["ClusterModel", grdb]),
+        .target(name: "Storage", dependencies: ["CLZ4", "ClusterModel", grdb]),
         .target(
             name: "Containers",
             dependencies: ["LinuxSystem", "AccessRules", "Checkpointing", "ClusterModel", "ResourceSamples", yams]

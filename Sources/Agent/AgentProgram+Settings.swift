@@ -35,6 +35,7 @@ extension AgentProgram {
         settings.snapshotInterval = configuration.limits.snapshotEntries
         settings.limits.liveJobs = configuration.limits.jobs
         settings.limits.endedJobs = configuration.limits.endedJobs
+        settings.archivedJobs = configuration.limits.archivedJobs
         settings.limits.endedRetention = configuration.limits.endedRetention
         settings.fencing = FencingConfiguration(partitionTimeout: configuration.cluster.partitionTimeout)
         settings.voters = VoterPlan(settle: configuration.cluster.voterAfter)
@@ -74,7 +75,7 @@ extension AgentProgram {
         let disk = StateDisk(folder: configuration.folders.state)
         settings.diskProblem = { disk.problem() }
         settings.processorTimes = { try? Machine.processors().all }
-        settings.containerLimit = configuration.limits.jobs
+        settings.containerLimit = configuration.limits.containers
         settings.checkpointLimit = configuration.checkpoints.concurrency
         settings.intervalByCost = true
         return settings

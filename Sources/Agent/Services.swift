@@ -44,37 +44,64 @@ struct MaintenanceService: Service {
     let host: any ContainerHost
     let logger: Logger
     let now: @Sendable () -> Timestamp
+    /// Jobs that the archive holds at most.
+    var archivedJobs = Int.max
 
     func run() async throws {
         await cancelWhenGracefulShutdown {
             // By then everything has started.
             try? await Task.sleep(for: .seconds(2))
             ProcessMemory.releaseStartPages()
-            while !Task.isCancelled {
+            for minute in 0... {
                 try? await Task.sleep(for: .seconds(60))
                 if Task.isCancelled { return }
-                await pass()
+                // With an archive there may be the output of very many jobs to look through.
+                let isSmall = await replica.state.lastArchived < 1000
+                await pass(sweeps: isSmall || minute.isMultiple(of: 60))
             }
         }
-        await replica.saveSnapshot()
+        await replica.saveLastSnapshot()
     }
 
     /// Forgets jobs whose time is over, with all that is left of them, and thins the history.
-    func pass() async {
+    func pass(sweeps: Bool = true) async {
         do {
             if await replica.status.isLeader {
                 let outcome = try await replica.propose(.job(.prune(time: now())))
                 for job in outcome.acceptance?.pruned ?? [] { await forget(job) }
             }
-            // Pruned by another agent, or left by a crash or a deletion that failed. Listed before the state is read:
-            // a job that comes meanwhile is known by then.
-            let archived = try await host.archivedJobs()
-            let state = await replica.state
-            for job in archived where state.job(job) == nil { await forget(job) }
+            try await expire()
+            if sweeps { try await sweep() }
             try await store.maintain(now: now())
         } catch {
             logger.warning("maintenance.failed", metadata: ["error": "\(error)"])
         }
+    }
+
+    /// Forgets archived jobs, few in one write: the log waits for each.
+    private func expire() async throws {
+        let state = await replica.state
+        let oldest = state.lastArchived + 1 - min(state.lastArchived, UInt64(archivedJobs))
+        while state.lastArchived > 0, !Task.isCancelled {
+            let over = try await replica.archive().expired(
+                endedBy: now() - state.limits.endedRetention,
+                orBelow: oldest,
+                limit: 100
+            )
+            guard !over.isEmpty else { return }
+            try await store.commit(StateBatch(forgotten: over))
+            for job in over { await forget(job) }
+        }
+    }
+
+    /// Deletes the output of jobs that another agent pruned, or that a crash or a failed deletion left.
+    private func sweep() async throws {
+        // Listed before the state is read: a job that comes meanwhile is known by then.
+        let kept = try await host.archivedJobs()
+        let state = await replica.state
+        // Those that are still to be fetched are not forgotten.
+        guard try await replica.archiveGaps().isEmpty else { return }
+        for job in try await store.archive.unknown(among: kept.filter { state.job($0) == nil }) { await forget(job) }
     }
 
     private func forget(_ job: JobID) async {

@@ -215,8 +215,14 @@ package struct LimitConfiguration: Sendable, Equatable {
     /// Whether containers are started on this node.
     package var schedulesJobs = true
     /// Jobs that have not ended.
-    package var jobs = 1000
-    /// Ended jobs that are remembered.
+    package var jobs = defaultJobs
+    /// Unless the file says otherwise.
+    package static let defaultJobs = 200_000
+    /// Jobs that have a container on this node at once.
+    package var containers = 1000
+    /// Older ended jobs that this agent keeps on its disk.
+    package var archivedJobs = 250_000
+    /// Ended jobs that stay in the replicated state.
     package var endedJobs = 1000
     /// How long an ended job is remembered.
     package var endedRetention: Duration = .seconds(7 * 86400)

@@ -648,9 +648,17 @@ extension ConfigurationField {
             .limits,
             "jobs",
             \.limits.jobs,
-            1...100_000,
+            1...250_000,
             "jobs",
             "Jobs that have not ended; a submission over it is refused."
+        ),
+        .integer(
+            .limits,
+            "containers",
+            \.limits.containers,
+            1...100_000,
+            "jobs",
+            "Jobs that have a container on this node at once; more wait."
         ),
         .integer(
             .limits,
@@ -658,14 +666,22 @@ extension ConfigurationField {
             \.limits.endedJobs,
             0...1_000_000,
             "jobs",
-            "Ended jobs that are remembered; the oldest are forgotten first."
+            "Ended jobs that stay in memory, with their environment; older ones are archived."
+        ),
+        .integer(
+            .limits,
+            "archivedJobs",
+            \.limits.archivedJobs,
+            0...10_000_000,
+            "jobs",
+            "Archived jobs that this agent keeps on its disk; the oldest are forgotten first."
         ),
         .duration(
             .limits,
             "endedRetention",
             \.limits.endedRetention,
             .zero ... .seconds(3650 * 86400),
-            "How long an ended job is remembered."
+            "How long an ended job is remembered, archived or not."
         ),
         .integer(
             .limits,

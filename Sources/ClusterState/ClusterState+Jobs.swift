@@ -4,6 +4,13 @@ package import ClusterModel
 extension ClusterState {
     var surroundings: JobSurroundings { JobSurroundings(nodes: nodeTable, version: version) }
 
+    /// The same state with these records in the place of its own: a large one is stored in parts.
+    package func replacingJobs(by jobs: [JobRecord]) -> ClusterState {
+        var state = self
+        state.jobTable.replaceJobs(by: jobs)
+        return state
+    }
+
     /// The bounds of the state.
     package var limits: StateLimits { jobTable.limits }
 

@@ -34,7 +34,7 @@ extension ControlService {
     func checkpointList(_ request: WireCheckpointListRequest, _ call: RPCCall) async throws -> WireCheckpointListReply {
         let age = await age()
         let state = await replica.state
-        let jobs = request.hasJob ? [try state.resolve(request.job.nameOrID)] : state.jobs
+        let jobs = request.hasJob ? [try await job(request.job)] : Array(state.jobs(in: .checkpointed))
         if !request.node.isEmpty, !state.nodes.isEmpty, state.node(NodeID(rawValue: request.node)) == nil {
             throw RPCFailure.noNode(request.node, state)
         }

@@ -40,7 +40,7 @@ extension ControlService {
 
     /// A node as the replicated state and gossip know it; what only its agent knows is left out.
     func wire(_ record: NodeRecord, _ state: ClusterState, _ facts: NodeFactsSummary? = nil) -> WireNode {
-        let jobs = state.liveJobs.filter { $0.state.mayHaveContainer && $0.node == record.node }
+        let jobs = state.activeJobs(on: record.node).filter { $0.state.mayHaveContainer && $0.node == record.node }
         var wire = WireNode()
         wire.name = record.node.rawValue
         wire.site = record.site.rawValue

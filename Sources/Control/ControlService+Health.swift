@@ -174,7 +174,8 @@ extension ControlService {
         lines += await reported()
         lines += node.capabilities.filter { !$0.isPresent && $0.isRequired }.map { "\($0.cost) \($0.remedy)" }
         let standings = await controller.allStandings
-        for record in await replica.state.liveJobs {
+        let state = await replica.state
+        for record in state.activeJobs + state.jobs(in: .waitingDeadline).prefix(Self.unpagedLimit) {
             let name = record.specification.name
             // The first tries may do; then somebody should know.
             if let obstacle = record.restoreObstacle, obstacle.tries > 2 {

@@ -38,6 +38,7 @@ extension ControlService {
         by user: UserID,
         as account: Account?
     ) async throws -> WireJobSubmitReply {
+        if let reply = try await repetition(of: specification, key: request.idempotencyKey, by: user) { return reply }
         let moment = now()
         let forecast = await forecast(for: specification, at: moment)
         var admission = forecast.admission
@@ -406,7 +407,7 @@ extension ControlService {
             (memory, vcpus) = ((roomiest.memory, words(roomiest)), (widest.vcpus, words(widest)))
         }
         let name = record.specification.name
-        let others = state.liveJobs.filter { $0.id != record.id && $0.state.mayHaveContainer && $0.node == holder }
+        let others = state.activeJobs.filter { $0.id != record.id && $0.state.mayHaveContainer && $0.node == holder }
         let pinned = record.pinnedAllocation ?? .zero
         if holder != nil, case .pin(let wanted) = resize.allocation, wanted > pinned, wanted <= vcpus.0 {
             let held = others.compactMap(\.pinnedAllocation).reduce(VCPUCount.zero, +)

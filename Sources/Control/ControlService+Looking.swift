@@ -15,7 +15,7 @@ extension ControlService {
     func status(_ request: WireStatusRequest, _ call: RPCCall) async throws -> WireStatusReply {
         let age = await age()
         let state = await replica.state
-        let jobs = state.jobs
+        let jobs = state.activeJobs + state.jobs(in: .waitingDeadline).prefix(Self.unpagedLimit)
         var group = await replica.status
         // Both at once: a node that is silent is waited for once.
         async let answers = self.survey(state, group, for: call)
@@ -33,9 +33,9 @@ extension ControlService {
         let held = await held(jobs)
         reply.jobsRunning = UInt32(held.count)
         reply.jobsUnknown = UInt32(jobs.count(where: \.state.mayHaveContainer) - held.count)
-        reply.jobsQueued = UInt32(jobs.count { $0.state == .queued })
+        reply.jobsQueued = UInt32(state.jobCount(in: .queued))
         reply.jobsSuspended = UInt32(jobs.count { $0.state == .suspended })
-        reply.jobsEnded = UInt32(jobs.count { $0.state.isFinal })
+        reply.jobsEnded = UInt32(state.count(of: .ended))
         reply.jobsAtRisk = UInt32(jobs.count { !$0.state.isFinal && standings[$0.id]?.condition == "atrisk" })
         let live = state.nodes.filter(\.state.isLive)
         reply.capacityVcpus =
@@ -99,7 +99,9 @@ extension ControlService {
                 reply.node = wire(record, state, await toldFacts()[record.node])
                 if record.state == .active { reply.node.fallSilent() }
                 if let platform = record.platform { reply.node.processor = platform.wire }
-                for job in state.liveJobs where job.node == record.node { reply.jobs.append(await summary(job)) }
+                for job in state.activeJobs(on: record.node) where job.node == record.node {
+                    reply.jobs.append(await summary(job))
+                }
                 reply.departures = departures(from: record, state)
                 return reply
             }
@@ -108,7 +110,7 @@ extension ControlService {
         var reply = WireNodeShowReply()
         reply.ageSeconds = await age()
         reply.node = await wireNode()
-        for record in await replica.state.liveJobs where record.node == node.node {
+        for record in await replica.state.activeJobs(on: node.node) where record.node == node.node {
             reply.jobs.append(await summary(record))
         }
         let state = await replica.state
@@ -120,7 +122,7 @@ extension ControlService {
     }
 
     private func wireNode() async -> WireNode {
-        let jobs = await held(replica.state.liveJobs.filter { $0.node == node.node })
+        let jobs = await held(replica.state.activeJobs(on: node.node).filter { $0.node == node.node })
         let standings = await controller.allStandings
         let use = await controller.use
         let reading = await resources.reading
@@ -143,23 +145,6 @@ extension ControlService {
         wire.uptimeSeconds = node.startedAt.duration(to: .now).inSeconds
         wire.kernel = node.kernel
         return wire
-    }
-
-    func list(_ request: WireJobListRequest, _ call: RPCCall) async throws -> WireJobListReply {
-        let states = Set(request.states)
-        if let unknown = states.first(where: { JobState(rawValue: $0) == nil }) {
-            let known = JobState.allCases.map(\.rawValue).joined(separator: ", ")
-            throw RPCFailure(.invalid, "there is no state '\(unknown)'; the states are \(known)")
-        }
-        var reply = WireJobListReply()
-        reply.ageSeconds = await age()
-        let records = await replica.state.jobs.filter { record in
-            states.isEmpty
-                ? request.includeEnded || !record.state.isFinal : states.contains(record.state.rawValue)
-        }
-        let standings = await standings(of: records, for: call)
-        reply.jobs = await summaries(records, standings)
-        return reply
     }
 
     func show(_ request: WireJobShowRequest, _ call: RPCCall) async throws -> WireJobShowReply {
@@ -229,7 +214,7 @@ extension ControlService {
         while true {
             try Task.checkCancellation()
             let state = await replica.state
-            let records = id.map { id in [state.job(id)].compactMap { $0 } } ?? state.liveJobs
+            let records = if let id { [try await replica.job(id)].compactMap(\.self) } else { Self.overview(of: state) }
             var message = WireJobWatchReply()
             let standings = await standings(of: records, for: replies.call)
             message.jobs = await summaries(records, standings)

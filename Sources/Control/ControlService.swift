@@ -94,7 +94,7 @@ package struct ControlService: Sendable {
 
     /// Finds the job that a request names.
     func job(_ reference: WireJobReference) async throws -> JobRecord {
-        try await replica.state.resolve(reference.nameOrID)
+        try await replica.resolve(reference.nameOrID)
     }
 
     /// Finds the job and checks that the caller may act on it.
@@ -125,9 +125,9 @@ package struct ControlService: Sendable {
     func wait(for id: JobID, until condition: (JobRecord) -> Bool) async throws -> JobRecord {
         let subscription = hub.subscribe()
         defer { subscription.end() }
-        if let record = await replica.state.job(id), condition(record) { return record }
+        if let record = try await replica.job(id), condition(record) { return record }
         for await _ in subscription.changes where subscription.take().contains(id) {
-            guard let record = await replica.state.job(id) else { break }
+            guard let record = try await replica.job(id) else { break }
             if condition(record) { return record }
         }
         try Task.checkCancellation()

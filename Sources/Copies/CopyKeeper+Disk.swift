@@ -70,7 +70,7 @@ extension CopyKeeper {
 
     private func tellMissing(_ here: Set<Key>, _ state: ClusterState) async {
         var found: Set<Key> = []
-        for job in state.jobs {
+        for job in state.jobs(in: .checkpointed) {
             for entry in job.catalog
             where entry.state == .complete && entry.copies != nil && entry.holders.contains(node) {
                 let key = Key(job: job.id, generation: entry.generation)

@@ -144,7 +144,7 @@ package actor CopyKeeper: CopySource, Service {
     func look() async {
         let state = await replica.state
         var wanted: [(job: JobRecord, entry: CatalogEntry)] = []
-        for job in state.liveJobs {
+        for job in state.activeJobs {
             for entry in job.catalog where entry.state == .complete && entry.wantedCopies.contains(node) {
                 wanted.append((job, entry))
             }

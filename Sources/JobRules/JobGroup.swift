@@ -5,12 +5,15 @@ package enum JobGroup: Sendable, Comparable {
     case all
     /// Those that have not ended.
     case live
+    case ended
     /// Live ones that ``JobRecord/onlyWaits`` is not true of: about as many as the nodes can run.
     case active
     /// Those that only wait; there may be very many.
     case waiting
     /// Those that only wait and have an objective.
     case waitingDeadline
+    /// Active ones that wait for a node again.
+    case interrupted
     /// Live ones that a node runs, ran last, is to begin, or takes part in the move of.
     case on(NodeID)
     /// Those with checkpoints, ended or not.
@@ -31,6 +34,8 @@ package enum JobGroup: Sendable, Comparable {
     case environment(key: UInt64)
     /// Ended ones that nothing keeps in the state; these alone are in the order of their ends.
     case leaving
+    /// The tasks among such, which are not in that group: they leave at once, since their array has their end.
+    case leavingTasks
 }
 
 extension JobRecord {
@@ -49,11 +54,12 @@ extension JobRecord {
         if sealedEnvironment != nil || !specification.environment.isEmpty {
             groups.append(.environment(key: sealedEnvironment?.key ?? 0))
         }
-        if mayLeaveState { groups.append(.leaving) }
-        guard !state.isFinal else { return groups }
+        if mayLeaveState { groups.append(isTask ? .leavingTasks : .leaving) }
+        guard !state.isFinal else { return groups + [.ended] }
         groups += [.live, onlyWaits ? .waiting : .active]
         groups += flowGroups
         if onlyWaits, !isGated, specification.objective != nil { groups.append(.waitingDeadline) }
+        if !onlyWaits, state == .queued, assignment == nil { groups.append(.interrupted) }
         if address != nil || specification.network?.address != nil { groups.append(.addressed) }
         for case let node? in [node, assignedNode, migration?.source, migration?.destination]
         where !groups.contains(.on(node)) {

@@ -4,14 +4,18 @@ import StateCore
 // How ended jobs leave the state: for the agents' archives, or for good.
 extension JobTable {
     /// Jobs that one command archives, so that it holds up no other for long.
-    private static let archiveLimit = 1000
+    package static let archiveLimit = 100
 
     /// How many more ended jobs the state has than it is to keep.
-    package var surplusJobCount: Int { max(0, count(of: .leaving) - limits.endedJobs) }
+    package var surplusJobCount: Int { max(0, count(of: .leaving) - limits.endedJobs) + count(of: .leavingTasks) }
+
+    /// Puts these records in the place of all others.
+    package mutating func replaceJobs(by jobs: [JobRecord]) { records = JobTable(jobs).records }
 
     mutating func archiveSurplus() -> Acceptance {
         var acceptance = Acceptance()
-        for id in jobs(in: .leaving).prefix(min(surplusJobCount, Self.archiveLimit)).map(\.id) {
+        let oldest = [jobs(in: .leavingTasks), jobs(in: .leaving)].joined()
+        for id in oldest.prefix(min(surplusJobCount, Self.archiveLimit)).map(\.id) {
             archive(id, into: &acceptance)
         }
         acceptance.changed.sort()
@@ -23,7 +27,9 @@ extension JobTable {
         guard var record = records[id], record.mayLeaveState else { return }
         records[id] = nil
         // A change of keys does not reach the archives, so no secret goes there, not even a sealed one.
-        (record.specification, record.sealedEnvironment) = (record.specification.withoutValues("(not kept)"), nil)
+        (record.specification, record.sealedEnvironment) = (
+            record.specification.withoutValues(JobRecord.lostValue), nil
+        )
         lastArchived += 1
         acceptance.archived.append(ArchivedRecord(number: lastArchived, record: record))
         if !acceptance.changed.contains(id) { acceptance.changed.append(id) }
@@ -40,4 +46,12 @@ extension JobTable {
         for id in acceptance.pruned { records[id] = nil }
         return acceptance
     }
+}
+
+extension JobRecord {
+    /// What an archived record has in the place of each value of its environment.
+    static let lostValue = "(not kept)"
+
+    /// Whether it is from the archive and had an environment, so that it cannot be run again.
+    package var hasLostEnvironment: Bool { specification.environment.first?.value == Self.lostValue }
 }

@@ -214,6 +214,14 @@ extension JobTable {
             throw Refusal(.conflict, "The job ID \(submission.id) is taken. Submit the job again to get another.")
         }
         if let network = submission.specification.network { try requireFree(network) }
+        // Half of the largest snapshot that a member takes.
+        guard !cluster.archivesJobs || records.textByteCount < 256 << 20 else {
+            throw Refusal(
+                .exhausted,
+                "The commands and environments of all jobs take 256 MiB, and the cluster holds no more. Wait for jobs "
+                    + "to end, or lower limits.endedJobs; put what is long into files."
+            )
+        }
         guard liveJobCount < limits.liveJobs else {
             throw Refusal(
                 .exhausted,

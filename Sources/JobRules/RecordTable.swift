@@ -30,6 +30,9 @@ struct RecordTable: Sendable, Equatable {
     private var submissions = SortedMap<String, JobID>()
     private(set) var stateCounts: [JobState: Int] = [:]
 
+    /// See ``JobRecord/textByteCount``.
+    private(set) var textByteCount = 0
+
     var count: Int { boxes.count }
 
     subscript(id: JobID) -> JobRecord? {
@@ -41,6 +44,7 @@ struct RecordTable: Sendable, Equatable {
             regroup(from: old, to: box)
             names.move(id, from: old.map { NameKey($0.record) }, to: newValue.map(NameKey.init))
             submissions.move(id, from: old?.record.submissionKey, to: newValue?.submissionKey)
+            textByteCount += (newValue?.textByteCount ?? 0) - (old?.record.textByteCount ?? 0)
             if let old { stateCounts[old.record.state, default: 0] -= 1 }
             if let newValue { stateCounts[newValue.state, default: 0] += 1 }
         }
@@ -108,6 +112,15 @@ package struct JobSequence: Sequence, IteratorProtocol, Sendable {
 }
 
 extension JobRecord {
+    /// Bytes of what makes some records a thousand times as large as others.
+    fileprivate var textByteCount: Int {
+        var count = sealedEnvironment?.box.utf8.count ?? 0
+        for word in specification.command + specification.arguments { count += word.utf8.count + 3 }
+        for variable in specification.environment { count += variable.name.utf8.count + variable.value.utf8.count }
+        for label in specification.labels { count += label.value.utf8.count }
+        return count
+    }
+
     /// A user's name has no space.
     fileprivate var submissionKey: String? { idempotencyKey.map { "\(submitter) \($0)" } }
 

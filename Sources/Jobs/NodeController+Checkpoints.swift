@@ -375,7 +375,7 @@ extension NodeController {
             )
             try? await images.remove(job: one.job, generation: one.generation)
         }
-        for record in state.jobs {
+        for record in state.jobs(in: .checkpointed) {
             for entry in record.catalog where entry.state == .complete && entry.holders.contains(node) {
                 let onDisk = stored.first { $0.job == record.id && $0.generation == entry.generation }
                 // What could not be looked at now is found out when it is needed.

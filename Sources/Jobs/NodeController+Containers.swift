@@ -99,7 +99,7 @@ extension NodeController {
         if let problem = settings.diskProblem() { return "Waits for room on the disk. \(problem)" }
         guard claims.count < settings.containerLimit else {
             let others = claims.count == 1 ? "1 job has a container" : "\(claims.count) jobs have containers"
-            return "Waits: \(others) here, and `limits.jobs` allows no more."
+            return "Waits: \(others) here, and `limits.containers` allows no more."
         }
         let promised = claims.values.reduce(ByteCount.zero) { $0 + $1.memory }
         let wanted = memoryLimit ?? .zero
@@ -487,7 +487,7 @@ extension NodeController {
             seen.insert(record.id)
             await adopt(container, record, stored: stored)
         }
-        for record in state.liveJobs where record.node == node && !seen.contains(record.id) {
+        for record in state.activeJobs(on: node) where record.node == node && !seen.contains(record.id) {
             if record.state.mayHaveContainer {
                 claim(record.id, record.specification, memoryLimit: record.memoryLimit)
             }
@@ -514,7 +514,7 @@ extension NodeController {
         } else {
             await compareCatalog(await replica.state, stored: stored)
         }
-        await reconcile(await replica.state.liveJobs.map(\.id))
+        await reconcile(jobsOfConcern(await replica.state).map(\.id))
     }
 
     private func adopt(_ container: FoundContainer, _ record: JobRecord, stored: [CheckpointRecord]) async {

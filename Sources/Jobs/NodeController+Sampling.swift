@@ -24,11 +24,11 @@ extension NodeController {
             lastControlPass = steady()
             changes = decide(state)
         } else {
-            for record in state.liveJobs { measure(record) }
+            for record in jobsOfConcern(state) { measure(record) }
         }
         remember(state, at: moment)
         await propose(changes, state: state, at: moment)
-        for record in state.liveJobs where operations[record.id] == nil {
+        for record in jobsOfConcern(state) where operations[record.id] == nil {
             if let due = checkpointDue(record, moment), due <= moment, let status = containers[record.id],
                 status.exit == nil, record.request == nil, record.node == node
             {
@@ -150,9 +150,20 @@ extension NodeController {
         return record.ledger.settled + max(reading, record.ledger.current)
     }
 
+    /// The live jobs that this node looks at by the clock: its own, and the first of those that no node has.
+    func jobsOfConcern(_ state: ClusterState) -> [JobRecord] {
+        let groups: [JobGroup] =
+            state.nodes.isEmpty ? [.interrupted, .waitingDeadline, .waiting] : [.interrupted, .waitingDeadline]
+        var seen: Set<JobID> = []
+        return (state.activeJobs(on: node) + groups.flatMap { state.jobs(in: $0).prefix(Self.waitingLimit) })
+            .filter { seen.insert($0.id).inserted }.sorted { $0.mark < $1.mark }
+    }
+
+    private static let waitingLimit = 256
+
     /// The jobs whose shares of this node the policy decides about.
     private func jobsHere(_ state: ClusterState) -> [JobRecord] {
-        state.liveJobs.filter { record in
+        jobsOfConcern(state).filter { record in
             guard record.state != .suspended else { return false }
             return record.state.mayHaveContainer ? record.node == node : isHere(record)
         }
@@ -279,7 +290,7 @@ extension NodeController {
     private func remember(_ state: ClusterState, at moment: Timestamp) {
         guard isDue(lastHistoryPoint, every: settings.recordPeriod) else { return }
         lastHistoryPoint = steady()
-        for record in state.liveJobs where containers[record.id] != nil { remember(record.id, at: moment) }
+        for record in jobsOfConcern(state) where containers[record.id] != nil { remember(record.id, at: moment) }
     }
 
     /// Keeps the last point of a container's history, so that it reaches to the end; `reading` is the CPU time of the
@@ -312,7 +323,7 @@ extension NodeController {
         var commands: [Command] = changes.isEmpty ? [] : [.job(.allocate(changes: changes, time: moment))]
         let isDue = isHistoryDue
         var readings: [LedgerReading] = []
-        for record in state.liveJobs where isDue || isGrantNews(record) {
+        for record in jobsOfConcern(state) where isDue || isGrantNews(record) {
             guard let status = containers[record.id], status.exit == nil, let reading = status.recent.last?.cpuTime,
                 record.incarnationStarted != nil, reading > record.ledger.current
             else { continue }
@@ -372,7 +383,7 @@ extension NodeController {
         // Of jobs elsewhere the ledger is known, which is seconds old.
         let others =
             other.map { record in
-                state.liveJobs.filter {
+                state.activeJobs(on: record.node).filter {
                     $0.state != .suspended && ($0.state.mayHaveContainer ? $0.node : $0.assignedNode) == record.node
                 }
             } ?? jobsHere(state)

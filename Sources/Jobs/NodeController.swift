@@ -303,7 +303,13 @@ package actor NodeController {
                 continue
             }
             guard let record else {
-                // Forgotten: nothing of it may stay.
+                // Archived or forgotten: nothing of it may stay.
+                if standings[job] != nil {
+                    Task(name: "job.forget") {
+                        if let record = try? await replica.job(job) { forgetStanding(record) }
+                        standings[job] = nil
+                    }
+                }
                 (claims[job], widths[job]) = (nil, nil)
                 if let status = containers[job] { end(status.key, grace: .zero) }
                 continue

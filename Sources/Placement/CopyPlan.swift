@@ -41,7 +41,7 @@ package struct CopyPlan: Sendable {
         var view = View(state, suspects: suspects, now: now, plan: self)
         guard view.nodes.count > 1 else { return [] }
         var commands: [Command] = []
-        for job in state.liveJobs {
+        for job in state.activeJobs {
             guard commands.count < limit else { break }
             commands += self.commands(for: job, &view)
         }
@@ -134,7 +134,7 @@ package struct CopyPlan: Sendable {
             (self.suspects, self.now, self.plan) = (suspects, now, plan)
             spreadsSince = state.sites.firstJoined
             nodes = Dictionary(state.nodes.filter { $0.state != .left }.map { ($0.node, $0) }) { first, _ in first }
-            for job in state.jobs {
+            for job in state.jobs(in: .checkpointed) {
                 for entry in job.catalog {
                     for node in entry.holders + entry.wantedCopies { stored[node, default: 0] += entry.stored.rawValue }
                     for node in entry.wantedCopies { fetching[node, default: 0] += 1 }

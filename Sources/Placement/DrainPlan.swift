@@ -28,7 +28,7 @@ package struct DrainPlan: Sendable {
         var nodes: [NodeView]?
         var commands: [Command] = []
         for record in draining {
-            let jobs = state.liveJobs.filter { $0.state.mayHaveContainer && $0.node == record.node }
+            let jobs = state.activeJobs(on: record.node).filter { $0.state.mayHaveContainer && $0.node == record.node }
             var room = limitForNode - jobs.count { $0.request?.isMovingAway == true }
             for job in jobs where room > 0 && job.mayMoveAway(at: now) {
                 let views = nodes ?? NodeView.all(of: state, suspects: suspects, now: now)

@@ -100,7 +100,7 @@ package struct MigrationPlan: Sendable {
 
     /// Whether a node takes part in as many moves as it may.
     package func isBusy(_ node: NodeID, _ state: ClusterState) -> Bool {
-        Self.moves(of: node, in: state.liveJobs) >= limitForNode
+        Self.moves(of: node, in: state.activeJobs) >= limitForNode
     }
 
     /// Moves that a node takes part in.
@@ -117,7 +117,7 @@ package struct MigrationPlan: Sendable {
     /// - Returns: `abortMigration` and `beginMigration`, oldest job first.
     package func commands(_ state: ClusterState, suspects: Set<NodeID> = [], now: Timestamp) -> [Command] {
         guard state.knowsMigrations else { return [] }
-        var jobs = state.liveJobs
+        var jobs = state.activeJobs
         var views: [NodeView]?
         var commands: [Command] = jobs.compactMap { job in
             guard let migration = job.migration, !migration.isHandedOver,

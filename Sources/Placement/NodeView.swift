@@ -47,7 +47,7 @@ package struct NodeView: Sendable {
 
     /// Every node of a state that has not left, by name, with its jobs.
     package static func all(of state: ClusterState, suspects: Set<NodeID>, now: Timestamp) -> [NodeView] {
-        all(of: state, with: state.liveJobs, suspects: suspects, now: now)
+        all(of: state, with: state.activeJobs, suspects: suspects, now: now)
     }
 
     /// The same, as if there were only these of the state's live jobs.

@@ -124,7 +124,7 @@ package struct RescuePlan: Sendable {
             learn(from: state)
             if let option = relief(of: index, excess: excess, situation) { take(option, &steps, &situation.scenes) }
         }
-        let waiting = state.liveJobs.filter { record in
+        let waiting = (state.activeJobs + state.jobs(in: .waitingDeadline).prefix(1000)).filter { record in
             record.state == .queued && record.assignment == nil && record.deadline.map { $0 > now } == true
                 && record.notBefore.map { $0 <= now } ?? true && state.absentHolders(for: record).isEmpty
         }.sorted { ($0.deadline ?? now, $0.id) < ($1.deadline ?? now, $1.id) }
@@ -145,7 +145,7 @@ package struct RescuePlan: Sendable {
     private static func scenes(of state: ClusterState, suspects: Set<NodeID>, now: Timestamp) -> [Scene] {
         var scenes = NodeView.all(of: state, suspects: suspects, now: now).map { Scene(view: $0) }
         let places = Dictionary(scenes.enumerated().map { ($1.view.record.node, $0) }) { first, _ in first }
-        for record in state.liveJobs {
+        for record in state.activeJobs {
             guard let node = record.state.mayHaveContainer ? record.node : record.assignedNode, let index = places[node]
             else { continue }
             let candidate = PlacementCandidate(record, now: now)
@@ -373,7 +373,7 @@ package struct RescuePlan: Sendable {
 
     private mutating func learn(from state: ClusterState) {
         guard forecast == nil else { return }
-        forecast = PauseForecast(state.jobs, base: pause, bytesPerSecond: bytesPerSecond)
+        forecast = PauseForecast(state.activeJobs + state.jobs(in: .ended), base: pause, bytesPerSecond: bytesPerSecond)
     }
 
     /// How long the job stands still, about; `megabits` is the limit of the link that it crosses.

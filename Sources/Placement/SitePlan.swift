@@ -78,7 +78,7 @@ package struct SitePlan: Sendable {
     }
 
     private static func jobs(at site: SiteID, _ state: ClusterState) -> [JobRecord] {
-        state.liveJobs.filter { $0.state.mayHaveContainer && $0.node.flatMap(state.node)?.site == site }
+        state.activeJobs.filter { $0.state.mayHaveContainer && $0.node.flatMap(state.node)?.site == site }
     }
 
     private static func notes(_ jobs: [JobRecord], _ now: Timestamp, _ sentence: (JobRecord) -> String) -> [Command] {

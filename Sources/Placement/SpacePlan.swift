@@ -27,7 +27,7 @@ package struct SpacePlan: Sendable {
         now: Timestamp
     ) -> [Command] {
         guard state.version >= 6, Double(used.rawValue) > beginning * Double(bound.rawValue) else { return [] }
-        let surplus = state.liveJobs.flatMap { job in
+        let surplus = state.activeJobs.flatMap { job in
             job.catalog.filter { $0.state == .complete && $0.holders.contains(node) && !job.isNeeded($0) }
                 .map { (job: job.id, entry: $0) }
         }.sorted { ($0.entry.taken, $0.job, $0.entry.generation) < ($1.entry.taken, $1.job, $1.entry.generation) }

@@ -27,6 +27,7 @@ package struct ClusterRecovery: Sendable {
     private let term: Term
     private let decisions: [NumberedDecision]
     private let forgotten: [JobID]
+    private var archived: [ArchivedJob] = []
 
     /// Terms that the lost voters may have begun, so that what people see of terms goes on rising; nothing rests on it.
     private static let termGap: UInt64 = 1000
@@ -51,6 +52,7 @@ package struct ClusterRecovery: Sendable {
                 let outcome = state.apply(try LoggedCommand(decoding: bytes).command)
                 decisions += outcome.acceptance?.decisions ?? []
                 forgotten += outcome.acceptance?.pruned ?? []
+                archived += outcome.acceptance?.archived.compactMap { ArchivedJob($0) { _ in [] } } ?? []
             }
         }
         guard !membership.isEmpty else {
@@ -101,7 +103,7 @@ package struct ClusterRecovery: Sendable {
 
     /// Live jobs whose container the log knows to be on another node, oldest first.
     var jobsElsewhere: [JobRecord] {
-        state.liveJobs.filter { $0.state.mayHaveContainer && $0.node != node }
+        state.activeJobs.filter { $0.state.mayHaveContainer && $0.node != node }
     }
 
     /// What the store is to hold: a history of its own, in which this node has a new number and is alone.
@@ -132,13 +134,15 @@ package struct ClusterRecovery: Sendable {
             ),
             data: try StateCoding.encode(state)
         )
-        return StateBatch(
+        var batch = StateBatch(
             member: member.rawValue,
             hardState: hardState.encoded(),
             snapshot: ReplicaDisk.stored(snapshot),
             decisions: decisions,
             forgotten: forgotten
         )
+        batch.archived = archived
+        return batch
     }
 
     // MARK: For the administrator

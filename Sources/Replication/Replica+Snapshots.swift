@@ -1,4 +1,5 @@
 package import ClusterModel
+import ClusterState
 import CoreMetrics
 import Logging
 import Raft
@@ -26,9 +27,16 @@ extension Replica {
 
     /// Replaces the log by a snapshot; a failure is logged and tried again later, since the log still holds everything.
     package func saveSnapshot() async {
+        await snapshotting?.value
         wantsSnapshot = true
         pump()
         while isWorking { await withCheckedContinuation { workWaiters.append($0) } }
+        await snapshotting?.value
+    }
+
+    /// The same for an agent that stops, unless that would take seconds.
+    package func saveLastSnapshot() async {
+        if state.jobCount <= 10_000 { await saveSnapshot() } else { try? await history.write() }
     }
 
     /// Leaves nothing in this node's files of the entries that are applied but the state that they gave, and notes
@@ -42,19 +50,30 @@ extension Replica {
 
     func takeSnapshot() async {
         wantsSnapshot = false
-        let forgotten = forgetsThrough
-        let keepsNothing = isAlone || forgotten != nil
-        guard applied > pace.index || forgotten != nil, let metadata = node.snapshotMetadata(at: applied) else {
-            return
+        let (forgotten, state) = (forgetsThrough, state)
+        guard snapshotting == nil, applied > pace.index || forgotten != nil,
+            let metadata = node.snapshotMetadata(at: applied)
+        else { return }
+        guard state.isLarge else { return await save(state, as: metadata, forgetting: forgotten) }
+        snapshotting = Task(name: "replica.snapshot") {
+            await save(state, as: metadata, forgetting: forgotten)
+            snapshotting = nil
         }
+    }
+
+    private func save(_ state: ClusterState, as metadata: SnapshotMetadata, forgetting forgotten: LogIndex?) async {
+        let keepsNothing = isAlone || forgotten != nil
         do {
+            let snapshot = Raft.Snapshot(metadata: metadata, data: try await state.snapshot())
+            // In this order: what a write that is under way fails to write waits again.
+            await history.settled()
             try await history.write()
-            let snapshot = Raft.Snapshot(metadata: metadata, data: try StateCoding.encode(state))
             try await store.save(ReplicaDisk.stored(snapshot), keeping: keepsNothing ? 0 : ReplicaDisk.keptEntries)
             _ = node.compact(to: snapshot, keeping: keepsNothing ? 0 : ReplicaDisk.keptBytes)
             pace.noteSaved(snapshot)
             if forgetsThrough == forgotten { forgetsThrough = nil }
         } catch {
+            guard !isClosed else { return }
             pace.noteFailure(at: applied)
             logger.warning("state.snapshot.failed", metadata: ["error": "\(error)"])
         }

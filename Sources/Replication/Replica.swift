@@ -40,6 +40,8 @@ package actor Replica {
     var applied: LogIndex
     var pace: SnapshotPace
     var wantsSnapshot = false
+    /// Writes a large snapshot while the log goes on.
+    var snapshotting: Task<Void, Never>?
     /// Up to where the log is to go without a rest for members that lag; nil when that is done.
     var forgetsThrough: LogIndex?
     var workWaiters: [CheckedContinuation<Void, Never>] = []
@@ -76,7 +78,7 @@ package actor Replica {
     /// Reads what the store holds; throws when it cannot be read or was written by a newer version.
     ///
     /// An empty store begins a cluster of its own when `founds`, and else waits for a leader to make it a member;
-    /// `seed` is different at every start.
+    /// `seed` is different at every start; `summary` is what lists show of an archived job.
     package init(
         store: any StateStoring,
         link: any RaftLink = NoLink(),
@@ -87,6 +89,7 @@ package actor Replica {
         snapshotInterval: Int = 2000,
         patience: Duration = .seconds(15),
         seed: UInt64 = .random(in: .min ... .max),
+        summary: @escaping @Sendable (JobRecord) -> [UInt8] = { _ in [] },
         clock: @escaping @Sendable () -> ContinuousClock.Instant = { .now }
     ) async throws {
         let opened = try await ReplicaDisk.open(store, founds: founds)
@@ -105,7 +108,7 @@ package actor Replica {
         unsettledTrust = UnsettledTrust.all(in: opened.persisted)
         proposals = OpenProposals(seed: seed)
         self.store = store
-        history = ReplicaHistory(store: store, logger: logger)
+        history = ReplicaHistory(store: store, logger: logger, summary: summary)
         self.link = link
         self.raft = raft
         self.metrics = metrics
@@ -165,9 +168,11 @@ package actor Replica {
                 }
                 lastFailure = nil
             }
-            for ready in taken { finish(ready) }
+            for ready in taken { await finish(ready) }
             pump()
-            if wantsSnapshot || pace.isDue(at: applied) { await takeSnapshot() }
+            if wantsSnapshot || pace.isDue(at: applied, packedJobs: state.isLarge ? state.jobCount : 0) {
+                await takeSnapshot()
+            }
         }
         isWorking = false
         if !history.isEmpty, !isClosed { scheduleHistory() }
@@ -178,23 +183,23 @@ package actor Replica {
     }
 
     /// What comes after writing: say so, send, apply, answer.
-    private func finish(_ ready: Ready) {
+    private func finish(_ ready: Ready) async {
         if ready.needsPersisting { node.persisted(ready.number, now: clock()) }
         if !ready.messages.isEmpty { link.send(ready.messages) }
-        if let snapshot = ready.snapshot { install(snapshot) }
+        if let snapshot = ready.snapshot { await install(snapshot) }
         apply(ready.committed)
         waitingReads += ready.reads
         answerReads()
     }
 
-    private func install(_ snapshot: Raft.Snapshot) {
+    private func install(_ snapshot: Raft.Snapshot) async {
         do {
-            let before = Set(state.jobs.map(\.id))
-            state = try ReplicaDisk.state(of: snapshot)
+            let before = state
+            state = try await ClusterState.reading(snapshot: snapshot.data).get()
             applied = snapshot.metadata.index
             pace.noteSaved(snapshot)
             node.applied(through: applied)
-            listener?(before.union(state.jobs.map(\.id)).sorted())
+            listener?(state.changedJobs(since: before))
             proposals.endLost(appliedThrough: applied)
         } catch {
             standStill("The leader's snapshot cannot be read: \(error)")
@@ -325,5 +330,6 @@ package actor Replica {
         ticker?.task.cancel()
         ticker = nil
         historyTimer?.cancel()
+        snapshotting?.cancel()
     }
 }

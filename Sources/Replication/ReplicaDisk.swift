@@ -80,7 +80,7 @@ enum ReplicaDisk {
     }
 
     static func state(of snapshot: Snapshot) throws -> ClusterState {
-        snapshot.data.isEmpty ? ClusterState() : try StateCoding.decode(ClusterState.self, from: snapshot.data)
+        try ClusterState(snapshot: snapshot.data)
     }
 
     static func stored(_ snapshot: Snapshot) -> StoredSnapshot {
@@ -116,6 +116,7 @@ extension StateBatch {
     mutating func add(_ other: StateBatch) {
         decisions += other.decisions
         samples += other.samples
+        archived += other.archived
         forgotten += other.forgotten
     }
 
@@ -123,6 +124,7 @@ extension StateBatch {
     mutating func putBack(_ other: StateBatch) {
         decisions = other.decisions + decisions
         samples = other.samples + samples
+        archived = other.archived + archived
         forgotten = other.forgotten + forgotten
     }
 }

@@ -12,11 +12,15 @@ final class ReplicaHistory {
     private let store: any StateStoring
     private let logger: Logger
     private var batch = StateBatch()
+    private let summary: @Sendable (JobRecord) -> [UInt8]
+    /// Archived jobs that are not on the disk yet.
+    private(set) var unwrittenJobCount = 0
     private var writes = 0
     private var waiters: [CheckedContinuation<Void, Never>] = []
 
     /// Begins with nothing that waits.
-    init(store: any StateStoring, logger: Logger) {
+    init(store: any StateStoring, logger: Logger, summary: @escaping @Sendable (JobRecord) -> [UInt8] = { _ in [] }) {
+        self.summary = summary
         self.store = store
         self.logger = logger
     }
@@ -28,6 +32,9 @@ final class ReplicaHistory {
     func add(_ acceptance: Acceptance) {
         batch.decisions += acceptance.decisions
         batch.forgotten += acceptance.pruned
+        let archived = acceptance.archived.compactMap { ArchivedJob($0, summary: summary) }
+        batch.archived += archived
+        unwrittenJobCount += archived.count
     }
 
     /// Adds samples of this node.
@@ -43,7 +50,7 @@ final class ReplicaHistory {
     /// Says that the write with what `take` gave has ended; what is not written comes before what was added meanwhile.
     func ended(_ taken: StateBatch, isWritten: Bool) {
         guard !taken.isEmpty else { return }
-        if !isWritten { batch.putBack(taken) }
+        if isWritten { unwrittenJobCount -= taken.archived.count } else { batch.putBack(taken) }
         writes -= 1
         guard writes == 0 else { return }
         let waiting = waiters
@@ -67,8 +74,8 @@ final class ReplicaHistory {
         }
     }
 
-    /// Waits until no write is under way.
+    /// Waits for the writes that are under way; on a busy node the next has begun by then.
     func settled() async {
-        while writes > 0 { await withCheckedContinuation { waiters.append($0) } }
+        if writes > 0 { await withCheckedContinuation { waiters.append($0) } }
     }
 }

@@ -17,8 +17,9 @@ struct SnapshotPace {
         (index, byteCount) = (snapshot.metadata.index, (snapshot.data.count, 0))
     }
 
-    func isDue(at applied: LogIndex) -> Bool {
-        applied >= index + interval && byteCount.since >= min(byteCount.last, Self.longestLog)
+    /// A packed snapshot costs by its jobs, not by its bytes.
+    func isDue(at applied: LogIndex, packedJobs: Int = 0) -> Bool {
+        applied >= index + interval && byteCount.since >= max(min(byteCount.last, Self.longestLog), packedJobs * 256)
     }
 
     mutating func noteApplied(_ entry: Entry) { byteCount.since += entry.byteCount }

@@ -63,7 +63,7 @@ package struct OwnKeys: Sendable {
     func lack(of closed: [CheckpointKey], in state: ClusterState) -> String? {
         guard let newest = closed.last else { return nil }
         let numbers = Set(closed.map(\.number))
-        let names = state.liveJobs.filter { job in
+        let names = state.jobs(in: .live).filter { job in
             !numbers.isDisjoint(
                 with: [job.sealedEnvironment?.key, job.newestGoodCheckpoint?.seal?.key].compactMap(\.self)
             )

@@ -50,6 +50,11 @@ enum DecisionTable {
 
     static func jobs(_ database: Database) throws -> [JobID] { try distinctJobs(database, table: "decision") }
 
+    static func count(_ database: Database, of job: JobID) throws -> Int {
+        let statement = try database.cachedStatement(sql: "SELECT count(*) FROM decision WHERE job = ?")
+        return try Int.fetchOne(statement, arguments: [job.rawValue]) ?? 0
+    }
+
     /// Deletes all but the newest decisions of a job.
     static func trim(_ database: Database, of job: JobID, to count: Int) throws {
         try database.execute(

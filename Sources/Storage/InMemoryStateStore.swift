@@ -14,6 +14,9 @@ package final class InMemoryStateStore: StateStoring {
     }
 
     private let contents: Mutex<Contents>
+    private let ended = InMemoryArchive()
+
+    package var archive: any JobArchive { ended }
 
     /// Starts from what another store held.
     package init(_ stored: StoredState = StoredState()) { contents = Mutex(Contents(stored: stored)) }
@@ -60,6 +63,7 @@ package final class InMemoryStateStore: StateStoring {
                 contents.decisions[numbered.sequence] = decision
             }
             for sample in batch.samples { contents.samples[sample.job, default: [:]][sample.time] = sample }
+            ended.write(batch)
             for job in batch.forgotten {
                 contents.samples[job] = nil
                 contents.decisions = contents.decisions.filter { $0.value.job != job }

@@ -28,7 +28,9 @@ enum LogTable {
         }
         for numbered in batch.decisions { try DecisionTable.write(numbered, to: database) }
         for sample in batch.samples { try SampleTable.write(sample, to: database) }
+        try ArchiveTable.write(batch, to: database)
         for job in batch.forgotten {
+            try database.execute(sql: "DELETE FROM archive WHERE id = ?", arguments: [job.rawValue])
             try database.execute(sql: "DELETE FROM decision WHERE job = ?", arguments: [job.rawValue])
             try database.execute(sql: "DELETE FROM sample WHERE job = ?", arguments: [job.rawValue])
         }

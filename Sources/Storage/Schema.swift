@@ -17,6 +17,7 @@ enum Schema {
             )
         }
         try migrator.migrate(pool)
+        try await pool.write { try $0.execute(sql: ArchiveTable.layout) }
     }
 
     /// Migrations are never edited once they are released, only followed by new ones.

@@ -11,7 +11,12 @@ struct Upkeep: Sendable {
     /// The oldest sample that was written since the last run: a late one must be thinned too.
     var oldestSample: Timestamp?
 
+    /// Jobs with samples, without the archived ones; complete from the first run on.
+    var sampled: Set<JobID> = []
+
     mutating func note(_ batch: StateBatch) {
+        sampled.formUnion(batch.samples.map(\.job))
+        sampled.subtract(batch.archived.map(\.id) + batch.forgotten)
         if decided != nil { decided?.formUnion(batch.decisions.map(\.decision.job)) }
         for sample in batch.samples { oldestSample = min(oldestSample ?? sample.time, sample.time) }
     }
@@ -34,13 +39,25 @@ extension StateStore {
             return (band: band, from: from)
         }
         do {
-            try await pool.write { database in
-                for job in try SampleTable.jobs(database) {
+            // Found beside the writer, which the log needs. The samples of archived jobs stay as they are.
+            var sampled = work.sampled
+            if work.thinned == nil {
+                let found = try await archive.unknown(among: pool.read(SampleTable.jobs))
+                sampled.formUnion(found)
+                upkeep.withLock { $0.sampled.formUnion(found) }
+            }
+            let long = try await pool.read { database in
+                try (decided ?? DecisionTable.jobs(database)).filter {
+                    try DecisionTable.count(database, of: $0) > HistoryBounds.decisionsPerJob
+                }
+            }
+            try await pool.write { [sampled] database in
+                for job in sampled {
                     for (band, from) in bands {
                         try SampleTable.thin(database, of: job, from: from, to: now - band.age, spacing: band.spacing)
                     }
                 }
-                for job in try decided ?? DecisionTable.jobs(database) {
+                for job in long {
                     try DecisionTable.trim(database, of: job, to: HistoryBounds.decisionsPerJob)
                 }
             }

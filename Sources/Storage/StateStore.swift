@@ -74,6 +74,8 @@ package final class StateStore: StateStoring {
 // MARK: Reading
 
 extension StateStore {
+    package var archive: any JobArchive { ArchiveTable(store: self) }
+
     package func load() async throws -> StoredState {
         try await reading { [file] in try LogTable.load($0, file: file) }
     }

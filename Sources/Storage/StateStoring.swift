@@ -33,6 +33,9 @@ package protocol StateStoring: Sendable {
     /// Samples of a job from a moment on, oldest first; the newest `limit` of them.
     func samples(of job: JobID, from: Timestamp, limit: Int) async throws -> [JobSample]
 
+    /// The jobs that have left the replicated state.
+    var archive: any JobArchive { get }
+
     /// Thins old samples by `SampleBand.all` and bounds the decisions kept for each job.
     func maintain(now: Timestamp) async throws
 

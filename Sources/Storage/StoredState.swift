@@ -89,7 +89,11 @@ package struct StateBatch: Sendable, Equatable {
     package var decisions: [NumberedDecision] = []
     /// Each replaces the sample of the same job and time.
     package var samples: [JobSample] = []
-    /// Jobs whose decisions and samples are deleted.
+    /// Each replaces the archived job of the same number or identity.
+    package var archived: [ArchivedJob] = []
+    /// Further numbers of the archive that nobody need be asked for any more.
+    package var settled: [Range<UInt64>] = []
+    /// Jobs whose decisions, samples and archived records are deleted.
     package var forgotten: [JobID] = []
 
     /// Writes nothing.

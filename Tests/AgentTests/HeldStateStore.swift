@@ -47,6 +47,8 @@ final class HeldStateStore: StateStoring {
     func samples(of job: JobID, from: Timestamp, limit: Int) async throws -> [JobSample] {
         try await store.samples(of: job, from: from, limit: limit)
     }
+    var archive: any JobArchive { store.archive }
+
     func maintain(now: Timestamp) async throws { try await store.maintain(now: now) }
     func erase(noting number: Int) async throws { try await store.erase(noting: number) }
     func lastErasure() async throws -> Int { try await store.lastErasure() }

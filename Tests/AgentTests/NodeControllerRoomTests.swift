@@ -197,7 +197,7 @@ struct NodeControllerRoomTests {
         _ = try await bench.running(Bench.specification("first"))
         let second = try await bench.submit(Bench.specification("second"))
         let waiting = try await bench.until(second, "it says why") { $0.message.hasPrefix("Waits:") }
-        #expect(waiting.message == "Waits: 1 job has a container here, and `limits.jobs` allows no more.")
+        #expect(waiting.message == "Waits: 1 job has a container here, and `limits.containers` allows no more.")
         await bench.stop()
     }
 

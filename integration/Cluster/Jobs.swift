@@ -87,7 +87,7 @@ extension ControlClient {
     func allJobs() async throws -> [WireJobSummary] {
         var request = WireJobListRequest()
         request.includeEnded = true
-        return try await call(.jobList, request).jobs
+        return try await request.allPages { try await self.call(.jobList, $0) }.jobs
     }
 
     /// All lines that are kept of a job's standard output.

@@ -1,6 +1,7 @@
 import Capabilities
 import ClusterModel
 import ClusterState
+import Control
 import Copies
 import Logging
 import Peers
@@ -59,6 +60,7 @@ struct AgentBase: Sendable {
             logger: logger,
             snapshotInterval: settings.snapshotInterval,
             patience: settings.proposalPatience,
+            summary: ControlService.archivedSummary,
             clock: clock
         )
         isAlone = await replica.isAlone

@@ -58,6 +58,10 @@ struct Assembly: Sendable {
             .cluster(cluster, departure: departure, voters: settings.voters, keys: base.keys, refusals: base.refusals),
             .gossip(gossip),
             .sites(sites),
+            .archive(
+                ArchiveService(replica: base.replica, store: base.store, link: boundaries.link, logger: base.logger),
+                limits: settings.limits
+            ),
             parts.upkeep(),
             trust.map(parts.certificates),
             .access(of: base.node, replica: base.replica, now: base.now),

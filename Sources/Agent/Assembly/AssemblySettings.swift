@@ -21,8 +21,10 @@ struct AssemblySettings: Sendable {
     var proposalPatience = Duration.seconds(15)
     /// How long a call waits for a leader.
     var leaderPatience = Duration.seconds(2)
-    /// In force when the agent starts alone; a cluster keeps the limits that it has.
+    /// In force when the agent starts alone; in a cluster see `ArchiveDuty`.
     var limits = StateLimits()
+    /// Jobs that this agent's archive holds at most.
+    var archivedJobs = Int.max
     var fencing = FencingConfiguration()
     var voters = VoterPlan()
     var mayVote = true

@@ -165,7 +165,8 @@ struct Parts: Sendable {
             store: base.store,
             host: boundaries.host,
             logger: base.logger,
-            now: base.now
+            now: base.now,
+            archivedJobs: base.settings.archivedJobs
         )
         return Capability("upkeep", services: [maintenance, boundaries.monitor])
     }

@@ -41,7 +41,7 @@ extension SimulatedAgent {
     }
 
     private func takeJobs(of silent: Set<NodeID>) {
-        for job in machine.state.liveJobs where job.state.mayHaveContainer && job.node.map(silent.contains) ?? false {
+        for job in machine.state.activeJobs where job.state.mayHaveContainer && job.node.map(silent.contains) ?? false {
             let command = Command.job(
                 .exited(
                     job: job.id,

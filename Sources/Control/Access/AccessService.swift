@@ -33,7 +33,7 @@ struct AccessService: Sendable {
             .with { ($0.network, $0.port, $0.node) = ("\(open.network)", UInt32(open.port), open.node?.rawValue ?? "") }
         }
         reply.allowedVoters = policy.voters.map(\.rawValue)
-        let unconfined = state.liveJobs.filter { $0.account == nil && !$0.specification.pathsOnNode.isEmpty }
+        let unconfined = state.jobs(in: .live).filter { $0.account == nil && !$0.specification.pathsOnNode.isEmpty }
         reply.unconfinedJobs = unconfined.prefix(1000).map(\.specification.name)
         return reply
     }

@@ -66,7 +66,9 @@ public struct GodwitClient: Sendable {
     public func list(includingEnded: Bool = false) async throws -> [JobStatus] {
         var request = WireJobListRequest()
         request.includeEnded = includingEnded
-        return try await withPublicErrors { try await control.call(.jobList, request) }.jobs.map(JobStatus.init)
+        return try await withPublicErrors {
+            try await request.allPages { [control] in try await control.call(.jobList, $0) }
+        }.jobs.map(JobStatus.init)
     }
 
     /// One job, with its last decisions and how it ended.

@@ -32,6 +32,12 @@ struct JobList: GodwitCommand {
     )
     var state: [String] = []
 
+    @Option(
+        help: ArgumentHelp("Only the tasks of this array that have begun, or are next.", valueName: "job"),
+        completion: jobCompletion
+    )
+    var tasksOf: String?
+
     @OptionGroup var watching: WatchOptions
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
@@ -46,13 +52,31 @@ struct JobList: GodwitCommand {
         var request = WireJobListRequest()
         // Who asks for a state that only ended jobs have wants to see those.
         request.includeEnded = all || state.contains { JobState(rawValue: $0)?.isFinal == true }
-        request.states = state
-        let question = request
-        try await options.printRepeatedly(every: watching.period, in: surroundings) {
-            try await $0.call(.jobList, question)
-        } table: { reply, style in
-            guard reply.jobs.isEmpty else { return style.jobTable(reply.jobs) }
-            return [request.includeEnded ? "no jobs" : "no jobs; --all shows those that have ended"]
+        (request.states, request.tasksOf) = (state, tasksOf ?? "")
+        let none = [request.includeEnded ? "no jobs" : "no jobs; --all shows those that have ended"]
+        guard watching.watch || options.outputOptions.output == .json else {
+            var layout = Table.Layout()
+            try await options.withConnection(in: surroundings) { connection in
+                try await request.forEachPage {
+                    try await connection.call(.jobList, $0)
+                } _: { page in
+                    if !page.nextPageToken.isEmpty { layout.isContinued = true }
+                    try options.print(page, in: surroundings) { style in
+                        page.jobs.isEmpty && !layout.isContinued
+                            ? none : style.table(of: page.jobs).lines(style, &layout)
+                    }
+                }
+            }
+            return .success
+        }
+        // A picture shows no more than its first page.
+        let isPicture = watching.watch && surroundings.output.isTerminal && options.outputOptions.output == .table
+        request.pageSize = 250
+        try await options.printRepeatedly(every: watching.period, in: surroundings) { connection in
+            if isPicture { return try await connection.call(.jobList, request) }
+            return try await request.allPages { try await connection.call(.jobList, $0) }
+        } table: {
+            $0.jobs.isEmpty ? none : $1.jobTable($0.jobs)
         }
         return .success
     }

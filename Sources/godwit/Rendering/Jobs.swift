@@ -53,7 +53,11 @@ extension WireJobSummary {
 extension Presentation {
     /// Jobs as a table.
     func jobTable(_ jobs: [WireJobSummary]) -> [String] {
-        guard !jobs.isEmpty else { return [] }
+        jobs.isEmpty ? [] : table(of: jobs).lines(self)
+    }
+
+    /// The columns and rows of that.
+    func table(of jobs: [WireJobSummary]) -> Table {
         var table = Table(columns: [
             .init(title: "NAME", minimumWidth: 10),
             .init(title: "ID", dropOrder: 5),
@@ -89,7 +93,7 @@ extension Presentation {
                 .init(job.state == "running" ? "" : job.message, .faint),
             ]
         }
-        return table.lines(self)
+        return table
     }
 
     /// One job with everything that is known of it.

@@ -14,11 +14,16 @@ struct Table {
 
     /// What stands in one place.
     struct Cell: ExpressibleByStringLiteral {
-        var text: String
+        let text: String
+        /// Columns of a terminal.
+        let width: Int
         var tone: Presentation.Tone = .plain
 
         init(_ text: String, _ tone: Presentation.Tone = .plain) {
-            self.text = printable(text)
+            var text = text
+            let isPlain = text.withUTF8 { unsafe $0.allSatisfy { $0 &- 0x20 < 0x5F } }
+            self.text = isPlain ? text : printable(text)
+            width = isPlain ? text.utf8.count : godwit.columns(of: self.text)
             self.tone = tone
         }
 
@@ -28,17 +33,36 @@ struct Table {
     var columns: [Column]
     var rows: [[Cell]] = []
 
+    /// What the pages of a long table share: the first chooses the columns, and these only grow wider.
+    struct Layout {
+        /// Whether there is more than one page; an empty column may have something in a later one.
+        var isContinued = false
+        fileprivate var shown: [Int]?
+        fileprivate var widths: [Int]?
+    }
+
     /// The table with its header, one text for each line, without spaces at line ends.
     func lines(_ style: Presentation) -> [String] {
-        var shown = columns.indices.filter { column in
-            !columns[column].isOptional || rows.contains { !$0[column].text.isEmpty }
+        var layout = Layout()
+        return lines(style, &layout)
+    }
+
+    /// The same for one page; only the first has the header.
+    func lines(_ style: Presentation, _ layout: inout Layout) -> [String] {
+        let (isFirst, keepsEmpty) = (layout.shown == nil, layout.isContinued && style.width == nil)
+        var shown =
+            layout.shown
+            ?? columns.indices.filter { column in
+                !columns[column].isOptional || keepsEmpty || rows.contains { !$0[column].text.isEmpty }
+            }
+        var natural = layout.widths ?? columns.map { godwit.columns(of: $0.title) }
+        for row in rows {
+            for column in shown { natural[column] = max(natural[column], row[column].width) }
         }
-        let natural = columns.indices.map { column in
-            rows.reduce(godwit.columns(of: columns[column].title)) { max($0, godwit.columns(of: $1[column].text)) }
-        }
+        defer { (layout.shown, layout.widths) = (shown, natural) }
         var widths = natural
         if let available = style.width {
-            while !fit(&widths, natural: natural, shown: shown, available: available) {
+            while !fit(&widths, natural: natural, shown: shown, available: available), isFirst {
                 let droppable = shown.filter { columns[$0].dropOrder != nil }
                 guard let victim = droppable.max(by: { columns[$0].dropOrder ?? 0 < columns[$1].dropOrder ?? 0 }) else {
                     break
@@ -46,8 +70,8 @@ struct Table {
                 shown.removeAll { $0 == victim }
             }
         }
-        let header = line(shown.map { Cell(columns[$0].title, .strong) }, shown, widths, style)
-        return [header] + rows.map { row in line(shown.map { row[$0] }, shown, widths, style) }
+        let header = line(columns.map { Cell($0.title, .strong) }, shown, widths, style)
+        return (isFirst ? [header] : []) + rows.map { line($0, shown, widths, style) }
     }
 
     /// Shortens the widest column that may be shortened until all fit; false when they cannot.
@@ -62,22 +86,26 @@ struct Table {
         return true
     }
 
+    /// Made of bytes: a list may have a million cells.
     private func line(_ cells: [Cell], _ shown: [Int], _ widths: [Int], _ style: Presentation) -> String {
-        var text = ""
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(256)
         var pending = 0
-        for (cell, column) in zip(cells, shown) {
-            let content = shortened(cell.text, to: widths[column], usesUnicode: style.usesUnicode)
-            let padding = max(0, widths[column] - godwit.columns(of: content))
-            let before = columns[column].isRight ? padding : 0
-            if !content.isEmpty {
-                text += String(repeating: " ", count: pending + before) + style.paint(content, cell.tone)
+        for column in shown {
+            var cell = cells[column]
+            if cell.width > widths[column] {
+                cell = Cell(shortened(cell.text, to: widths[column], usesUnicode: style.usesUnicode), cell.tone)
+            }
+            let padding = max(0, widths[column] - cell.width)
+            if columns[column].isRight { pending += padding }
+            if !cell.text.isEmpty {
+                bytes += repeatElement(0x20, count: pending)
+                bytes += style.paint(cell.text, cell.tone).utf8
                 pending = 0
-            } else {
-                pending += before
             }
             pending += (columns[column].isRight ? 0 : padding) + 2
         }
-        return text
+        return String(decoding: bytes, as: UTF8.self)
     }
 }
 

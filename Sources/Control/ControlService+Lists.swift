@@ -1,0 +1,141 @@
+import ClusterModel
+package import ClusterState
+import ControlMessages
+import FoundationEssentials
+import Jobs
+import Replication
+import Storage
+import SwiftProtobuf
+import Transport
+
+// Lists of any length, through the state and the archive.
+extension ControlService {
+    /// Waiting jobs in an answer that has no pages: as many as there could be when no answer had any.
+    static let unpagedLimit = 1000
+    /// A page fits into a frame.
+    private static let pageLimits = (jobs: 2000, bytes: 900 << 10)
+
+    /// What the archive keeps for lists.
+    package static func archivedSummary(of record: JobRecord) -> [UInt8] {
+        (try? record.wireSummary(standing: nil, now: record.stateSince).serializedBytes()) ?? []
+    }
+
+    /// The live jobs, as far as one answer holds them.
+    static func overview(of state: ClusterState) -> [JobRecord] {
+        (state.activeJobs + state.waitingJobs.prefix(unpagedLimit)).sorted { $0.mark < $1.mark }
+    }
+
+    func list(_ request: WireJobListRequest, _ call: RPCCall) async throws -> WireJobListReply {
+        let (states, mark) = (try request.wantedStates(), try request.mark())
+        let isPaged = request.pageSize > 0
+        // One more tells whether another page follows.
+        let limit = isPaged ? min(Int(request.pageSize), Self.pageLimits.jobs) + 1 : Int.max
+        let array = request.tasksOf.isEmpty ? nil : try await replica.resolve(request.tasksOf).id
+        var reply = WireJobListReply()
+        reply.ageSeconds = await age()
+        let state = await replica.state
+        var records: [JobRecord] = []
+        func isWanted(_ job: JobRecord) -> Bool {
+            // An array speaks for its tasks that have no container.
+            states.contains(job.state)
+                && (array.map { job.parent == $0 } ?? (!job.isTask || job.state.mayHaveContainer))
+        }
+        func add(_ group: JobGroup, limit: Int) {
+            records += state.jobs(in: group, after: mark).lazy.filter(isWanted).prefix(limit)
+        }
+        add(array.map(JobGroup.children) ?? .active, limit: limit)
+        if array == nil, states.contains(.queued) { add(.waiting, limit: isPaged ? limit : Self.unpagedLimit) }
+        let wantsEnded = states.contains(where: \.isFinal)
+        if wantsEnded { add(.ended, limit: limit) }
+        var rows: [(mark: JobMark, summary: WireJobSummary)] = []
+        if isPaged, wantsEnded, state.lastArchived > 0 {
+            // What has left the state since it was read would be there twice.
+            let found = try await archived(after: mark, in: states, of: array, limit: limit)
+            rows = found.filter { state.job($0.mark.id) == nil }
+            // The next page speaks of what comes after these.
+            if found.count == limit, let last = found.last?.mark {
+                records.removeAll { $0.mark > last }
+                reply.nextPageToken = last.token
+            }
+        }
+        rows += zip(records, await summaries(records, standings(of: records, for: call))).map { ($0.mark, $1) }
+        rows.sort { $0.mark < $1.mark }
+        var room = isPaged ? Self.pageLimits.bytes : Int.max
+        for (rank, row) in rows.enumerated() {
+            room -= 400 + row.summary.message.utf8.count + row.summary.waitsFor.utf8.count
+            guard rank == 0 || room >= 0 && rank < limit - 1 else {
+                reply.nextPageToken = rows[rank - 1].mark.token
+                break
+            }
+            reply.jobs.append(row.summary)
+        }
+        let rest = state.waitingJobCount - Self.unpagedLimit
+        if !isPaged, rest > 0, let last = reply.jobs.lastIndex(where: { $0.state == "queued" }) {
+            reply.jobs[last].message = "\(rest) more wait; `godwit job list` shows all from version 0.4 on."
+        }
+        return reply
+    }
+
+    private func archived(
+        after mark: JobMark?,
+        in states: Set<JobState>,
+        of array: JobID?,
+        limit: Int
+    ) async throws -> [(mark: JobMark, summary: WireJobSummary)] {
+        var rows: [(mark: JobMark, summary: WireJobSummary)] = []
+        for (mark, bytes) in try await replica.archive().summaries(after: mark, in: states, of: array, limit: limit) {
+            // `godwitd recover` writes no summaries.
+            let record = bytes.isEmpty ? try await replica.job(mark.id) : nil
+            rows.append((mark, try record?.wireSummary(standing: nil, now: now()) ?? .init(serializedBytes: bytes)))
+        }
+        return rows
+    }
+
+    /// The answer to a submission that repeats one whose job has ended; the state may not know that any more.
+    func repetition(
+        of specification: JobSpecification,
+        key: String,
+        by user: UserID
+    ) async throws -> WireJobSubmitReply? {
+        guard !key.isEmpty, let record = try await replica.job(submittedBy: user, withKey: key), record.state.isFinal
+        else { return nil }
+        guard record.specification.withoutValues() == specification.withoutValues() else {
+            throw Refusal(
+                .conflict,
+                "The idempotency key '\(key)' was used for job '\(record.specification.name)' with another "
+                    + "specification. Use a new key for a new job."
+            )
+        }
+        try await requireSameValues(specification, as: record.id)
+        return .with { reply in
+            (reply.id, reply.name, reply.node) = (record.id.rawValue, specification.name, record.node?.rawValue ?? "")
+            if let admission = record.admission { reply.admission = admission.wire }
+        }
+    }
+}
+
+extension JobMark {
+    /// It means the same to every agent, so a list goes on across a change of leader.
+    fileprivate var token: String { "\(time.rawValue):\(id)" }
+}
+
+extension WireJobListRequest {
+    fileprivate func wantedStates() throws -> Set<JobState> {
+        if let unknown = states.first(where: { JobState(rawValue: $0) == nil }) {
+            let known = JobState.allCases.map(\.rawValue).joined(separator: ", ")
+            throw RPCFailure(.invalid, "there is no state '\(unknown)'; the states are \(known)")
+        }
+        return Set(
+            JobState.allCases.filter { states.isEmpty ? includeEnded || !$0.isFinal : states.contains($0.rawValue) }
+        )
+    }
+
+    fileprivate func mark() throws -> JobMark? {
+        guard !pageToken.isEmpty else { return nil }
+        let parts = pageToken.split(separator: ":")
+        guard parts.count == 2, let time = Int64(parts[0]) else {
+            throw RPCFailure(.invalid, "the page token is none that an agent gave; begin without one")
+        }
+        return JobMark(time: Timestamp(rawValue: time), id: JobID(rawValue: String(parts[1])))
+    }
+}

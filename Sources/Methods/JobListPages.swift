@@ -1,0 +1,35 @@
+package import ControlMessages
+
+extension WireJobListRequest {
+    /// Hands over page after page, a short one first; the next is asked for while one is dealt with.
+    ///
+    /// An agent that knows no pages gives one.
+    package func forEachPage(
+        asking ask: @escaping @Sendable (Self) async throws -> WireJobListReply,
+        _ receive: (WireJobListReply) throws -> Void
+    ) async throws {
+        var request = self
+        request.pageSize = 250
+        var page = try await ask(request)
+        while !page.nextPageToken.isEmpty {
+            (request.pageSize, request.pageToken) = (2000, page.nextPageToken)
+            let following = request
+            async let next = ask(following)
+            try receive(page)
+            page = try await next
+        }
+        try receive(page)
+    }
+
+    /// All pages as one.
+    package func allPages(
+        asking ask: @escaping @Sendable (Self) async throws -> WireJobListReply
+    ) async throws -> WireJobListReply {
+        var all = WireJobListReply()
+        try await forEachPage(asking: ask) { page in
+            all.jobs += page.jobs
+            all.ageSeconds = max(all.ageSeconds, page.ageSeconds)
+        }
+        return all
+    }
+}

@@ -1,0 +1,48 @@
+import ClusterModel
+import FoundationEssentials
+import Synchronization
+
+/// The twin of ``ArchiveTable``.
+final class InMemoryArchive: JobArchive {
+    private let contents = Mutex((jobs: [JobID: ArchivedJob](), settled: RangeSet<UInt64>()))
+
+    private var all: [ArchivedJob] { contents.withLock { $0.jobs.values.sorted { $0.number < $1.number } } }
+
+    func write(_ batch: StateBatch) {
+        contents.withLock { contents in
+            for job in batch.archived { contents.jobs[job.id] = job }
+            for job in batch.forgotten { contents.jobs[job] = nil }
+            contents.settled.formUnion(batch.settledNumbers)
+        }
+    }
+
+    func jobs(_ query: ArchiveQuery, limit: Int) -> [ArchivedJob] {
+        let found =
+            switch query {
+            case .id(let id): all.filter { $0.id == id }
+            case .name(let name): all.reversed().filter { $0.name == name }.sorted { $0.submitted > $1.submitted }
+            case .idBeginning(let text): all.filter { $0.id.rawValue.hasPrefix(text) }.sorted { $0.id < $1.id }
+            case .submission(let text): all.filter { $0.submission == text }
+            case .numbers(let range): all.filter { range.contains($0.number) }
+            }
+        return Array(found.prefix(limit))
+    }
+
+    func summaries(
+        after mark: JobMark?,
+        in states: Set<JobState>,
+        of array: JobID?,
+        limit: Int
+    ) -> [(mark: JobMark, summary: Data)] {
+        all.filter { job in job.array == array && states.contains(job.state) && mark.map { job.mark > $0 } ?? true }
+            .sorted { $0.mark < $1.mark }.prefix(limit).map { ($0.mark, $0.summary) }
+    }
+
+    func unknown(among jobs: [JobID]) -> [JobID] { contents.withLock { held in jobs.filter { held.jobs[$0] == nil } } }
+
+    func expired(endedBy time: Timestamp, orBelow number: UInt64, limit: Int) -> [JobID] {
+        all.filter { $0.ended <= time || $0.number < number }.prefix(limit).map(\.id)
+    }
+
+    func settledNumbers() -> RangeSet<UInt64> { contents.withLock { $0.settled } }
+}

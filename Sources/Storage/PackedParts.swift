@@ -1,0 +1,52 @@
+import CLZ4
+
+/// Many encoded values as one string of bytes, each compressed by itself, so that they are never all in memory.
+///
+/// Layout: the byte 1, with which no JSON begins; then for each part its length, the length of its LZ4 block (4 bytes
+/// each, most significant first) and the block.
+package struct PackedParts {
+    package private(set) var bytes: [UInt8] = [1]
+    private var offset = 1
+
+    /// Has no part yet.
+    package init() {}
+
+    /// Begins to read; nil when the bytes have another layout.
+    package init?(reading bytes: [UInt8]) {
+        guard bytes.first == 1 else { return nil }
+        self.bytes = bytes
+    }
+
+    /// Adds a value.
+    package mutating func append(_ value: some Encodable) throws {
+        let plain = try StateCoding.encode(value)
+        let (length, room) = (Int32(clamping: plain.count), LZ4_compressBound(Int32(clamping: plain.count)))
+        var block = [UInt8](repeating: 0, count: Int(room))
+        let packed = unsafe LZ4_compress_default(plain, &block, length, room)
+        guard packed > 0 else { throw StorageError(.failed, "\(plain.count) bytes are too many to be compressed.") }
+        for number in [length, packed] { bytes += [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: number >> $0) } }
+        bytes += block[..<Int(packed)]
+    }
+
+    /// Reads the next value; nil after the last.
+    package mutating func next<Value: Decodable>(_ type: Value.Type) throws -> Value? {
+        guard offset < bytes.count else { return nil }
+        let (length, packed) = (try number(), try number())
+        let block = Array(try take(Int(packed)))
+        // LZ4 packs no better than that.
+        guard (0...255 * block.count).contains(Int(length)) else { throw damage }
+        var plain = [UInt8](repeating: 0, count: Int(length))
+        guard unsafe LZ4_decompress_safe(block, &plain, packed, length) == length else { throw damage }
+        return try StateCoding.decode(type, from: plain)
+    }
+
+    private var damage: StorageError { StorageError(.damaged, "The snapshot is damaged near byte \(offset).") }
+
+    private mutating func number() throws -> Int32 { try take(4).reduce(0) { $0 << 8 | Int32($1) } }
+
+    private mutating func take(_ count: Int) throws -> ArraySlice<UInt8> {
+        guard (0...bytes.count - offset).contains(count) else { throw damage }
+        offset += count
+        return bytes[offset - count..<offset]
+    }
+}
