@@ -50,6 +50,7 @@ let package = Package(
         .target(name: "TrustRules", dependencies: ["ClusterModel", "StateCore"]),
         .target(name: "AccessRules", dependencies: ["ClusterModel", "StateCore"]),
         .target(name: "NodeRules", dependencies: ["ClusterModel", "StateCore"]),
+        .target(name: "NetworkRules", dependencies: ["ClusterModel", "StateCore"]),
         .target(name: "SiteRules", dependencies: ["ClusterModel", "StateCore"]),
         .target(name: "ShareRules", dependencies: ["ClusterModel", "StateCore"]),
         .target(
@@ -61,6 +62,7 @@ let package = Package(
             dependencies: [
                 "ClusterModel", "StateCore", "TrustRules", "AccessRules", "NodeRules", "SiteRules", "JobRules",
                 "ShareRules",
+                "NetworkRules",
             ]
         ),
         .target(name: "Placement", dependencies: ["ClusterModel", "QoS", "ClusterState"]),
@@ -92,6 +94,7 @@ let package = Package(
             name: "ImageStore",
             dependencies: ["CLZ4", "COpenSSL", "Checkpointing", "ClusterModel", "LinuxSystem"]
         ),
+        .target(name: "Tunnels", dependencies: ["ClusterModel", "LinuxSystem"]),
         .target(name: "GPU", dependencies: ["CNVML", "LinuxSystem", "ResourceSamples", "ClusterModel"]),
 
         // MARK: What capabilities are made of
@@ -137,6 +140,13 @@ let package = Package(
                 "ClusterModel", "ClusterState", "Raft", "Overlay", "AgentConfiguration", "LinuxSystem", "TLS",
                 "ControlMessages", "Transport", "Methods", "Replication", "Capabilities", "Peers", logging, nio,
                 protobuf,
+            ]
+        ),
+        .target(
+            name: "Network",
+            dependencies: [
+                "ClusterModel", "ClusterState", "LinuxSystem", "TLS", "ControlMessages", "Transport", "Tunnels",
+                "Methods", "Replication", "Capabilities", "Peers", lifecycle, logging, protobuf,
             ]
         ),
         .target(
@@ -197,7 +207,7 @@ let package = Package(
                 "ClusterModel", "QoS", "ClusterState", "Placement", "Raft", "ResourceSamples", "AgentConfiguration",
                 "LinuxSystem", "TLS", "Transport", "Storage", "Containers", "ImageStore", "GPU", "Telemetry",
                 "Replication", "Capabilities", "Peers", "Gossip", "Secrets", "Copies", "Jobs", "Cluster",
-                "Certificates", "Sites",
+                "Certificates", "Sites", "Tunnels", "Network",
                 "Ports", "Control", lifecycle, logging, metrics, nio, unixSignals,
             ]
         ),
@@ -313,7 +323,8 @@ let package = Package(
                 "AgentConfiguration", "LinuxSystem", "TLS", "ControlMessages", "Transport", "Storage", "Containers",
                 "ImageStore", "GPU", "Methods", "Telemetry", "Replication", "Capabilities", "Peers", "Gossip",
                 "Secrets", "Copies",
-                "Jobs", "Cluster", "Certificates", "Ports", "Control", "Agent", "ControlAPI", "COpenSSL", lifecycle,
+                "Jobs", "Cluster", "Certificates", "Ports", "Tunnels", "Control", "Agent", "ControlAPI", "COpenSSL",
+                lifecycle,
                 logging,
                 metrics, nio,
                 protobuf,

@@ -9,6 +9,7 @@ import Jobs
 import LinuxSystem
 import Logging
 import NIO
+import Network
 import Peers
 import Replication
 import ServiceLifecycle
@@ -16,6 +17,7 @@ import Sites
 import TLS
 import Telemetry
 import Transport
+import Tunnels
 import UnixSignals
 
 /// An agent on a real machine: the assembly behind a port, with signals and the service manager.
@@ -70,6 +72,7 @@ struct SystemAgent: Sendable {
             lease: LeaseFile(configuration),
             monitor: monitor,
             group: group,
+            network: (SystemNetwork(), configuration),
             hasCheckpointDisk: { images.disk.absence() == nil },
             migrationFacts: { host.migrationFacts(of: $0) },
             processes: { host.processes(of: $0) },
@@ -118,6 +121,7 @@ struct SystemAgent: Sendable {
         } else {
             await server.shutdown(grace: .zero)
         }
+        if assembly.departure.reason != nil { await assembly.network.remove() }
         await base.replica.close()
         await peers.shutdown()
         linking.cancel()
@@ -153,6 +157,7 @@ struct SystemAgent: Sendable {
         }
         let isMember = try await assembly.departure.begin {
             try await assembly.cluster.enter(within: configuration.cluster.partitionTimeout)
+            await assembly.network.prepare()
             try await assembly.controller.open()
         }
         await assembly.trust?.look()

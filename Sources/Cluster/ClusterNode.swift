@@ -89,7 +89,9 @@ package final class ClusterNode: CallRouting, Service {
         gossip.isReached(at: address)
     }
 
-    private var address: String { view.withLock { $0.address?.text() } ?? "" }
+    /// That address; nil until the agent listens.
+    package var advertised: PeerAddress? { view.withLock(\.address) }
+    private var address: String { advertised?.text() ?? "" }
 
     /// Becomes a member, or finds the cluster again, and catches up; gives up waiting after a while, since what runs
     /// here has to be looked after in any case.
@@ -292,7 +294,7 @@ package final class ClusterNode: CallRouting, Service {
             record.address == wanted.address, record.vcpus == wanted.vcpus, record.memory == wanted.memory,
             record.deviceCount == wanted.deviceCount, record.version == wanted.version, record.speaks == wanted.speaks,
             record.takesJobs == wanted.takesJobs, record.labels == wanted.labels,
-            record.network == wanted.network, record.platform == wanted.platform
+            record.network == wanted.network ?? state.network.offer(of: facts.node), record.platform == wanted.platform
         {
             return
         }

@@ -69,6 +69,9 @@ package struct IPv4Prefix: Sendable, Codable, Hashable, CustomStringConvertible 
         self.init(address, length: length)
     }
 
+    /// Whether a container that has it is in the cluster's own network, and not on a bridge that was made by hand.
+    package var isRouted: Bool { length == 32 }
+
     private var mask: UInt32 { length == 0 ? 0 : ~UInt32(0) << (32 - UInt32(length)) }
 
     /// The network that the address is in, by its first address.
@@ -122,6 +125,8 @@ package struct NodeNetwork: Sendable, Codable, Hashable {
     package var range: IPv4Range
     /// The way to other networks; nil means none.
     package var gateway: IPv4Address?
+    /// True in the cluster's own network, where `subnet` is the site's.
+    package var isRouted: Bool?
 
     /// Takes the values as they are.
     package init(subnet: IPv4Prefix, range: IPv4Range, gateway: IPv4Address? = nil) {
@@ -129,7 +134,14 @@ package struct NodeNetwork: Sendable, Codable, Hashable {
     }
 
     /// Whether a container may have an address here.
-    package func hasRoom(for address: IPv4Address) -> Bool { subnet.hasRoom(for: address) && address != gateway }
+    package func hasRoom(for address: IPv4Address) -> Bool {
+        isRouted == true ? range.contains(address) : subnet.hasRoom(for: address) && address != gateway
+    }
+
+    /// Whether a container can go on here with the address that it has.
+    package func keeps(_ address: IPv4Prefix) -> Bool {
+        isRouted == true ? address.isRouted : subnet == address.network && hasRoom(for: address.address)
+    }
 
     /// The lowest address of the range that is free; nil when none is.
     package func lowestFree(except used: Set<IPv4Address>) -> IPv4Address? {
@@ -149,6 +161,8 @@ package struct ContainerNetwork: Sendable, Codable, Hashable {
     package var address: IPv4Prefix
     /// The way to other networks; nil means none.
     package var gateway: IPv4Address?
+    /// Nil on a bridge that was made by hand.
+    package var routed: RoutedNetwork?
 
     /// Takes the values as they are.
     package init(address: IPv4Prefix, gateway: IPv4Address? = nil) { (self.address, self.gateway) = (address, gateway) }

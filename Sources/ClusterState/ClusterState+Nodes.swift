@@ -28,6 +28,8 @@ extension ClusterState {
 
     private mutating func register(_ registration: NodeRegistration) throws(Refusal) -> Acceptance {
         let node = registration.node
+        var registration = registration
+        registration.network = registration.network ?? network.offer(of: node)
         let wasLost = nodeTable[node]?.state == .lost
         let isFurtherSite = !nodes.isEmpty && !nodes.contains { $0.site == registration.site }
         guard try nodeTable.register(registration, version: version, audit: &auditLog) else { return Acceptance() }
@@ -54,6 +56,7 @@ extension ClusterState {
         nodeTable.leave(departure, audit: &auditLog)
         shares.forget(node)
         if !isSettling { sites.keep(knownSites) }
+        if network.settings != nil { network.forget(node, in: networkSurroundings) }
         var acceptance = Acceptance(changing: node)
         jobTable.nodeLeft(node, at: departure.time, in: surroundings, into: &acceptance)
         raiseVersion()

@@ -22,6 +22,8 @@ package struct ClusterState: Sendable, Equatable {
     var nodeTable = NodeTable()
     /// What holds for sites and between them.
     package internal(set) var sites = SiteTable()
+    /// Who has which addresses in the cluster's network.
+    package internal(set) var network = NetworkTable()
     var trustRecords = TrustRecords()
     /// What administrators allow.
     package internal(set) var access = AccessPolicy()
@@ -57,7 +59,7 @@ package struct ClusterState: Sendable, Equatable {
     private mutating func accept(_ command: Command) throws(Refusal) -> Acceptance {
         switch command {
         case .attributed(let command): try accept(command)
-        case .job(let command): try accept(command)
+        case .job(let command): try accept(addressed(command))
         case .flow(let command): try jobTable.apply(command, in: surroundings)
         case .checkpoint(let command): try jobTable.apply(command, in: surroundings)
         case .copy(let command): try jobTable.apply(command, in: surroundings)
@@ -65,6 +67,7 @@ package struct ClusterState: Sendable, Equatable {
         case .share(let command): try accept(command)
         case .migration(let command): try jobTable.apply(command, in: surroundings)
         case .site(let command): try accept(command)
+        case .network(let command): try accept(command)
         case .sealing(let command): try accept(command)
         case .node(let command): try accept(command)
         case .access(let command): try access.apply(command, audit: &auditLog)
@@ -105,6 +108,7 @@ extension ClusterState: Codable {
         case access, spentStamps, sealing, sites
         // From version 9.
         case shares, usage
+        case network
         // Only after a recovery; a program that does not know it is not heard by the others then.
         case recovery
         // Once a job was archived.
@@ -135,6 +139,7 @@ extension ClusterState: Codable {
             lastMember: try container.decodeIfPresent(UInt64.self, forKey: .lastMember) ?? 0
         )
         sites = try container.decodeIfPresent(SiteTable.self, forKey: .sites) ?? SiteTable()
+        network = try container.decodeIfPresent(NetworkTable.self, forKey: .network) ?? NetworkTable()
         spentStamps = try container.decodeIfPresent(SpentStamps.self, forKey: .spentStamps) ?? SpentStamps()
         trustRecords = try container.decodeIfPresent(TrustRecords.self, forKey: .trust) ?? TrustRecords()
         access = try container.decodeIfPresent(AccessPolicy.self, forKey: .access) ?? AccessPolicy()
@@ -156,6 +161,7 @@ extension ClusterState: Codable {
         try container.encode(jobs, forKey: .jobs)
         try container.encode(nodes, forKey: .nodes)
         if sites != SiteTable() { try container.encode(sites, forKey: .sites) }
+        if network != NetworkTable() { try container.encode(network, forKey: .network) }
         try container.encode(nodeTable.lastMember, forKey: .lastMember)
         if spentStamps != SpentStamps() { try container.encode(spentStamps, forKey: .spentStamps) }
         try container.encode(trustRecords, forKey: .trust)

@@ -16,6 +16,7 @@ package enum Command: Sendable, Equatable {
     case migration(MigrationCommand)
     case node(NodeCommand)
     case site(SiteCommand)
+    case network(NetworkCommand)
     case trust(TrustCommand)
     case access(AccessCommand)
     case sealing(SealingCommand)
@@ -33,6 +34,7 @@ package enum Command: Sendable, Equatable {
         case .migration(let command): command
         case .node(let command): command
         case .site(let command): command
+        case .network(let command): command
         case .trust(let command): command
         case .access(let command): command
         case .sealing(let command): command
@@ -44,6 +46,7 @@ package enum Command: Sendable, Equatable {
         uniqueKeysWithValues: [
             reading(Self.attributed), reading(Self.site),
             reading(Self.steer), reading(Self.share),
+            reading(Self.network),
             reading(Self.job), reading(Self.flow), reading(Self.checkpoint), reading(Self.copy),
             reading(Self.migration),
             reading(Self.node), reading(Self.trust), reading(Self.access), reading(Self.sealing),

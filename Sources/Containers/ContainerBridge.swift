@@ -14,7 +14,7 @@ package struct ContainerBridge: Sendable, Equatable {
     /// Takes the values as they are; ``capability(_:)`` looks whether they are good.
     package init(name: String, namespace: String? = nil) { (self.name, self.namespace) = (name, namespace) }
 
-    static let cost = "Jobs that ask for an address of their own go to other nodes."
+    static let cost = "Jobs that ask for an address of their own need the cluster's network, or go to other nodes."
 
     /// Whether containers can join a bridge of this machine, for people; nil means that none is configured.
     package static func capability(_ name: String?) async -> CapabilityReport {
@@ -24,7 +24,7 @@ package struct ContainerBridge: Sendable, Equatable {
         guard let name else {
             return absent(
                 "not configured",
-                "Make a bridge, and name it and its network (network.bridge, network.subnet)."
+                "Run `godwit network enable`, or name a bridge of your own (network.bridge, network.subnet)."
             )
         }
         let missing = ["ip", "bridge"].filter { Tool.find($0) == nil }
@@ -110,20 +110,51 @@ struct ContainerLink: Sendable {
     func make(_ network: ContainerNetwork) async throws {
         try await remove()
         let own = Self.text(network.hardwareAddress)
-        try await keepAddressOfBridge()
+        if network.routed == nil { try await keepAddressOfBridge() }
         try await run("ip", ["netns", "add", namespace])
         try await run(
             "ip",
             in: bridge.namespace,
             [
                 "link add \(host) address \(Self.portAddress()) type veth peer name eth0 address \(own) netns \(namespace)",
-                "link set \(host) up",
+                "link set \(host) up" + (network.routed.map { " mtu \($0.mtu)" } ?? ""),
             ]
         )
+        if let routed = network.routed, let gateway = network.gateway {
+            return try await configure(network.address.address, gateway: gateway, routed)
+        }
         // Addresses of IPv6 would make the container known before its time.
         await withoutIPv6("eth0", in: namespace)
         var lines = ["link set lo up", "address add \(network.address) dev eth0", "link set eth0 up"]
         if let gateway = network.gateway { lines.append("route add default via \(gateway)") }
+        try await run("ip", in: namespace, lines)
+    }
+
+    /// Gives the container single addresses and one neighbour, all of which are as good on any other node.
+    private func configure(_ address: IPv4Address, gateway: IPv4Address, _ routed: RoutedNetwork) async throws {
+        await withoutIPv6(host, in: bridge.namespace)
+        let hasIPv6 = try await NetworkNamespace.run(in: namespace) {
+            // The node would tell it to speak to another container of the same bridge directly.
+            for key in [
+                "ipv4/conf/all/accept_redirects", "ipv4/conf/eth0/accept_redirects", "ipv6/conf/eth0/accept_redirects",
+                "ipv6/conf/eth0/accept_ra",
+            ] {
+                try? FileSystem.writeValue("0", to: "/proc/sys/net/" + key)
+            }
+            return (try? FileSystem.writeValue("0", to: "/proc/sys/net/ipv6/conf/eth0/disable_ipv6")) != nil
+        }
+        var pairs = [("\(address)", "\(gateway)")]
+        var lines = ["link set lo up", "link set eth0 mtu \(routed.mtu) up"]
+        if hasIPv6 {
+            pairs.append(("\(routed.range6.embedding(address)) nodad", "\(routed.range6.embedding(gateway))"))
+            lines.insert("link set eth0 addrgenmode none", at: 0)
+        }
+        for (own, gateway) in pairs {
+            lines += [
+                "address add \(own) dev eth0", "route add default via \(gateway) dev eth0 onlink",
+                "neighbour add \(gateway) lladdr \(Self.text(RoutedNetwork.hardwareAddress)) dev eth0",
+            ]
+        }
         try await run("ip", in: namespace, lines)
     }
 
@@ -160,7 +191,9 @@ struct ContainerLink: Sendable {
 
     /// Connects the container with the bridge: from here on it can send, and answers who asks for its address.
     func join() async throws {
-        try await run("ip", in: bridge.namespace, ["link set \(host) master \(bridge.name) up"])
+        // In the cluster's network no frame goes from container to container, past the rules.
+        let apart = bridge.name == RoutedNetwork.bridge ? ["link set \(host) type bridge_slave isolated on"] : []
+        try await run("ip", in: bridge.namespace, ["link set \(host) master \(bridge.name) up"] + apart)
         try await forward(host)
     }
 
@@ -197,7 +230,8 @@ struct ContainerLink: Sendable {
             "ip",
             in: bridge.namespace,
             [
-                "link set \(hold) address \(Self.portAddress()) txqueuelen 4096",
+                "link set \(hold) address \(Self.portAddress()) txqueuelen 4096"
+                    + (network.routed.map { " mtu \($0.mtu)" } ?? ""),
                 "link set \(hold) master \(bridge.name) up",
             ]
         )
@@ -223,13 +257,10 @@ struct ContainerLink: Sendable {
     func open() async throws { try await forward(host) }
 
     /// Takes away whatever there is; nothing there is no error.
-    func remove() async throws { try await Self.remove(namespace, host: host, in: bridge.namespace) }
-
-    /// The same, when no bridge is configured any more.
-    static func remove(_ namespace: String, host: String? = nil, in place: String? = nil) async throws {
+    func remove() async throws {
         guard FileSystem.exists(NetworkNamespace.path(namespace)) else { return }
         // At once, where the namespace goes only when the last that is in it is gone.
-        if let host { _ = try? await run("ip", in: place, ["link delete \(host)"]) }
+        _ = try? await run("ip", in: bridge.namespace, ["link delete \(host)"])
         try await run("ip", ["netns", "delete", namespace])
     }
 

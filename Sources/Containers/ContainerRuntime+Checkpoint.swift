@@ -320,7 +320,7 @@ extension ContainerRuntime {
             )
         }
         let dumped = try ContainerFolder.readSpecification(at: "\(request.folder)/container.json")
-        let networkPath = try request.network.map { _ in NetworkNamespace.path(try newLink(request.id).namespace) }
+        let networkPath = try request.network.map { NetworkNamespace.path(try newLink(request.id, $0).namespace) }
         let specification = BundleBuilder.adapt(
             dumped,
             to: folder,

@@ -126,14 +126,14 @@ extension ContainerRuntime {
     /// container.
     private func link(of id: ContainerID) throws -> (ContainerLink, ContainerNetwork)? {
         guard let network = try folder(of: id).readRecord()?.network else { return nil }
-        return (try newLink(id), network)
+        return (try newLink(id, network), network)
     }
 
     /// The name of the network namespace that a container has for itself; nil means the node's.
     func networkNamespace(of id: ContainerID) throws -> String? { try link(of: id)?.0.namespace }
 
-    func newLink(_ id: ContainerID) throws -> ContainerLink {
-        guard let bridge = configuration.bridge else {
+    func newLink(_ id: ContainerID, _ network: ContainerNetwork) throws -> ContainerLink {
+        guard let bridge = network.routed == nil ? configuration.bridge : configuration.routedBridge else {
             throw ContainerError(
                 .settingInvalid,
                 "This node has no bridge for containers with an address of their own.",
@@ -146,7 +146,7 @@ extension ContainerRuntime {
     /// Makes the network that a new container asks for; `isHeld`: what arrives is held from the beginning.
     func makeNetwork(_ network: ContainerNetwork?, of id: ContainerID, isHeld: Bool) async throws {
         guard let network else { return }
-        let link = try newLink(id)
+        let link = try newLink(id, network)
         try await link.make(network)
         // Before it joins: one that answers before its sockets are there ends their connections.
         if isHeld { try await divert(id, link, network) }
@@ -187,11 +187,8 @@ extension ContainerRuntime {
     /// Removes the network of a container that is gone.
     func removeNetwork(of id: ContainerID) async throws {
         let hold = holds.withLock { $0.removeValue(forKey: id) }
-        if let link = try? newLink(id) {
-            try await link.remove()
-        } else {
-            try await ContainerLink.remove(ContainerLink.namespace(id, place: configuration.stateFolder))
-        }
+        let bridge = configuration.bridge ?? configuration.routedBridge
+        try await ContainerLink(id, on: bridge, place: configuration.stateFolder).remove()
         _ = await hold?.end()
     }
 
@@ -206,7 +203,7 @@ extension ContainerRuntime {
 
     /// Puts right what an agent left that was killed while the network was locked.
     func adoptNetwork(of id: ContainerID) async throws {
-        guard configuration.bridge != nil, let (link, network) = try link(of: id) else { return }
+        guard let (link, network) = try link(of: id) else { return }
         // The bridge may have been made anew meanwhile.
         try await link.join()
         try await link.attach(network)

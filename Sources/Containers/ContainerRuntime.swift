@@ -65,7 +65,9 @@ package final class ContainerRuntime: Sendable {
         let folder = try folder(of: request.id)
         let cgroup = try cgroup(of: request.id)
         var bundle = BundleBuilder(folder: folder, cgroupPath: cgroup.path)
-        if request.network != nil { bundle.networkPath = NetworkNamespace.path(try newLink(request.id).namespace) }
+        if let network = request.network {
+            bundle.networkPath = NetworkNamespace.path(try newLink(request.id, network).namespace)
+        }
         (bundle.limitsSwap, bundle.hasInit) = (slice.limitsSwap, hasInit)
         let paths = try HeldPaths(image: request.image, mounts: request.mounts, by: pathGuard(request.confinement))
         bundle.account = paths.account

@@ -18,6 +18,8 @@ package struct ContainersConfiguration: Sendable, Equatable {
     package var shim: String?
     /// What containers with an address of their own join; nil refuses them.
     package var bridge: ContainerBridge?
+    /// The same for those of the cluster's own network.
+    package var routedBridge = ContainerBridge(name: RoutedNetwork.bridge)
     /// The most one log file may hold; a container keeps `logFileCount` of them.
     package var logFileLimit: ByteCount
     /// How many log files each container keeps.

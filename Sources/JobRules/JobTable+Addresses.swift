@@ -16,8 +16,8 @@ extension JobTable {
             return "the node has no bridge for containers with an address of their own (network.bridge)"
         }
         if let address = record.address {
-            let isThere = network.subnet == address.network && network.hasRoom(for: address.address)
-            return isThere ? nil : "it has the address \(address), and the node's bridge is in \(network.subnet)"
+            return network.keeps(address)
+                ? nil : "it has the address \(address), and the node's bridge is in \(network.subnet)"
         }
         if let address = wanted.text {
             return wanted.fits(network)
@@ -46,7 +46,7 @@ extension JobTable {
                     "Choose another node, or widen its network.range."
                 )
             }
-            change.record.address = IPv4Prefix(address, length: network.subnet.length)
+            change.record.address = IPv4Prefix(address, length: network.isRouted == true ? 32 : network.subnet.length)
             try change.begin(on: node)
         }
     }

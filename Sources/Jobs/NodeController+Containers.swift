@@ -43,7 +43,9 @@ extension NodeController {
         if let obstacle = roomObstacle(record.specification, memoryLimit: record.memoryLimit) { return obstacle }
         // Who has which address is known where the job begins; asked here for the words.
         guard state.nodes.isEmpty || record.assignedNode == node else { return nil }
-        return state.addressObstacle(to: record, on: settings.network).map { "Waits for an address: \($0)." }
+        return state.addressObstacle(to: record, on: settings.network ?? state.network.offer(of: node)).map {
+            "Waits for an address: \($0)."
+        }
     }
 
     /// What begins a job on this node.
@@ -116,7 +118,7 @@ extension NodeController {
     }
 
     /// Why a job can never run on this node; nil when it can.
-    package func impossibility(_ specification: JobSpecification) -> String? {
+    package func impossibility(_ specification: JobSpecification) async -> String? {
         if let memory = specification.resources.memory, memory > settings.memory {
             return "it asks for \(memory) of memory, and the node has \(settings.memory) for jobs; ask for less"
         }
@@ -126,10 +128,11 @@ extension NodeController {
                 + "`godwit node show` lists them"
         }
         if let network = specification.network {
-            guard let offered = settings.network else {
+            let routed = await replica.state.network.offer(of: node)
+            guard let offered = settings.network ?? routed else {
                 return
-                    "it asks for an address of its own, and the node has no bridge for that; set network.bridge and network.subnet, "
-                    + "and see `godwitd doctor`"
+                    "it asks for an address of its own, and the node has no bridge for that; run `godwit network enable`, "
+                    + "or set network.bridge and network.subnet"
             }
             if let wanted = network.text, !network.fits(offered) {
                 return
@@ -146,6 +149,7 @@ extension NodeController {
 
     func plan(_ record: JobRecord, _ key: ContainerKey) async -> ContainerPlan {
         let confinement = record.account == nil ? nil : await replica.state.confinement(of: record)
+        let routed = record.routedAddress == nil ? nil : await replica.state.network.settings
         // An agent that was restarted between the decision and the start knows of no promise yet.
         let claim = claims[key.job] ?? claim(key.job, record.specification, memoryLimit: record.memoryLimit)
         return ContainerPlan(
@@ -155,7 +159,9 @@ extension NodeController {
             cpuLimit: record.cpuLimit,
             memoryLimit: record.memoryLimit,
             devices: claim.devices,
-            network: record.address.map { ContainerNetwork(address: $0, gateway: settings.network?.gateway) },
+            network: record.address.map {
+                routed?.network(ofContainer: $0) ?? ContainerNetwork(address: $0, gateway: settings.network?.gateway)
+            },
             isFenced: record.specification.onPartition == .stop,
             confinement: confinement
         )

@@ -85,6 +85,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         containers.logFileLimit = configuration.containerLogs.fileSize
         containers.logFileCount = configuration.containerLogs.fileCount
         containers.imageTimeout = configuration.images.pullTimeout
+        containers.routedBridge.holdLimit = configuration.network.holdBuffer
         containers.bridge = configuration.network.bridge.map {
             var bridge = ContainerBridge(name: $0)
             bridge.holdLimit = configuration.network.holdBuffer

@@ -173,6 +173,15 @@ extension NodeTable {
         return sentence
     }
 
+    /// Sets what a node offers of the cluster's network, unless it has a bridge of its own; says whether that is news.
+    package mutating func offer(_ network: NodeNetwork?, on node: NodeID) -> Bool {
+        guard let record = self[node], record.network != network,
+            record.network == nil || record.network?.isRouted == true
+        else { return false }
+        self[node]?.network = network
+        return true
+    }
+
     /// Gives a node no new jobs; says whether that is news.
     package mutating func cordon(_ node: NodeID) throws(Refusal) -> Bool { try change(node) { $0.isCordoned = true } }
 

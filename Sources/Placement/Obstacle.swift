@@ -165,8 +165,7 @@ package enum Obstacle: Sendable, Equatable {
         guard let wanted = job.specification.network else { return nil }
         guard let network = node.record.network else { return .bridge }
         if let address = job.address {
-            let isThere = network.subnet == address.network && network.hasRoom(for: address.address)
-            return isThere ? nil : .subnet(network.subnet, wanted: "\(address)")
+            return network.keeps(address) ? nil : .subnet(network.subnet, wanted: "\(address)")
         }
         if let text = wanted.text { return wanted.fits(network) ? nil : .subnet(network.subnet, wanted: text) }
         return node.freeAddresses > 0 ? nil : .addresses(network.range)

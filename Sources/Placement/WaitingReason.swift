@@ -25,7 +25,7 @@ extension Placement {
             found.contains(where: \.1.isPassing)
             ? ""
             : found.allSatisfy { $0.1 == .bridge }
-                ? " Set network.bridge on a node; `godwitd doctor` says more there."
+                ? " Run `godwit network enable`, or set network.bridge on a node."
                 : " None of this passes by itself: change the job's constraints, or undrain or add a node."
         let first = found.first.flatMap { first in found.allSatisfy { $0.1.isLike(first.1) } ? first.1 : nil }
         let which =

@@ -13,17 +13,18 @@ package final class ChangeHub: Sendable {
 
     /// Tells every subscriber.
     package func publish(_ jobs: [JobID]) {
-        guard !jobs.isEmpty else { return }
         for subscription in subscriptions.withLock({ Array($0.values) }) { subscription.add(jobs) }
     }
 
     /// Hears of every change from now on, until the subscription is released.
-    package func subscribe() -> Subscription {
+    ///
+    /// `toAll` wakes it also for a change of the state that is no job's.
+    package func subscribe(toAll: Bool = false) -> Subscription {
         let id = next.withLock { number in
             number += 1
             return number
         }
-        let subscription = Subscription(id: id, hub: self)
+        let subscription = Subscription(id: id, hub: self, hearsAll: toAll)
         subscriptions.withLock { $0[id] = subscription }
         return subscription
     }
@@ -59,20 +60,25 @@ package final class ChangeHub: Sendable {
     package final class Subscription: Sendable {
         private let id: UInt64
         private let hub: ChangeHub
+        private let hearsAll: Bool
         private let pending = Mutex<Set<JobID>>([])
         private let signal: AsyncStream<Void>.Continuation
         /// Yields whenever something changed since `take` was called.
         package let changes: AsyncStream<Void>
 
-        fileprivate init(id: UInt64, hub: ChangeHub) {
-            (self.id, self.hub) = (id, hub)
+        fileprivate init(id: UInt64, hub: ChangeHub, hearsAll: Bool) {
+            (self.id, self.hub, self.hearsAll) = (id, hub, hearsAll)
             (changes, signal) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
         }
 
         fileprivate func add(_ jobs: [JobID]) {
+            guard hearsAll || !jobs.isEmpty else { return }
             pending.withLock { $0.formUnion(jobs) }
-            signal.yield()
+            wake()
         }
+
+        /// Lets `changes` yield.
+        package func wake() { signal.yield() }
 
         /// The jobs that changed since the last call, sorted.
         package func take() -> [JobID] {

@@ -44,7 +44,7 @@ struct Godwit: ParsableCommand {
             JobGroup.self, CheckpointGroup.self, NodeGroup.self, SiteGroup.self, ClusterGroup.self, StatusCommand.self,
             TopCommand.self,
             AuthorityGroup.self, AccessGroup.self,
-            ForwardCommand.self, CompletionsCommand.self,
+            NetworkGroup.self, ForwardCommand.self, CompletionsCommand.self,
         ]
     )
 }

@@ -18,6 +18,7 @@ import SwiftProtobuf
 import Synchronization
 import TLS
 import Transport
+import Tunnels
 
 @testable import Agent
 @testable import Capabilities
@@ -226,6 +227,9 @@ final class ClusterAgent: Sendable {
         images = InMemoryCheckpointStore { await replica.state.checkpointKeys.last?.number }
         try FileSystem.createFolder(FileSystem.parent(of: leaseFile), mode: 0o700)
         lease = LeaseFile(path: leaseFile)
+        var configuration = AgentConfiguration(role: .worker)
+        configuration.folders.runtime = FileSystem.parent(of: leaseFile)
+        configuration.folders.state = configuration.folders.runtime
         let boundaries = Boundaries(
             host: host,
             output: output,
@@ -234,7 +238,8 @@ final class ClusterAgent: Sendable {
             signatory: PlainSignatory(identity: PeersInMemoryNetwork.identity(node)),
             lease: lease,
             monitor: await ResourceMonitor(inventory: GPUInventory()),
-            group: MultiThreadedEventLoopGroup.singleton
+            group: MultiThreadedEventLoopGroup.singleton,
+            network: (InMemoryNetwork(), configuration)
         )
         assembly = try await Assembly(base, boundaries)
         try await start()

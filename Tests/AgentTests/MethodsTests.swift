@@ -40,7 +40,7 @@ struct MethodsTests {
     private static let forReaders: Set<WireMethod> = [
         .echo, .status, .nodeList, .nodeShow, .jobPlan, .jobList, .jobShow, .jobWatch, .jobExplain, .jobLogs,
         .clusterMembers, .clusterVoters, .clusterEvents, .revocationList, .authorityList, .checkpointList,
-        .checkpointShow, .accessShow, .siteList, .siteShow, .siteTrace,
+        .checkpointShow, .accessShow, .siteList, .siteShow, .siteTrace, .networkShow,
     ]
     private static let forSubmitters = forReaders.union([
         .jobSubmit, .jobCheckpoint, .jobRestore, .jobResize, .jobCancel, .jobMigrate, .checkpointVerify,

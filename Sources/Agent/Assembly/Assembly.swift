@@ -6,9 +6,10 @@ import Control
 import Copies
 import Gossip
 import Jobs
+import Network
 import Peers
-import Secrets
 import Ports
+import Secrets
 import ServiceLifecycle
 import Sites
 
@@ -27,6 +28,7 @@ struct Assembly: Sendable {
     let cluster: ClusterNode
     let departure: DepartureService
     let sites: SiteService
+    let network: NetworkService
     let trust: TrustService?
     let control: ControlService
 
@@ -45,6 +47,8 @@ struct Assembly: Sendable {
         cluster = parts.cluster(reign, fence, gossip, keeper)
         departure = parts.departure()
         sites = parts.sites()
+        let networking = parts.network(cluster)
+        network = networking.service
         trust = parts.trust()
         // Before any port opens.
         await trust?.look()
@@ -74,7 +78,7 @@ struct Assembly: Sendable {
             ),
             .nodeLogs(base.recentLines, of: base.node, replica: base.replica),
         ]
-        let others = listed.compactMap(\.self)
+        let others = listed.compactMap(\.self) + networking.capabilities
         control = parts.control(controller, reign, gossip, departure, keeper, reportingOn: others)
         capabilities = others + [.control(control)]
 
@@ -115,6 +119,7 @@ struct Assembly: Sendable {
             PeerRaftLink(peers: boundaries.link) { [directory = base.directory] in directory.node(of: $0) }
         )
         guard base.isAlone else { return }
+        await network.prepare()
         try await controller.open()
         gate.open()
     }

@@ -1,3 +1,4 @@
+import AgentConfiguration
 import Certificates
 import Cluster
 import ClusterModel
@@ -8,6 +9,7 @@ import NIO
 import Peers
 import Sites
 import TLS
+import Tunnels
 
 /// Where an agent touches its machine and the network; the tests put twins here.
 struct Boundaries: Sendable {
@@ -19,6 +21,8 @@ struct Boundaries: Sendable {
     var lease: LeaseFile
     var monitor: ResourceMonitor
     var group: any EventLoopGroup
+    /// The machine's interfaces and routes, with the folders and ports that go with them.
+    var network: (kernel: any KernelNetwork, configuration: AgentConfiguration)
     /// Whether the disk of the checkpoints is mounted.
     var hasCheckpointDisk: @Sendable () -> Bool = { true }
     /// What is known of a job's container before it is dumped.

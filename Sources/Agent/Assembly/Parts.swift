@@ -16,8 +16,8 @@ import Telemetry
 
 /// Makes each part of an agent from what all share and from the parts that it needs.
 struct Parts: Sendable {
-    private let base: AgentBase
-    private let boundaries: Boundaries
+    let base: AgentBase
+    let boundaries: Boundaries
     private let copyMetrics: CopyMetrics
     private var settings: AssemblySettings { base.settings }
     var secrets: SecretKeeper { base.secrets(over: boundaries.link) }

@@ -33,7 +33,8 @@ extension Command {
         case .share(.labelNode(let node, _, _, _)): .onNode(node)
         case .share: .onCluster
         case .site(.setSite): .onCluster
-        case .site: nil
+        case .site, .network(.reportNetwork): nil
+        case .network: .onCluster
         case .node(.cordon(let node, _, _)), .node(.drain(let node, _, _, _)), .node(.undrain(let node, _, _)):
             .onNode(node)
         case .node(.nodeLeft(let departure)): .onNode(departure.node)

@@ -26,7 +26,9 @@ extension JobChange {
             let what = target.state == .active ? (target.isDraining ? "draining" : "cordoned") : target.state.rawValue
             throw refuse("node \(order.to) is \(what) and takes no new jobs", "Choose another node.")
         }
-        if let address = record.address, target.network?.subnet != address.network {
+        if let address = record.address, target.network?.subnet != address.network,
+            target.network?.keeps(address) != true
+        {
             throw refuse(
                 "node \(order.to) has no bridge in the network of its address \(address)",
                 "Choose another node."

@@ -1,0 +1,74 @@
+package import Capabilities
+package import ClusterModel
+package import ClusterState
+package import Logging
+package import Replication
+import Synchronization
+package import Tunnels
+
+/// Keeps one part of a machine's network as the plan has it.
+package protocol NetworkPart: Sendable {
+    /// Called after every change of the state and once a second, while the network is on; what it throws is told in
+    /// `godwit status`.
+    func follow(_ plan: NetworkPlan, _ state: ClusterState) async throws
+    /// Removes what it has made, also in an earlier run; not called when the agent only stops.
+    func remove() async
+}
+
+/// The interfaces within a site.
+package enum NetworkNames {
+    /// Where containers are.
+    package static let bridge = RoutedNetwork.bridge
+    /// The VXLAN between the nodes of a site.
+    package static let site = "godwit-site"
+    /// Its UDP port.
+    package static let port: UInt16 = 7419
+    /// With a number: where a gateway holds an address for the other machines of its site.
+    package static let lanPrefix = "godwit-lan"
+}
+
+/// What all parts share.
+package struct NetworkContext: Sendable {
+    package let own: OwnNode
+    package let replica: Replica
+    package let kernel: any KernelNetwork
+    /// Lasts as long as interfaces do: over restarts of the agent, and not of the machine.
+    package let folder: String
+    package let logger: Logger
+    package let now: @Sendable () -> Timestamp
+    /// Whether this gateway should attract its site's packets.
+    package let fitness = Fitness()
+
+    /// Whether the machine was a router before Godwit made it one.
+    package var wasForwarding: Bool { forwarding.wasOn }
+
+    var forwarding: Forwarding { Forwarding(kernel: kernel, path: folder + "/forwarding") }
+
+    /// Takes the values as they are.
+    package init(
+        own: OwnNode,
+        replica: Replica,
+        kernel: any KernelNetwork,
+        folder: String,
+        logger: Logger,
+        now: @escaping @Sendable () -> Timestamp
+    ) {
+        (self.own, self.replica, self.kernel, self.folder) = (own, replica, kernel, folder)
+        (self.logger, self.now) = (logger, now)
+    }
+}
+
+/// Whether a gateway has a way to other sites.
+package final class Fitness: Sendable {
+    private let value = Atomic(true)
+    var isFit: Bool { value.load(ordering: .relaxed) }
+
+    /// Counts from the next beat on.
+    package func set(_ isFit: Bool) { value.store(isFit, ordering: .relaxed) }
+}
+
+/// Why a part cannot follow the plan, with the remedy.
+struct NetworkProblem: Error, CustomStringConvertible {
+    let description: String
+    init(_ description: String) { self.description = description }
+}

@@ -1,0 +1,192 @@
+import Capabilities
+package import ClusterModel
+import ClusterState
+import Logging
+package import Replication
+import ServiceLifecycle
+import Tunnels
+
+/// Keeps this machine's network as the replicated state has it, and tells the state how that goes.
+package actor NetworkService: Service {
+    /// After so long the kernel is compared with the plan again, which mends what others have removed.
+    private static let trust = Duration.seconds(5)
+
+    let context: NetworkContext
+    private let hub: ChangeHub
+    private let underlay: @Sendable () throws -> IPAddress?
+    private let guards: [any NetworkPart]
+    private let parts: [any NetworkPart]
+
+    private var site: SiteInterfaces
+    private var watch: GatewayWatch?
+    private var sources: (table: NetworkTable, nodes: [NodeRecord])?
+    private var placed: [JobID: PlacedAddress] = [:]
+    private var plan: NetworkPlan?
+    private var made: (plan: NetworkPlan, at: ContinuousClock.Instant)?
+    private var hasLeftovers: Bool
+    private var address: IPAddress?
+    private var reporting: Task<Void, Never>?
+    /// Why the state does not have this node's report.
+    private(set) var unreported: String?
+
+    /// `guards` follow before any interface is made, `parts` afterwards; `underlay` finds this node's address in its site.
+    package init(
+        _ context: NetworkContext,
+        hub: ChangeHub,
+        guards: [any NetworkPart],
+        parts: [any NetworkPart],
+        underlay: @escaping @Sendable () throws -> IPAddress?
+    ) {
+        (self.context, self.hub, self.guards, self.parts, self.underlay) = (context, hub, guards, parts, underlay)
+        site = SiteInterfaces(context.kernel)
+        hasLeftovers = context.forwarding.isNoted
+    }
+
+    /// Makes the bridge before the node's jobs are taken up, which need it after the machine has started anew.
+    package func prepare() async {
+        let state = await context.replica.state
+        if state.network.settings != nil, let plan = state.networkPlan(of: context.own.node) {
+            _ = await make(plan, state)
+        }
+    }
+
+    package func run() async {
+        let subscription = hub.subscribe(toAll: true)
+        defer { subscription.end() }
+        await cancelWhenGracefulShutdown { await self.follow(subscription) }
+        reporting?.cancel()
+        await watch?.handOver()
+    }
+
+    private func follow(_ subscription: ChangeHub.Subscription) async {
+        var timer: Task<Void, any Error>?
+        defer { timer?.cancel() }
+        subscription.wake()
+        for await _ in subscription.changes {
+            timer?.cancel()
+            let isOn = await look(changed: subscription.take())
+
+            guard isOn || hasLeftovers else { continue }
+            timer = Task(name: "network.timer") {
+                try await Task.sleep(for: .seconds(1))
+                subscription.wake()
+            }
+        }
+    }
+
+    /// Says whether the network is on.
+    private func look(changed: [JobID]) async -> Bool {
+        let state = await context.replica.state
+        guard state.network.settings != nil, state.node(context.own.node)?.state != .left else {
+            await remove()
+            return false
+        }
+        replan(state, changed: changed)
+        var (isReady, problems) = (false, [String]())
+        if let plan {
+            problems = await make(plan, state)
+            if watch != nil {
+                isReady = problems.isEmpty && site.isSubnetFree
+                problems += await follow(parts, plan, state) + site.problems + (watch?.problems ?? [])
+            }
+        }
+        report(isReady: isReady, problems: problems, state)
+        return true
+    }
+
+    /// Goes through all jobs only when nodes or settings have changed.
+    private func replan(_ state: ClusterState, changed: [JobID]) {
+        if sources?.table != state.network || sources?.nodes != state.nodes {
+            sources = (state.network, state.nodes)
+            plan = state.networkPlan(of: context.own.node)
+            placed = Dictionary(uniqueKeysWithValues: (plan?.containers ?? []).map { ($0.job, $0) })
+        } else if changed.contains(where: { placed[$0] != state.job($0)?.placedAddress }) {
+            for job in changed { placed[job] = state.job(job)?.placedAddress }
+            plan?.containers = placed.values.sorted { $0.address < $1.address }
+        }
+    }
+
+    private func follow(_ parts: [any NetworkPart], _ plan: NetworkPlan, _ state: ClusterState) async -> [String] {
+        var problems: [String] = []
+        for part in parts {
+            do { try await part.follow(plan, state) } catch { problems.append("\(error)") }
+        }
+        return problems
+    }
+
+    /// Returns what keeps containers from joining.
+    private func make(_ plan: NetworkPlan, _ state: ClusterState) async -> [String] {
+        var problems: [String] = []
+        do {
+            if made == nil {
+                try site.requireVacant(for: plan.own.node)
+                try context.forwarding.note()
+                hasLeftovers = true
+            }
+            problems = await follow(guards, plan, state)
+            // Nothing is opened unguarded; what is open stays behind the guards that it had.
+            if problems.isEmpty || watch != nil { try makeSite(plan) }
+        } catch {
+            made = nil
+            problems.append("\(error)")
+        }
+        return problems.map { $0 + " Meanwhile it gives no container an address; `godwit forward` works." }
+    }
+
+    private func makeSite(_ plan: NetworkPlan) throws {
+        var known = made.flatMap { $0.at.duration(to: .now) < Self.trust ? $0.plan : nil }
+        guard known != plan else { return }
+        known?.containers = plan.containers
+        if known != plan {
+            try site.make(plan)
+            try context.forwarding.switchOn()
+            made = (plan, .now)
+        }
+        try site.route(plan)
+        made?.plan = plan
+        if let watch, watch.address == plan.own.address { return watch.follow(plan, posts: site.posts) }
+        watch?.end()
+        watch = try GatewayWatch(context, plan, posts: site.posts)
+    }
+
+    /// Beside the looks, which must not wait for a leader.
+    private func report(isReady: Bool, problems: [String], _ state: ClusterState) {
+        guard reporting == nil else { return }
+        do { address = try address ?? underlay() } catch { unreported = "\(error). Set cluster.advertise." }
+        guard let address else { return }
+        var report = NetworkReport(node: context.own.node, site: context.own.site, underlay: address)
+        let limits = NetworkReport.limits
+        report.isReady = isReady
+        report.problems = problems.prefix(limits.count).map { String($0.unicodeScalars.prefix(limits.length)) }
+        let known = state.network.attachment(of: report.node)?.report
+        guard report != known else { return unreported = nil }
+        for problem in report.problems where known?.problems.contains(problem) != true {
+            context.logger.warning("network.problem", metadata: ["reason": "\(problem)"])
+        }
+        reporting = Task(name: "network.report") {
+            let outcome = try? await context.replica.propose(.network(.reportNetwork(report)))
+            unreported = outcome == nil ? report.problems.first : outcome?.refusal?.message
+            // A problem that comes and goes must not fill the log.
+            if outcome?.acceptance == nil || known != nil { try? await Task.sleep(for: .seconds(1)) }
+            reporting = nil
+            hub.publish([])
+        }
+    }
+
+    /// Removes all that this agent, or one before it, has made.
+    package func remove() async {
+        (sources, plan, made, unreported) = (nil, nil, nil, nil)
+        guard hasLeftovers else { return }
+        watch?.end()
+        watch = nil
+        do {
+            for part in parts.reversed() { await part.remove() }
+            try context.kernel.removeAll()
+            try context.forwarding.restore()
+            for part in guards { await part.remove() }
+            try context.forwarding.forget()
+            hasLeftovers = false
+            context.logger.notice("network.removed")
+        } catch { unreported = "\(error)" }
+    }
+}

@@ -1,0 +1,46 @@
+import LinuxSystem
+import Tunnels
+
+/// The machine's own switches that a router needs, and a file with what they were before.
+///
+/// The file is written before anything else is made and removed last, so it also tells that there is something to remove.
+struct Forwarding {
+    private static let switches = ["ipv4/ip_forward", "ipv6/conf/all/forwarding"]
+
+    let kernel: any KernelNetwork
+    let path: String
+
+    var isNoted: Bool { FileSystem.exists(path) }
+    var wasOn: Bool { !noted.contains(Self.switches[0]) }
+
+    /// The settings that are changed.
+    private var noted: [String] { ((try? FileSystem.readText(path)) ?? "").split(separator: "\n").map(String.init) }
+
+    func note() throws {
+        guard !isNoted else { return }
+        var keys = Self.switches.filter { kernel.setting($0) == "0" }
+        if keys.contains(Self.switches[1]) {
+            // With 1 a router ignores advertisements, and the machine would lose its default route.
+            let names = try kernel.links().filter { !$0.isOurs }.map(\.name) + ["default"]
+            keys = names.map { "ipv6/conf/\($0)/accept_ra" }.filter { kernel.setting($0) == "1" } + keys
+        }
+        try FileSystem.createFolder(FileSystem.parent(of: path), mode: 0o700)
+        try FileSystem.replace(path, with: keys.map { $0 + "\n" }.joined())
+    }
+
+    func switchOn() throws {
+        for key in noted where !Self.switches.contains(key) && kernel.setting(key) == "1" {
+            try kernel.set(key, to: "2")
+        }
+        for key in Self.switches { try kernel.set(key, to: "1") }
+    }
+
+    func restore() throws {
+        for key in noted.reversed() {
+            let (ours, before) = Self.switches.contains(key) ? ("1", "0") : ("2", "1")
+            if kernel.setting(key) == ours { try kernel.set(key, to: before) }
+        }
+    }
+
+    func forget() throws { try FileSystem.removeAll(path) }
+}

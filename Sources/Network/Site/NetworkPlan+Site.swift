@@ -1,0 +1,94 @@
+package import ClusterModel
+package import ClusterState
+package import Tunnels
+
+// What the plan means for the kernel of one node, within its site.
+
+extension NetworkMember {
+    /// On the VXLAN; it follows from the address, so nobody asks for it.
+    var hardwareAddress: [UInt8] { [0x02, 0x68] + address.bytes }
+}
+
+extension NetworkPlan {
+    /// The other nodes of this site that a VXLAN can reach from here.
+    var neighbours: [NetworkMember] {
+        members(of: own.site).filter { $0.node != own.node && $0.underlay.isIPv6 == own.underlay.isIPv6 }
+    }
+
+    /// A route through another node of this site.
+    package func route(_ prefix: IPPrefix, via member: NetworkMember) -> KernelRoute { route(prefix, member.address) }
+
+    private func route(_ prefix: IPPrefix, _ via: IPv4Address?) -> KernelRoute {
+        func fitted(_ address: IPv4Address) -> IPAddress {
+            prefix.address.isIPv6 ? settings.ipv6(address) : IPAddress(address)
+        }
+        let device = via == nil ? NetworkNames.bridge : NetworkNames.site
+        return KernelRoute(prefix, via: via.map(fitted), device: device, source: fitted(own.address))
+    }
+
+    var siteRoutes: [KernelRoute] {
+        guard let site = site(own.site) else { return [] }
+        let addresses = Dictionary(uniqueKeysWithValues: neighbours.map { ($0.node, $0.address) })
+        var routes = addresses.values.flatMap { address in settings.both(address).map { route($0, address) } }
+        for container in containers where container.node == own.node || addresses[container.node] != nil {
+            routes += settings.both(container.address).map { route($0, addresses[container.node]) }
+        }
+        guard own.isGateway else {
+            return routes + (containerNetworks + sites.flatMap(\.lans)).map { route($0, site.router) }
+        }
+        // What has no way must not leave by the machine's default route, unsealed.
+        let elsewhere = sites.filter { $0.site != own.site }.flatMap(\.lans)
+        return routes + (containerNetworks + elsewhere).map { KernelRoute($0, device: nil) }
+    }
+
+    /// The machine's own packets to a LAN go as they did before: those of the agents and of the tunnels are among them.
+    var rules: Set<KernelRule> {
+        let forwarded: [KernelRule] = own.isGateway ? [.forwarded(isIPv6: false), .forwarded(isIPv6: true)] : []
+        return Set(containerNetworks.flatMap { [KernelRule.to($0), .from($0)] } + forwarded)
+    }
+
+    var siteNeighbours: Set<Neighbour> { Set(neighbours.flatMap { pairs($0.address, $0.hardwareAddress) }) }
+
+    /// Without those that are arriving: while the kernel asks for one, it keeps the packets that come too early.
+    var bridgeNeighbours: Set<Neighbour> {
+        let here = containers.filter { $0.node == own.node && !$0.isArriving }.map(\.address)
+        return Set(here.flatMap { pairs($0, ContainerNetwork(address: IPv4Prefix($0, length: 32)).hardwareAddress) })
+    }
+
+    private func pairs(_ address: IPv4Address, _ hardware: [UInt8]) -> [Neighbour] {
+        settings.both(address).map { Neighbour($0.address, hardware) }
+    }
+
+    /// The only broadcasts are about the address that moves, so none goes from worker to worker.
+    var remotes: Set<Neighbour> {
+        let flooded = neighbours.filter { own.isGateway || $0.isGateway }
+        return Set(
+            neighbours.map { Neighbour($0.underlay, $0.hardwareAddress) }
+                + flooded.map { Neighbour($0.underlay, [0, 0, 0, 0, 0, 0]) }
+        )
+    }
+
+    /// The machine's networks that the cluster uses as well, each with a sentence.
+    ///
+    /// A wide route through a router, or one to another site's LAN, is none: that is how packets come to the gateways.
+    func collisions(with routes: [KernelRoute]) -> [(prefix: IPPrefix, sentence: String)] {
+        let ours = sites.map { $0.claims[0] } + settings.claims
+        let lans = sites.filter { $0.site != own.site }.flatMap { $0.claims.dropFirst() }
+        let gateways = (site(own.site)?.gatewayAddresses ?? []) + gateways(of: own.site).map(\.underlay)
+        return routes.compactMap { route in
+            guard let device = route.device, route.prefix.length >= 8, route.via.map(gateways.contains) != true else {
+                return nil
+            }
+            let claim =
+                route.via == nil
+                ? (ours + lans).first { $0.prefix.overlaps(route.prefix) }
+                : ours.first { $0.prefix.contains(route.prefix) }
+            guard let claim else { return nil }
+            return (
+                route.prefix,
+                "\(route.prefix) on its interface \(device) collides with \(claim.prefix), \(claim.owner). The machine's "
+                    + "route wins. Remove it, or choose other addresses (`godwit network --help`)."
+            )
+        }
+    }
+}

@@ -1,0 +1,95 @@
+import ClusterModel
+import ClusterState
+import Tunnels
+
+/// Makes a node's bridge, its way to the other nodes of its site, and the routes between them.
+struct SiteInterfaces {
+    private let kernel: any KernelNetwork
+    /// Where the addresses that move are held; the first is the VXLAN.
+    private(set) var posts: [Post] = []
+    /// What is wrong although the interfaces are there.
+    private(set) var problems: [String] = []
+    /// Whether the machine's own routes leave the site's subnet alone.
+    private(set) var isSubnetFree = true
+
+    init(_ kernel: any KernelNetwork) { self.kernel = kernel }
+
+    /// The names are the same everywhere, so a network namespace has room for one agent.
+    func requireVacant(for node: NodeID) throws {
+        guard let bridge = try kernel.link(NetworkNames.bridge), bridge.isOurs, let owner = bridge.alias,
+            owner != node.rawValue
+        else { return }
+        throw NetworkProblem(
+            "The machine's interfaces are those of node \(owner). If that is gone: ip link delete group \(SystemNetwork.mark)"
+        )
+    }
+
+    /// All but what follows the containers.
+    mutating func make(_ plan: NetworkPlan) throws {
+        let (settings, own, bridge, site) = (plan.settings, plan.own, NetworkNames.bridge, NetworkNames.site)
+        try kernel.ensureLink(bridge, .bridge, mtu: settings.mtu, hardwareAddress: RoutedNetwork.hardwareAddress)
+        if try kernel.link(bridge)?.alias == nil {
+            try kernel.raiseLink(bridge, mtu: settings.mtu, alias: own.node.rawValue)
+        }
+        try kernel.setAddresses(settings.both(settings.gateway).map(\.address), on: bridge)
+        for family in ["ipv4", "ipv6"] {
+            // A container that arrives is asked for often, and for ten seconds.
+            try kernel.set("\(family)/neigh/\(bridge)/retrans_time_ms", to: "40")
+            try kernel.set("\(family)/neigh/\(bridge)/mcast_solicit", to: "250")
+        }
+        let vxlan = LinkKind.vxlan(local: own.underlay, port: NetworkNames.port)
+        try kernel.ensureLink(site, vxlan, mtu: settings.mtu, hardwareAddress: own.hardwareAddress)
+        try kernel.setAddresses(settings.both(own.address).map(\.address), on: site)
+        try kernel.setRemotes(plan.remotes, on: site)
+        try kernel.setNeighbours(plan.siteNeighbours, on: site)
+
+        let routes = try kernel.machineRoutes()
+        let collisions = plan.collisions(with: routes)
+        try kernel.setRules(plan.rules.union(collisions.map { .except($0.prefix) }))
+        problems = collisions.prefix(3).map(\.sentence)
+        isSubnetFree = !collisions.contains { plan.site(own.site)?.claims[0].prefix.overlaps($0.prefix) == true }
+        if let other = plan.gateways(of: own.site).first(where: { $0.underlay.isIPv6 != own.underlay.isIPv6 }) {
+            problems.append(
+                "It is at \(own.underlay) and \(other.node) at \(other.underlay). Set cluster.advertise to one family."
+            )
+        }
+        try makePosts(plan, routes)
+    }
+
+    func route(_ plan: NetworkPlan) throws {
+        try kernel.setNeighbours(plan.bridgeNeighbours, on: NetworkNames.bridge)
+        try kernel.setRoutes(plan.siteRoutes, of: .site)
+    }
+
+    private mutating func makePosts(_ plan: NetworkPlan, _ routes: [KernelRoute]) throws {
+        guard let site = plan.site(plan.own.site) else { return }
+        let router = plan.own.isGateway ? plan.settings.both(site.router).map(\.address) : []
+        posts = [Post(link: NetworkNames.site, hardwareAddress: plan.own.hardwareAddress, addresses: router)]
+        for (number, address) in site.gatewayAddresses.enumerated() where plan.own.isGateway {
+            do { posts.append(try post(address, named: NetworkNames.lanPrefix + "\(number)", plan, routes)) } catch {
+                problems.append("It cannot hold the gateway address \(address). \(error)")
+            }
+        }
+        for link in try kernel.links() where link.name.hasPrefix(NetworkNames.lanPrefix) {
+            if !posts.contains(where: { $0.link == link.name }) { try kernel.removeLink(link.name) }
+        }
+    }
+
+    /// An interface of our own on the LAN, so that the machine's is not changed.
+    private func post(
+        _ address: IPAddress,
+        named name: String,
+        _ plan: NetworkPlan,
+        _ routes: [KernelRoute]
+    ) throws -> Post {
+        let onLink = routes.filter { $0.via == nil && $0.prefix.contains(address) }
+        guard let device = onLink.max(by: { $0.prefix.length < $1.prefix.length })?.device,
+            let parent = try kernel.link(device)
+        else { throw NetworkProblem("Give the machine an address of its own in that LAN.") }
+        try kernel.ensureLink(name, .macvlan(parent: parent.index), mtu: parent.mtu)
+        // The reverse path filter drops all that comes to an interface without an address, as during a hand-over.
+        try kernel.setAddresses([IPAddress(plan.own.address)], on: name)
+        guard let link = try kernel.link(name) else { throw NetworkProblem("Something removes \(name).") }
+        return Post(link: name, hardwareAddress: link.hardwareAddress, addresses: [address])
+    }
+}

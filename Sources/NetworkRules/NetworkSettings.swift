@@ -1,0 +1,105 @@
+package import ClusterModel
+
+/// What holds for the whole of the cluster's network.
+package struct NetworkSettings: Sendable, Codable, Equatable {
+    /// Cut into blocks: the first is the cluster's own, and each site gets one of the others.
+    package var range = IPv4Prefix(IPv4Address(rawValue: 0x0AD0_0000), length: 12)
+    /// An address of IPv6 is these 96 bits and that of IPv4.
+    package var range6: IPPrefix
+    /// Of every container and tunnel; the default fits WireGuard over IPv6 on a line of 1500.
+    package var mtu = 1420
+
+    /// The defaults.
+    package init() {
+        guard let prefix = IPPrefix("fd67:6f64:7769::/96") else { preconditionFailure("the default is a prefix") }
+        range6 = prefix
+    }
+
+    /// The containers' way out, on every node.
+    package var gateway: IPv4Address { IPv4Address(rawValue: range.address.rawValue + 1) }
+
+    /// Where guests have their addresses: the upper half of the first block.
+    package var guests: IPv4Prefix { IPv4Prefix(block(0).last, length: blockLength + 1).network }
+
+    /// The IPv6 address of whoever has this one.
+    package func ipv6(_ address: IPv4Address) -> IPAddress { range6.embedding(address) }
+
+    /// A network in IPv4 and in IPv6.
+    package func both(_ prefix: IPv4Prefix) -> [IPPrefix] {
+        [IPPrefix(prefix), IPPrefix(ipv6(prefix.address), length: 96 + prefix.length)]
+    }
+
+    /// One address in IPv4 and in IPv6.
+    package func both(_ address: IPv4Address) -> [IPPrefix] { both(IPv4Prefix(address, length: 32)) }
+
+    /// What a container with this address is given.
+    package func network(ofContainer address: IPv4Prefix) -> ContainerNetwork {
+        var network = ContainerNetwork(address: address, gateway: gateway)
+        network.routed = RoutedNetwork(mtu: mtu, range6: range6)
+        return network
+    }
+
+    private var blockLength: Int { min(24, range.length + 8) }
+    var blockCount: Int { 1 << (blockLength - range.length) }
+
+    func block(_ index: Int) -> IPv4Prefix {
+        let offset = UInt32(index) << (32 - blockLength)
+        return IPv4Prefix(IPv4Address(rawValue: range.address.rawValue + offset), length: blockLength)
+    }
+}
+
+/// The addresses of one site.
+package struct SiteNetwork: Sendable, Codable, Equatable {
+    package var site: SiteID
+    /// Three quarters for the containers that begin here, the last for its nodes.
+    package var subnet: IPv4Prefix
+    /// The networks of its other machines.
+    package var lans: [IPPrefix] = []
+    /// Where those machines send what is for the cluster; one gateway at a time holds them.
+    package var gatewayAddresses: [IPAddress] = []
+
+    /// Where its workers send what is for other sites; it moves with `gatewayAddresses`.
+    package var router: IPv4Address { IPv4Address(rawValue: subnet.last.rawValue - 1) }
+
+    /// What containers get.
+    package var containerRange: IPv4Range {
+        let first = subnet.address.rawValue
+        return IPv4Range(IPv4Address(rawValue: first + 1), IPv4Address(rawValue: first + 3 * quarter - 1))
+    }
+
+    private var quarter: UInt32 { 1 << (30 - subnet.length) }
+    var nodeLimit: Int { Int(quarter) - 3 }
+
+    /// The address of the node that has this number within the site.
+    package func address(ofNode index: Int) -> IPv4Address {
+        IPv4Address(rawValue: containerRange.last.rawValue + 2 + UInt32(index))
+    }
+}
+
+/// What a node says about its part in the network.
+package struct NetworkReport: Sendable, Codable, Equatable {
+    /// Lines of `problems`, and characters of each.
+    package static let limits = (count: 8, length: 500)
+
+    package var node: NodeID
+    package var site: SiteID
+    /// Where the nodes of its site reach it.
+    package var underlay: IPAddress
+    /// Whether containers can join.
+    package var isReady = false
+    /// For `godwit status`, wherever that is asked.
+    package var problems: [String] = []
+
+    /// Of a node that has made nothing yet.
+    package init(node: NodeID, site: SiteID, underlay: IPAddress) {
+        (self.node, self.site, self.underlay) = (node, site, underlay)
+    }
+}
+
+/// A node that has an address in the network.
+package struct NetworkAttachment: Sendable, Codable, Equatable {
+    /// Its number within its site.
+    package var index: Int
+    /// What it said last.
+    package var report: NetworkReport
+}

@@ -1,0 +1,219 @@
+package import ClusterModel
+package import StateCore
+
+/// Who has which addresses in the cluster's network.
+package struct NetworkTable: Sendable, Codable, Equatable {
+    /// Nil while it is off.
+    package private(set) var settings: NetworkSettings?
+    /// By name.
+    package private(set) var sites: [SiteNetwork] = []
+    /// By the names of their nodes.
+    package private(set) var attachments: [NetworkAttachment] = []
+
+    /// Switched off.
+    package init() {}
+
+    /// Nil until a node of the site has reported.
+    package func site(_ site: SiteID) -> SiteNetwork? { sites.first { $0.site == site } }
+
+    /// Nil until the node has reported.
+    package func attachment(of node: NodeID) -> NetworkAttachment? {
+        let place = attachments.firstSortedIndex { $0.report.node >= node }
+        return place < attachments.count && attachments[place].report.node == node ? attachments[place] : nil
+    }
+
+    /// What a node offers to containers; nil unless it is ready.
+    package func offer(of node: NodeID) -> NodeNetwork? {
+        guard let report = attachment(of: node)?.report, report.isReady, let site = site(report.site) else {
+            return nil
+        }
+        var offer = NodeNetwork(subnet: site.subnet, range: site.containerRange)
+        offer.isRouted = true
+        return offer
+    }
+
+    /// Carries a command out, or refuses it and changes nothing.
+    package mutating func apply(
+        _ command: NetworkCommand,
+        in cluster: () -> NetworkSurroundings,
+        audit: inout AuditLog
+    ) throws(Refusal) {
+        switch command {
+        case .setNetwork(let wanted, let user, let time):
+            guard wanted != settings else { return }
+            try set(wanted, in: cluster())
+            let how = wanted.map { "on, with \($0.range), \($0.range6) and an MTU of \($0.mtu)" } ?? "off"
+            audit.add("The cluster's network is \(how).", by: user.rawValue, at: time)
+        case .setSiteNetwork(let change, let user, let time):
+            let site = try changed(change, in: cluster())
+            store(site)
+            let parts =
+                site.lans.map { ", the LAN \($0)" } + site.gatewayAddresses.map { ", the gateway address \($0)" }
+            audit.add("Site \(site.site) has the subnet \(site.subnet)\(parts.joined()).", by: user.rawValue, at: time)
+        case .reportNetwork(let report): try take(report)
+        }
+    }
+
+    /// Frees the address of a node that has left, and those of sites in which neither a node nor a job has one.
+    package mutating func forget(_ node: NodeID, in cluster: NetworkSurroundings) {
+        attachments.removeAll { $0.report.node == node }
+        sites = sites.compactMap { site in
+            if cluster.sites.contains(site.site) { return site }
+            let isUsed = cluster.jobs.contains { site.subnet.contains($0.address) }
+            return isUsed ? SiteNetwork(site: site.site, subnet: site.subnet) : nil
+        }
+    }
+
+    private mutating func set(_ wanted: NetworkSettings?, in cluster: NetworkSurroundings) throws(Refusal) {
+        try Self.requireNone(cluster.jobs.first)
+        guard let wanted else { return self = NetworkTable() }
+        try Self.check(IPPrefix(wanted.range), "The range", lengths: 8...22)
+        try Self.check(wanted.range6, "The IPv6 range", lengths: 96...96)
+        guard (1280...8920).contains(wanted.mtu) else { throw Refusal(.invalid, "The MTU is 1280 to 8920.") }
+        if let settings, (settings.range, settings.range6) != (wanted.range, wanted.range6) {
+            throw Refusal(.conflict, "The network is on with other ranges. Run `godwit network disable` first.")
+        }
+        for range in wanted.claims { try Self.requireApart(range, from: cluster.machines) }
+        settings = wanted
+    }
+
+    private func changed(_ change: SiteNetworkChange, in cluster: NetworkSurroundings) throws(Refusal) -> SiteNetwork {
+        let settings = try requireOn()
+        let known = site(change.site)
+        guard known != nil || cluster.sites.contains(change.site) else {
+            throw Refusal(.notFound, "There is no site \(change.site). `godwit site list` shows every site.")
+        }
+        var site = try record(of: change.site, subnet: change.subnet)
+        site.lans = change.lans ?? site.lans
+        site.gatewayAddresses = Set(change.gatewayAddresses ?? site.gatewayAddresses).sorted()
+        guard site.lans.count <= 16, site.gatewayAddresses.count <= 16 else {
+            throw Refusal(.invalid, "A site has at most 16 LANs and 16 gateway addresses.")
+        }
+        var taken = sites.filter { $0.site != site.site }.flatMap(\.claims)
+        if site.subnet != known?.subnet {
+            try Self.check(IPPrefix(site.subnet), "A subnet", lengths: 8...26)
+            try Self.requireNone(cluster.jobs.first { known?.subnet.contains($0.address) == true })
+            let first = (IPPrefix(settings.block(0)), "the cluster's own block")
+            try Self.requireApart(site.claims[0], from: taken + [first] + cluster.machines)
+            guard indices(at: site.site).allSatisfy({ $0 < site.nodeLimit }) else { throw site.tooSmall }
+        }
+        taken += [site.claims[0]] + settings.claims
+        for lan in site.claims.dropFirst() {
+            try Self.check(lan.prefix, "A LAN", lengths: 8...128)
+            try Self.requireApart(lan, from: taken)
+            taken.append(lan)
+        }
+        for address in site.gatewayAddresses {
+            guard site.lans.contains(where: { $0.contains(address) && $0.address != address }) else {
+                throw Refusal(
+                    .invalid,
+                    "The gateway address \(address) is in no LAN of site \(site.site). Name its network with --lan, or "
+                        + "say --gateway-address none."
+                )
+            }
+            let claim = (IPPrefix(address), "the gateway address of site \(site.site)")
+            try Self.requireApart(claim, from: cluster.machines.filter { $0.prefix == claim.0 })
+        }
+        return site
+    }
+
+    private mutating func take(_ report: NetworkReport) throws(Refusal) {
+        let limits = NetworkReport.limits
+        guard report.problems.count <= limits.count,
+            report.problems.allSatisfy({ $0.unicodeScalars.count <= limits.length })
+        else { throw Refusal(.invalid, "The report of node \(report.node) is too long.") }
+        let site = try record(of: report.site, subnet: nil)
+        let known = attachment(of: report.node).flatMap { $0.report.site == report.site ? $0.index : nil }
+        let used = known == nil ? indices(at: report.site) : []
+        guard let index = known ?? (0..<site.nodeLimit).first(where: { !used.contains($0) }) else {
+            throw site.tooSmall
+        }
+        store(site)
+        attachments.removeAll { $0.report.node == report.node }
+        let place = attachments.firstSortedIndex { $0.report.node >= report.node }
+        attachments.insert(NetworkAttachment(index: index, report: report), at: place)
+    }
+
+    /// What is known of a site, with this subnet, else the one that it has, else the lowest free block.
+    private func record(of name: SiteID, subnet: IPv4Prefix?) throws(Refusal) -> SiteNetwork {
+        let settings = try requireOn()
+        let free = (1..<settings.blockCount).lazy.map(settings.block).filter { block in
+            !sites.contains { $0.subnet.contains(block.address) || block.contains($0.subnet.address) }
+        }
+        guard let subnet = subnet ?? site(name)?.subnet ?? free.first else {
+            throw Refusal(
+                .exhausted,
+                "No subnet of \(settings.range) is left. Name another with `godwit network set \(name) --subnet`."
+            )
+        }
+        var record = site(name) ?? SiteNetwork(site: name, subnet: subnet)
+        record.subnet = subnet
+        return record
+    }
+
+    private func indices(at site: SiteID) -> Set<Int> {
+        Set(attachments.filter { $0.report.site == site }.map(\.index))
+    }
+
+    private mutating func store(_ site: SiteNetwork) {
+        sites.removeAll { $0.site == site.site }
+        sites.insert(site, at: sites.firstSortedIndex { $0.site >= site.site })
+    }
+
+    /// The settings, or a refusal that says how to get some.
+    package func requireOn() throws(Refusal) -> NetworkSettings {
+        guard let settings else { throw Refusal(.conflict, "The network is off. Run `godwit network enable` first.") }
+        return settings
+    }
+
+    private static func check(_ prefix: IPPrefix, _ what: String, lengths: ClosedRange<Int>) throws(Refusal) {
+        guard lengths.contains(prefix.length) else {
+            let allowed = (lengths.count > 1 ? "/\(lengths.lowerBound) to " : "") + "/\(lengths.upperBound)"
+            throw Refusal(.invalid, "\(what) is a \(allowed), and \(prefix) is not.")
+        }
+        guard prefix == prefix.network else {
+            throw Refusal(.invalid, "\(prefix) is an address within a network. Write \(prefix.network).")
+        }
+        guard prefix.address.ipv4?.isForInterfaces ?? (0x20...0xFD).contains(prefix.address.bytes[0]) else {
+            throw Refusal(.invalid, "\(prefix) cannot be routed. Take a private network.")
+        }
+    }
+
+    private static func requireApart(_ claim: NetworkClaim, from others: [NetworkClaim]) throws(Refusal) {
+        guard let other = others.first(where: { $0.prefix.overlaps(claim.prefix) }) else { return }
+        throw Refusal(
+            .conflict,
+            "\(claim.prefix), \(claim.owner), would overlap \(other.prefix), \(other.owner). Choose another."
+        )
+    }
+
+    private static func requireNone(_ job: (address: IPv4Address, name: String)?) throws(Refusal) {
+        guard let (address, name) = job else { return }
+        throw Refusal(
+            .conflict,
+            "Job '\(name)' has the address \(address). Wait for its end, or run `godwit job cancel \(name)`."
+        )
+    }
+}
+
+/// A network and whose it is, for people.
+package typealias NetworkClaim = (prefix: IPPrefix, owner: String)
+
+extension NetworkSettings {
+    /// Both ranges.
+    package var claims: [NetworkClaim] { [IPPrefix(range), range6].map { ($0, "the cluster's range") } }
+}
+
+extension SiteNetwork {
+    /// The subnet, then the LANs.
+    package var claims: [NetworkClaim] {
+        [(IPPrefix(subnet), "the subnet of site \(site)")] + lans.map { ($0, "a LAN of site \(site)") }
+    }
+
+    fileprivate var tooSmall: Refusal {
+        Refusal(
+            .exhausted,
+            "\(subnet) has room for \(nodeLimit) nodes. Name a larger one with `godwit network set \(site) --subnet`."
+        )
+    }
+}

@@ -1,0 +1,84 @@
+package import ClusterModel
+internal import Glibc
+package import LinuxSystem
+internal import Synchronization
+
+/// The twin of ``SystemNetwork``: it keeps what it is told, and carries no packet.
+package final class InMemoryNetwork: KernelNetwork, FramePort {
+    /// All that it keeps, mostly by the names of interfaces.
+    package struct Content: Sendable, Equatable {
+        package var links: [String: KernelLink] = [:]
+        package var addresses: [String: [IPAddress]] = [:]
+        package var moving: [String: [IPAddress]] = [:]
+        package var neighbours: [String: Set<Neighbour>] = [:]
+        package var remotes: [String: Set<Neighbour>] = [:]
+        package var routes: [RouteOwner: [KernelRoute]] = [:]
+        package var machineRoutes: [KernelRoute] = []
+        package var rules: Set<KernelRule> = []
+        package var settings = ["ipv4/ip_forward": "0", "ipv6/conf/all/forwarding": "0"]
+        /// Whether interfaces may be made.
+        package var isPermitted = true
+    }
+
+    private let state = Mutex(Content())
+
+    /// A machine without interfaces.
+    package init() {}
+
+    /// As it is now.
+    package var content: Content { state.withLock { $0 } }
+
+    /// Changes it, as another program would.
+    package func change(_ body: (inout Content) -> Void) { state.withLock { body(&$0) } }
+
+    package func links() -> [KernelLink] { content.links.values.sorted { $0.index < $1.index } }
+    package func link(_ name: String) -> KernelLink? { content.links[name] }
+
+    package func addLink(_ name: String, _ kind: LinkKind, hardwareAddress: [UInt8]?) throws(SystemError) {
+        guard content.isPermitted else { throw SystemError("make the interface", name, code: EPERM) }
+        let (index, address) = ((links().last?.index ?? 0) + 1, hardwareAddress ?? [2, 0, 0, 0, 0, 0])
+        change {
+            $0.links[name] = KernelLink(name: name, index: index, kind: kind, hardwareAddress: address, isOurs: true)
+        }
+    }
+
+    package func raiseLink(_ name: String, mtu: Int, alias: String?) throws(SystemError) {
+        guard var link = link(name) else { throw SystemError("find the interface", name, code: ENODEV) }
+        (link.isOurs, link.isUp, link.mtu, link.alias) = (true, true, mtu, alias ?? link.alias)
+        change { $0.links[name] = link }
+    }
+
+    package func removeLink(_ name: String) {
+        guard link(name)?.isOurs == true else { return }
+        change {
+            ($0.links[name], $0.addresses[name], $0.moving[name]) = (nil, nil, nil)
+            ($0.neighbours[name], $0.remotes[name]) = (nil, nil)
+            $0.routes = $0.routes.mapValues { $0.filter { $0.device != name } }
+        }
+    }
+
+    package func setAddresses(_ addresses: [IPAddress], on link: String) { change { $0.addresses[link] = addresses } }
+    package func movingAddresses(on link: String) -> [IPAddress] { content.moving[link] ?? [] }
+
+    package func setMovingAddresses(_ addresses: [IPAddress], on link: String, lifetime: Duration?) {
+        change { if $0.links[link] != nil { $0.moving[link] = addresses } }
+    }
+
+    package func setRoutes(_ routes: [KernelRoute], of owner: RouteOwner) {
+        change { $0.routes[owner] = routes.isEmpty ? nil : routes }
+    }
+
+    package func machineRoutes() -> [KernelRoute] { content.machineRoutes }
+    package func setRules(_ rules: Set<KernelRule>) { change { $0.rules = rules } }
+    package func setNeighbours(_ all: Set<Neighbour>, on link: String) { change { $0.neighbours[link] = all } }
+    package func setRemotes(_ all: Set<Neighbour>, on link: String) { change { $0.remotes[link] = all } }
+    package func setting(_ path: String) -> String? { content.settings[path] }
+    package func set(_ path: String, to value: String) { change { $0.settings[path]? = value } }
+    package func frames(ofType type: UInt16) -> any FramePort { self }
+    package func send(_ frame: [UInt8], through link: String) {}
+
+    package func receive(from link: String, within limit: Duration) -> [[UInt8]] {
+        usleep(UInt32(max(0, limit / .microseconds(1))))
+        return []
+    }
+}

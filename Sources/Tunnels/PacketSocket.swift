@@ -1,0 +1,40 @@
+internal import Glibc
+import LinuxSystem
+
+/// A socket of packet(7); bound to no interface, so that it outlasts one that is made anew.
+final class PacketSocket: FramePort {
+    /// `struct sockaddr_ll`, and where the interface is in it.
+    private static let address = (length: socklen_t(20), index: 4)
+    private let socket: OwnedDescriptor
+
+    init(_ type: UInt16) throws(SystemError) {
+        let kind = SOCK_RAW.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue
+        let number = Glibc.socket(AF_PACKET, Int32(kind), Int32(type.bigEndian))
+        guard number >= 0 else { throw .last("open", "a packet socket") }
+        socket = OwnedDescriptor(owning: number)
+    }
+
+    func send(_ frame: [UInt8], through link: String) {
+        var address = [sockaddr(), sockaddr()]
+        let fields = UInt16(AF_PACKET).native + frame[12..<14] + (unsafe if_nametoindex(link)).native
+        unsafe address.withUnsafeMutableBytes { unsafe $0.copyBytes(from: fields) }
+        _ = unsafe sendto(socket.rawValue, frame, frame.count, 0, address, Self.address.length)
+    }
+
+    func receive(from link: String, within limit: Duration) -> [[UInt8]] {
+        var query = pollfd(fd: socket.rawValue, events: Int16(POLLIN), revents: 0)
+        guard unsafe poll(&query, 1, Int32(max(0, limit / .milliseconds(1)).rounded(.up))) > 0 else { return [] }
+        let index = unsafe if_nametoindex(link)
+        var (frames, buffer) = ([[UInt8]](), [UInt8](repeating: 0, count: 128))
+        for _ in 0..<1024 {
+            var (address, length) = ([sockaddr(), sockaddr()], Self.address.length)
+            let count = unsafe recvfrom(socket.rawValue, &buffer, 128, 0, &address, &length)
+            guard count >= 0 else { break }
+            let from = unsafe address.withUnsafeBytes {
+                unsafe $0.loadUnaligned(fromByteOffset: Self.address.index, as: UInt32.self)
+            }
+            if from == index { frames.append(Array(buffer[..<count])) }
+        }
+        return frames
+    }
+}
