@@ -67,7 +67,7 @@ extension AgentProgram {
         )
         let inventory = GPUInventory()
         let monitor = await ResourceMonitor(inventory: inventory)
-        let devices = await monitor.reading.devices.filter { $0.problem == nil }.map(\.index)
+        let devices = await monitor.reading.devices.filter { $0.problem == nil }
         let settings = try assemblySettings(configuration, facts, devices: devices, platform: probed.facts.platform)
         let store = try await openStore(configuration, logger: logger)
         let base = try await AgentBase(

@@ -22,7 +22,7 @@ extension AgentProgram {
     static func assemblySettings(
         _ configuration: AgentConfiguration,
         _ facts: OwnNode,
-        devices: [Int],
+        devices: [DeviceSample],
         platform: NodePlatform?
     ) throws -> AssemblySettings {
         let hasBridge = facts.capabilities.contains { $0.name == "network.bridge" && $0.isPresent }
@@ -52,7 +52,7 @@ extension AgentProgram {
     static func nodeSettings(
         _ configuration: AgentConfiguration,
         _ facts: OwnNode,
-        devices: [Int],
+        devices: [DeviceSample],
         network: NodeNetwork?
     ) throws -> NodeControllerSettings {
         let own = VCPUCount(Double(Machine.processorCount))
@@ -60,7 +60,14 @@ extension AgentProgram {
         guard wanted.rawValue >= 0.1 else {
             throw Failure("qos.reserve leaves \(wanted) of \(own) vCPUs for jobs; reserve less", exitCode: 78)
         }
-        var settings = NodeControllerSettings(capacity: wanted, memory: try Machine.memory().total, devices: devices)
+        var settings = NodeControllerSettings(
+            capacity: wanted,
+            memory: try Machine.memory().total,
+            devices: devices.map(\.index)
+        )
+        for device in devices {
+            settings.deviceKinds[device.index] = GPUKind(model: device.name, memory: device.memoryTotal)
+        }
         settings.period = configuration.sampling.period
         settings.controlPeriod = configuration.qos.controlPeriod
         settings.recordPeriod = configuration.sampling.recordPeriod

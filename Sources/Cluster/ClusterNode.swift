@@ -293,7 +293,7 @@ package final class ClusterNode: CallRouting, Service {
         if let record = state.node(facts.node), record.state == .active, record.member == wanted.member,
             record.address == wanted.address, record.vcpus == wanted.vcpus, record.memory == wanted.memory,
             record.deviceCount == wanted.deviceCount, record.version == wanted.version, record.speaks == wanted.speaks,
-            record.takesJobs == wanted.takesJobs, record.labels == wanted.labels,
+            record.takesJobs == wanted.takesJobs, record.labels == wanted.labels, record.gpus == wanted.gpus,
             record.network == wanted.network ?? state.network.offer(of: facts.node), record.platform == wanted.platform
         {
             return
@@ -312,7 +312,7 @@ package final class ClusterNode: CallRouting, Service {
 
     /// `version` is that of the cluster: what its oldest member could not read is left out until that is upgraded.
     func registration(isReady: Bool, version: Int) -> NodeRegistration {
-        NodeRegistration(
+        var registration = NodeRegistration(
             node: facts.node,
             member: replica.member.rawValue,
             site: facts.site,
@@ -327,7 +327,9 @@ package final class ClusterNode: CallRouting, Service {
             labels: offer.labels,
             isReady: isReady,
             time: now()
-        ).reduced(to: version)
+        )
+        registration.gpus = offer.gpus
+        return registration.reduced(to: version)
     }
 
     // MARK: Where a call belongs

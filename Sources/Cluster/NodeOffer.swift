@@ -6,6 +6,8 @@ package struct NodeOffer: Sendable {
     package var vcpus: VCPUCount
     package var memory: ByteCount
     var deviceCount: Int
+    /// What each device is.
+    package var gpus: [GPUKind]?
     var takesJobs: Bool
     /// What containers with an address of their own get here.
     package var network: NodeNetwork?

@@ -29,6 +29,10 @@ struct ContainerFolder: Sendable, Equatable {
     /// Exists while a checkpoint has the container frozen: the quota that it gets back, and the folder that it is
     /// dumped into.
     var freezeMark: String { "\(path)/frozen" }
+    /// Exists while a user has the container frozen.
+    var pauseMark: String { "\(path)/paused" }
+    /// The named pipe through which the shim hears when the container's time is over.
+    var alarm: String { "\(path)/alarm" }
     /// Exists while memory of a restored container is still to come.
     var pagesMark: String { "\(path)/pages" }
     /// CPU time of its cgroup, in nanoseconds, that went into the restore.

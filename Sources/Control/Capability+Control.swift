@@ -8,7 +8,7 @@ extension Capability {
     package static func control(_ service: ControlService) -> Capability {
         Capability(
             "control",
-            routes: [
+            routes: service.shareRoutes + [
                 Route(atOnce: .echo) { request, _ in .with { $0.payload = request.payload } },
                 Route(.authorityAdd, service.addAuthority),
                 Route(.authorityList, service.authorities),

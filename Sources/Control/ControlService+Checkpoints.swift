@@ -340,6 +340,7 @@ extension ControlService {
         } else {
             var generator = SystemRandomNumberGenerator()
             job = JobID.random(using: &generator)
+            let specification = try await settled(imported: specification, call)
             submission = Submission(id: job, specification: specification, submitter: user(call), time: moment)
         }
         if let plain = submission { submission = try await sealed(plain) }

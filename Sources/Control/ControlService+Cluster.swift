@@ -48,6 +48,7 @@ extension ControlService {
         wire.state = Self.word(record)
         wire.address = record.address
         wire.version = record.version
+        wire.labels = state.shares.labels(of: record.node).wire
         wire.capacityVcpus = record.vcpus.rawValue
         wire.allocatedVcpus = jobs.reduce(0) { $0 + $1.allocation.rawValue }
         wire.memoryBytes = UInt64(max(0, record.memory.rawValue))

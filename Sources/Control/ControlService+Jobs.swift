@@ -14,7 +14,7 @@ import Transport
 // Submitting jobs and acting on them.
 extension ControlService {
     func submit(_ request: WireJobSubmitRequest, _ call: RPCCall) async throws -> WireJobSubmitReply {
-        let specification = try specification(request.document)
+        let specification = try await settled(specification(request.document), call)
         let account = try await admit(specification, call)
         if await replica.state.nodes.isEmpty, let impossible = await controller.impossibility(specification) {
             throw RPCFailure(.invalid, "job '\(specification.name)' can never run here: \(impossible)")
@@ -79,7 +79,8 @@ extension ControlService {
             commands.append(
                 .job(.assign(job: submission.id, node: place.record.node, reason: place.reason, time: moment))
             )
-        } else if await replica.state.nodes.isEmpty, controller.constraintObstacle(specification) == nil,
+        } else if await replica.state.nodes.isEmpty,
+            await controller.constraintObstacle(specification, replica.state) == nil,
             await controller.claimRoom(for: submission.id, specification, memoryLimit: memory) == nil
         {
             commands.append(controller.beginning(submission.id, specification, at: moment))
@@ -147,7 +148,7 @@ extension ControlService {
         let state = await replica.state
         guard !state.nodes.isEmpty else {
             var forecast = Forecast(await controller.admission(of: specification, at: moment))
-            if let obstacle = controller.constraintObstacle(specification) {
+            if let obstacle = controller.constraintObstacle(specification, state) {
                 forecast.wait(because: obstacle, mayPass: false)
                 return forecast
             }
@@ -175,7 +176,7 @@ extension ControlService {
     }
 
     func plan(_ request: WireJobPlanRequest, _ call: RPCCall) async throws -> WireJobPlanReply {
-        let specification = try specification(request.document)
+        let specification = try await settled(specification(request.document), call)
         let maySubmit = (try? call.require(.submit)) != nil
         let account = maySubmit ? try await admit(specification, call) : nil
         let moment = now()
@@ -338,6 +339,7 @@ extension ControlService {
         // What holds then: without a limit by hand that of the job's document.
         let memory = resize.memory == .zero ? record.specification.resources.memory : resize.memory
         try await requireRoom(for: resize, of: record)
+        try await requireQuota(for: resize, of: record)
         let acceptance = try await propose(.job(.requestResize(resize)))
         let (took, problem) = await controller.applyNow(record.id, memory: memory)
         let after = await replica.state.job(record.id) ?? record
@@ -386,7 +388,7 @@ extension ControlService {
         let state = await replica.state
         let settings = controller.settings
         try requireSavedMemory(for: resize, of: record)
-        let isElsewhere = state.nodes.isEmpty && controller.constraintObstacle(record.specification) != nil
+        let isElsewhere = state.nodes.isEmpty && controller.constraintObstacle(record.specification, state) != nil
         // It waits for a node that is still to come.
         if isElsewhere, !record.state.mayHaveContainer { return }
         var (memory, vcpus) = ((settings.memory, "the node has"), (settings.capacity, "the node has"))

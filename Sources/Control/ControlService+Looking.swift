@@ -144,6 +144,7 @@ extension ControlService {
         wire.runningJobs = UInt32(jobs.count)
         wire.uptimeSeconds = node.startedAt.duration(to: .now).inSeconds
         wire.kernel = node.kernel
+        wire.labels = await replica.state.shares.labels(of: node.node).wire
         return wire
     }
 

@@ -20,6 +20,7 @@ extension JobRecord {
         summary.message = message
         summary.incarnation = incarnation.rawValue
         summary.user = submitter.rawValue
+        addTerms(to: &summary, at: now)
         summary.retries = UInt32(retriesUsed)
         summary.checkpointCount = UInt32(goodCheckpoints.count)
         let consumed = standing?.consumed ?? ledger.total

@@ -5,6 +5,8 @@ package import struct Containers.HeldFrames
 package import Copies
 package import ResourceSamples
 
+package import struct Containers.ContainerAlarm
+
 /// One incarnation of one job: what a container on a node is known by.
 package struct ContainerKey: Hashable, Comparable, Sendable, CustomStringConvertible {
     var job: JobID
@@ -183,6 +185,12 @@ package protocol ContainerHost: MigrationHost {
     func setCPULimit(_ limit: VCPUCount?, of key: ContainerKey) throws
     /// Sets or lifts it. Throws ``MemoryLimitRefused`` when the container needs more than that.
     func setMemoryLimit(_ limit: ByteCount?, of key: ContainerKey) throws
+
+    /// Has it warned and killed at a moment, also when no agent runs then; nil is never.
+    func setAlarm(_ alarm: ContainerAlarm?, of key: ContainerKey) throws
+    /// Freezes it until this is taken back, also across ``adopt()``.
+    func setPaused(_ isPaused: Bool, of key: ContainerKey) async throws
+    func isPaused(_ key: ContainerKey) -> Bool
 
     /// Says why this container cannot be checkpointed, before anything is touched; makes the folder for the images.
     func prepareCheckpoint(_ key: ContainerKey, specification: JobSpecification) async throws -> CheckpointFolders

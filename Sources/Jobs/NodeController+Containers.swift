@@ -17,7 +17,7 @@ extension NodeController {
     ///
     /// What has been said already is not said again: each pass comes by here, and the end of each operation begins one.
     func beginIfRoom(_ record: JobRecord, _ state: ClusterState) {
-        guard fence.mayRun, speaks(of: record, state) else { return }
+        guard fence.mayRun, !record.isOnHold, speaks(of: record, state) else { return }
         let moment = now()
         if let notBefore = record.notBefore, moment < notBefore { return }
         if let obstacle = obstacle(toBeginning: record, state) {
@@ -39,7 +39,7 @@ extension NodeController {
 
     /// Why a queued job does not begin now; nil when it does.
     private func obstacle(toBeginning record: JobRecord, _ state: ClusterState) -> String? {
-        if state.nodes.isEmpty, let obstacle = constraintObstacle(record.specification) { return obstacle }
+        if state.nodes.isEmpty, let obstacle = constraintObstacle(record.specification, state) { return obstacle }
         if let obstacle = roomObstacle(record.specification, memoryLimit: record.memoryLimit) { return obstacle }
         // Who has which address is known where the job begins; asked here for the words.
         guard state.nodes.isEmpty || record.assignedNode == node else { return nil }
@@ -69,28 +69,10 @@ extension NodeController {
     private func claim(_ job: JobID, _ specification: JobSpecification, memoryLimit: ByteCount?) -> Claim {
         let claim = Claim(
             memory: memoryLimit ?? .zero,
-            devices: Array(freeDevices().prefix(specification.resources.gpus))
+            devices: Array(freeDevices(for: specification).prefix(specification.resources.gpus))
         )
         claims[job] = claim
         return claim
-    }
-
-    /// What the job's constraints say against this node, for an agent that is alone; in a cluster the leader has asked
-    /// that.
-    package nonisolated func constraintObstacle(_ specification: JobSpecification) -> String? {
-        Obstacle.constraint(
-            of: specification.constraints,
-            on: node,
-            site: settings.site,
-            role: settings.role,
-            labels: settings.labels
-        ).map { obstacle in
-            let isMeant = specification.constraints.nodes.contains { wanted in
-                closestText(to: wanted.rawValue, among: [node.rawValue]) != nil
-            }
-            let hint = obstacle == .name && isMeant ? " Did you mean '\(node)'?" : ""
-            return "Waits for a node: \(node) \(obstacle.text).\(hint)"
-        }
     }
 
     /// Why a job cannot begin now; nil when it can.
@@ -109,7 +91,7 @@ extension NodeController {
             return
                 "Waits for memory: it asks for \(wanted), and \(promised) of \(settings.memory) are promised to other jobs."
         }
-        let free = freeDevices().count
+        let free = freeDevices(for: specification).count
         guard specification.resources.gpus <= free else {
             return
                 "Waits for GPUs: it asks for \(specification.resources.gpus), and \(free) of \(settings.devices.count) are free."
@@ -140,11 +122,6 @@ extension NodeController {
             }
         }
         return nil
-    }
-
-    private func freeDevices() -> [Int] {
-        let used = Set(claims.values.flatMap(\.devices))
-        return settings.devices.filter { !used.contains($0) }
     }
 
     func plan(_ record: JobRecord, _ key: ContainerKey) async -> ContainerPlan {
@@ -225,7 +202,12 @@ extension NodeController {
     func running(_ plan: ContainerPlan, isRestored: Bool = false) async {
         let (cpuLimit, memoryLimit) = isRestored ? (nil, nil) : (plan.cpuLimit, plan.memoryLimit)
         watch(plan.key, allocation: plan.allocation, cpuLimit: cpuLimit, memoryLimit: memoryLimit)
-        let outcome = await report([.job(.started(job: plan.key.job, incarnation: plan.key.incarnation, time: now()))])
+        let moment = now()
+        // Before a leader is asked: there may be none.
+        if plan.specification.terms.longestRun != nil, let record = await replica.state.job(plan.key.job) {
+            setAlarm(record, started: moment)
+        }
+        let outcome = await report([.job(.started(job: plan.key.job, incarnation: plan.key.incarnation, time: moment))])
         if let refusal = outcome.first?.refusal {
             // Somebody else's word is newer; this container has no right to run.
             logger.warning("job.start.stale", metadata: ["job": "\(plan.key)", "reason": "\(refusal)"])
@@ -537,12 +519,14 @@ extension NodeController {
         case .running:
             // Its memory limit is written with the first look at the job: the agent before may have been refused it.
             watch(key, allocation: .zero, cpuLimit: record.cpuLimit, memoryLimit: nil)
+            containers[key.job]?.isPaused = host.isPaused(key)
+            containers[key.job]?.isAlarmUnknown = true
             await settleInterruptedCheckpoint(record, stored: stored)
             await failInterruptedCheckpoint(record)
             // A container whose checkpoint was to stop it, and is complete, does nothing more.
             guard await replica.state.job(key.job)?.state.mayHaveContainer == true else { return }
-            // Whatever was being done with it when the last agent ended, it must not stand still.
-            try? await host.thaw(key)
+            // Whatever was being done with it when the last agent ended, only a pause lets it stand still.
+            if !host.isPaused(key) { try? await host.thaw(key) }
             try? host.setCPULimit(record.cpuLimit, of: key)
             await report([.job(.adopted(job: key.job, incarnation: key.incarnation, time: now()))])
         }

@@ -135,7 +135,8 @@ extension NodeController {
             view.isRunning = kind == .start || kind == .restore || kind == .migrate
             return view
         }
-        view.isRunning = !status.isFrozen && (record.state == .running || record.state == .checkpointing)
+        view.isRunning =
+            !status.isFrozen && !status.isPaused && (record.state == .running || record.state == .checkpointing)
         view.recentUsage = usage(status)
         view.cpuPressure = status.recent.last?.cpuPressure.map { $0.some.tenSeconds / 100 }
         view.allocation = status.allocation > .zero ? status.allocation : nil

@@ -11,6 +11,8 @@ package import Replication
 package import ResourceSamples
 package import Telemetry
 
+import struct Containers.ContainerAlarm
+
 /// What the node can give to containers, and how often it looks.
 package struct NodeControllerSettings: Sendable {
     /// vCPUs that containers share.
@@ -19,6 +21,8 @@ package struct NodeControllerSettings: Sendable {
     package var memory: ByteCount
     /// Indexes of the GPU devices of this node.
     package var devices: [Int]
+    /// What they are, by index.
+    package var deviceKinds: [Int: GPUKind] = [:]
     /// What containers with an address of their own get here; nil means that none can run.
     package var network: NodeNetwork?
     /// Between two readings of the counters.
@@ -156,6 +160,11 @@ package actor NodeController {
         var availableSeconds = 0.0
         var watchedSeconds = 0.0
         var isFrozen = false
+        /// Whether it is frozen for a user.
+        var isPaused = false
+        /// What its shim was told last; unknown when that was by another agent.
+        var alarm: ContainerAlarm?
+        var isAlarmUnknown = false
         /// Whether it is being ended because this node may run nothing any more.
         var isFenced = false
         /// Why the last allocation, or a limit, is not in its cgroup; nil when all is.
@@ -182,7 +191,7 @@ package actor NodeController {
     /// Something that takes time, done for one job.
     struct Operation {
         /// What it is; the word goes into logs.
-        enum Kind: String { case start, restore, stop, checkpoint, migrate, report }
+        enum Kind: String { case start, restore, stop, checkpoint, migrate, pause, report }
         var kind: Kind
         /// Hears that the container ended, while a checkpoint is being taken.
         var containerEnded: (@Sendable () -> Void)?
@@ -272,6 +281,7 @@ package actor NodeController {
     private func fenceUntilCancelled() async {
         while !Task.isCancelled {
             if fence.mustEnd { endFenced(await replica.state) }
+            endOverdue()
             try? await Task.sleep(for: min(settings.period, .milliseconds(500)))
         }
     }
@@ -296,6 +306,7 @@ package actor NodeController {
             if record?.state == .suspended { widths[job] = width }
             // Before all else: the destination asks as soon as it knows.
             desk.learn(record?.migration.flatMap { $0.source == node ? $0 : nil }, of: job, width: width)
+            if let record { setAlarm(record) }
             if let operation = operations[job] {
                 operation.recordChanged?(record)
                 // Whoever wants the job ended does not wait for its images.
@@ -337,6 +348,7 @@ package actor NodeController {
     }
 
     private func carryOut(_ record: JobRecord, _ state: ClusterState) {
+        if carryOutPause(record) { return }
         let status = containers[record.id]
         if let migration = record.migration, let task = record.migrationTask(on: node),
             carryOut(task, record, migration)

@@ -124,7 +124,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
                     continue
                 }
                 // The runtime thaws what one of its own checkpoints froze; this also ends a freeze that had just begun.
-                try? runtime.cgroup(of: container.id).thaw()
+                if !isPaused(key) { try? runtime.cgroup(of: container.id).thaw() }
                 found.append(FoundContainer(key: key, state: .running, devices: devices))
             case .exited(let exit):
                 // Its cgroup is still there, and with it the CPU time that it used.

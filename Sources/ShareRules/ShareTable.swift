@@ -42,6 +42,28 @@ package struct ShareTable: Sendable, Codable, Equatable {
         specification.terms.priority + (specification.terms.queue.flatMap(queue)?.priority ?? 0)
     }
 
+    /// Refuses a reservation for which a node has no room beside the others.
+    package func requireRoom(for new: Reservation, on node: NodeID, of room: Amounts) throws(Refusal) {
+        try require(
+            (new.each ?? room).fits(into: room),
+            "Node \(node) has less than that; see `godwit node show \(node)`."
+        )
+        let others = reservations.filter {
+            $0.name != new.name && $0.start < new.end && new.start < $0.end && $0.nodes.contains(node)
+        }
+        for other in others {
+            // The most is reserved when one begins.
+            let moment = max(other.start, new.start)
+            let together = others.filter { $0.start <= moment && moment < $0.end } + [new]
+            if together.reduce(Amounts.zero, { $0 + ($1.each ?? room) }).fits(into: room) { continue }
+            throw Refusal(
+                .conflict,
+                "Reservation '\(other.name)' has node \(node) then. Choose another time, or end it with `godwit queue "
+                    + "unreserve \(other.name)`."
+            )
+        }
+    }
+
     /// Forgets reservations that are over.
     package mutating func prune(at time: Timestamp) { reservations.removeAll { $0.end <= time } }
 

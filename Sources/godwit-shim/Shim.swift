@@ -18,6 +18,7 @@ struct Shim {
     private let fence: Fence?
     /// What fetches the container's memory; nil when all of it is there, or has arrived.
     private var fetcher: PageFetcher?
+    private var alarm = Alarm()
 
     init(_ specification: ShimSpecification) {
         self.specification = specification
@@ -180,11 +181,13 @@ struct Shim {
                 if watch < 0 || godwit_pidfd_send_signal(watch, SIGKILL) != 0 { kill(child, SIGKILL) }
                 _ = killContainer()
             }
+            // The child is not reaped yet, so its number is still its own.
+            if let signal = alarm.ring() { kill(child, signal) }
             // Without a descriptor that tells of the end (all are in use), it is asked for now and then.
             let hasEnded = copyOutput(
                 orUntil: watch,
                 orClosed: isKilled ? nil : fence,
-                timeout: isLost ? 5 : watch < 0 ? 200 : -1
+                timeout: isLost ? 5 : watch < 0 ? 200 : alarm.timeout
             )
             if !hasEnded, watch >= 0 { continue }
             let name = readFile("/proc/\(child)/comm", limit: 32)
@@ -218,8 +221,10 @@ struct Shim {
         waits.append(pollfd(fd: watch, events: Int16(POLLIN), revents: 0))
         waits.append(pollfd(fd: fence?.event ?? -1, events: Int16(POLLIN), revents: 0))
         waits.append(pollfd(fd: watch >= 0 ? fetcher?.events ?? -1 : -1, events: Int16(POLLIN), revents: 0))
+        waits.append(pollfd(fd: alarm.event, events: Int16(POLLIN), revents: 0))
         let ready = unsafe poll(&waits, nfds_t(waits.count), timeout)
         if ready <= 0 { return false }
+        if waits.last?.revents != 0 { alarm.listen() }
         for index in streams.indices where waits[index].revents != 0 { streams[index].copy(to: &log) }
         return waits[streams.count].revents != 0
     }

@@ -39,11 +39,11 @@ struct MethodsTests {
     /// Whatever is not named here is refused to them, so a new method is closed until somebody decides otherwise.
     private static let forReaders: Set<WireMethod> = [
         .echo, .status, .nodeList, .nodeShow, .jobPlan, .jobList, .jobShow, .jobWatch, .jobExplain, .jobLogs,
-        .clusterMembers, .clusterVoters, .clusterEvents, .revocationList, .authorityList, .checkpointList,
+        .clusterMembers, .clusterVoters, .sharesShow, .clusterEvents, .revocationList, .authorityList, .checkpointList,
         .checkpointShow, .accessShow, .siteList, .siteShow, .siteTrace, .networkShow,
     ]
     private static let forSubmitters = forReaders.union([
-        .jobSubmit, .jobCheckpoint, .jobRestore, .jobResize, .jobCancel, .jobMigrate, .checkpointVerify,
+        .jobSubmit, .jobCheckpoint, .jobRestore, .jobResize, .jobCancel, .jobMigrate, .jobSteer, .checkpointVerify,
         .checkpointExport, .checkpointImport, .checkpointRemove, .portOpen, .portConnect,
     ])
 

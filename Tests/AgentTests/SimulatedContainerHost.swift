@@ -1,6 +1,7 @@
 import Checkpointing
 import ClusterModel
 import ClusterState
+import struct Containers.ContainerAlarm
 import struct Containers.HeldFrames
 import ImageStore
 import LinuxSystem
@@ -39,6 +40,8 @@ final class SimulatedContainerHost: ContainerHost {
         /// Whether those were the machine's want of memory, not its own.
         var isMachineOutOfMemory = false
         var isFrozen = false
+        var isPaused = false
+        var alarm: ContainerAlarm?
         var exit: ContainerExit?
         var endedAt: Timestamp?
         /// The images that it was made from.
@@ -348,6 +351,13 @@ final class SimulatedContainerHost: ContainerHost {
         try await perform(.freeze, key)
         try existing(key) { $0.isFrozen = true }
     }
+
+    /// No shim rings it, so the controller must.
+    func setAlarm(_ alarm: ContainerAlarm?, of key: ContainerKey) { change(key) { $0.alarm = alarm } }
+
+    func setPaused(_ isPaused: Bool, of key: ContainerKey) async throws { change(key) { $0.isPaused = isPaused } }
+
+    func isPaused(_ key: ContainerKey) -> Bool { container(key)?.isPaused ?? false }
 
     func thaw(_ key: ContainerKey) async throws {
         try await perform(.thaw, key)

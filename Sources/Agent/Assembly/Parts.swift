@@ -106,7 +106,7 @@ struct Parts: Sendable {
 
     func cluster(_ reign: Reign, _ fence: LeaderFence, _ gossip: GossipService, _ keeper: CopyKeeper) -> ClusterNode {
         let node = settings.controller
-        let offer = NodeOffer(
+        var offer = NodeOffer(
             vcpus: node.capacity,
             memory: node.memory,
             deviceCount: node.devices.count,
@@ -118,6 +118,7 @@ struct Parts: Sendable {
             isIssuer: settings.issuerFolder != nil,
             passingLabels: { keeper.labels }
         )
+        offer.gpus = node.gpus
         return ClusterNode(
             facts: settings.facts,
             seeds: settings.seeds,

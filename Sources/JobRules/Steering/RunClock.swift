@@ -71,13 +71,13 @@ extension JobChange {
     /// The sentence for a container that ended because the job's time is over, or nearly; nil when it did not.
     func timeOut(_ exit: ContainerExit) -> String? {
         let terms = record.specification.terms
-        guard let limit = terms.longestRun, let end = record.latestEnd, exit != .lost, exit != .fenced else {
-            return nil
+        guard let limit = terms.longestRun, exit != .lost, exit != .fenced else { return nil }
+        let (left, remedy) = (limit - record.runTime(at: time), "Raise `longestRun` to give it more.")
+        if left <= .zero {
+            return "It ran out of time, and was killed after its longest run of \(limit.text). \(remedy)"
         }
-        let remedy = "Raise `longestRun` to give it more."
-        if time >= end { return "It ran out of time, and was killed after its longest run of \(limit.text). \(remedy)" }
-        guard let warning = terms.warning, time >= end - warning.grace, !ExitDiagnosis.isLoss(exit) else { return nil }
-        return "It ran out of time, and ended after SIG\(warning.signalName), \((end - time).text) before its longest "
-            + "run of \(limit.text). \(remedy)"
+        guard let warning = terms.warning, left <= warning.grace, !ExitDiagnosis.isLoss(exit) else { return nil }
+        return "It ran out of time, and ended after SIG\(warning.signalName), \(left.text) before its longest run of "
+            + "\(limit.text). \(remedy)"
     }
 }

@@ -10,6 +10,7 @@ struct JobGroup: ParsableCommand {
         abstract: "Submit jobs, follow them, act on them.",
         subcommands: [
             JobSubmit.self, JobPlan.self, JobList.self, JobShow.self, JobWatch.self, JobExplain.self, JobLogs.self,
+            JobHold.self, JobRelease.self, JobPause.self, JobResume.self, JobUpdate.self,
             JobCheckpoint.self, JobRestore.self, JobResize.self, JobMigrate.self, JobCancel.self,
         ]
     )

@@ -8,7 +8,8 @@ struct NodeGroup: ParsableCommand {
         commandName: "node",
         abstract: "Look at the machines, and take them out of service.",
         subcommands: [
-            NodeList.self, NodeShow.self, NodeLogs.self, NodeCordon.self, NodeDrain.self, NodeUndrain.self,
+            NodeList.self, NodeShow.self, NodeLogs.self, NodeLabel.self, NodeCordon.self, NodeDrain.self,
+            NodeUndrain.self,
             NodeLeave.self, NodeRemove.self,
         ]
     )

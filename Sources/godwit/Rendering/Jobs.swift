@@ -13,7 +13,7 @@ extension WireJobSummary {
     /// What the state means to a reader.
     var stateTone: Presentation.Tone {
         switch JobState(rawValue: state) {
-        case .running, .completed: .good
+        case .running, .completed: halt.isEmpty ? .good : .warning
         case .failed: .bad
         case .checkpointing, .migrating, .restoring, .starting, .stopping: .notice
         case .suspended, .queued: .warning
@@ -79,7 +79,7 @@ extension Presentation {
             return [
                 .init(job.name, .strong),
                 .init(job.id, .faint),
-                .init(job.state, job.stateTone),
+                .init(job.stateText, job.stateTone),
                 .init(job.progress >= 0 ? percent(job.progress) : unknown),
                 .init(isPlaced ? vcpus(job.allocationVcpus) : unknown),
                 .init(isPlaced && job.isMeasured ? vcpus(job.usageVcpus) : unknown),
@@ -105,7 +105,7 @@ extension Presentation {
         let kind = [job.kind, job.policy.isEmpty ? "" : "policy \(job.policy)"].filter { !$0.isEmpty }
         fields.add("kind", kind.joined(separator: dot))
         // "running: Runs." says nothing twice.
-        let says = job.message.isEmpty || job.message == "Runs." ? job.state : "\(job.state): \(job.message)"
+        let says = job.message.isEmpty || job.message == "Runs." ? job.state : "\(job.stateText): \(job.message)"
         fields.add("state", says, job.stateTone)
         fields.add("node", job.node.isEmpty ? "" : job.node + dot + "incarnation \(job.incarnation)")
         if reply.hasMigration {
@@ -125,6 +125,7 @@ extension Presentation {
             )
         }
         fields.add("address", job.address)
+        addTerms(of: job, to: &fields)
         fields.add("retries", job.retries > 0 ? String(job.retries) : "")
         fields.add("submitted", moment(job.submittedUnixSeconds) + (job.user.isEmpty ? "" : " by \(job.user)"))
         fields.add("started", job.startedUnixSeconds > 0 ? moment(job.startedUnixSeconds) : "")
@@ -164,7 +165,7 @@ extension Presentation {
 
     /// For example `name · running · on time`.
     func jobTitle(_ job: WireJobSummary) -> String {
-        var parts = [paint(printable(job.name), .strong), paint(printable(job.state), job.stateTone)]
+        var parts = [paint(printable(job.name), .strong), paint(printable(job.stateText), job.stateTone)]
         if !job.condition.isEmpty { parts.append(paint(printable(job.conditionText), job.conditionTone)) }
         return parts.joined(separator: dot)
     }

@@ -1,0 +1,121 @@
+import ClusterModel
+import ClusterState
+import ControlMessages
+import Peers
+import Replication
+import SwiftProtobuf
+import TLS
+import Transport
+
+// `job hold`, `release`, `pause`, `resume` and `update`.
+extension ControlService {
+    /// Jobs in one entry of the log, and names in one request.
+    private static let batchLimit = 1000
+    /// Names or sentences of one kind in a reply.
+    private static let toldLimit = 20
+
+    func steer(_ request: WireJobSteerRequest, _ call: RPCCall) async throws -> WireJobSteerReply {
+        let (steering, state) = (try steering(request, call), await replica.state)
+        var reply = WireJobSteerReply()
+        var jobs: [(id: JobID, name: String)] = []
+        for job in try await chosen(by: request, call, state) {
+            do {
+                try state.check(steering, for: job)
+                jobs.append((job.id, job.specification.name))
+            } catch {
+                if request.jobs.count == 1 { throw error }
+                reply.refusedCount += 1
+                guard reply.refusals.count < Self.toldLimit else { continue }
+                let name = "'\(job.specification.name)'"
+                reply.refusals.append(error.message.contains(name) ? error.message : "Job \(name): \(error.message)")
+            }
+        }
+        var changed: Set<JobID> = []
+        for start in stride(from: 0, to: jobs.count, by: Self.batchLimit) {
+            let batch = jobs[start...].prefix(Self.batchLimit).map(\.id)
+            changed.formUnion(try await propose(.steer(.steer(steering, jobs: batch))).changed)
+        }
+        let names = jobs.filter { changed.contains($0.id) }.map(\.name)
+        (reply.changedCount, reply.unchangedCount) = (UInt32(names.count), UInt32(jobs.count - names.count))
+        reply.changed = Array(names.prefix(Self.toldLimit))
+        if steering.verb == .pause || steering.verb == .resume {
+            reply.pending = try await pending(changed.union(jobs.map(\.id)))
+        }
+        return reply
+    }
+
+    private func steering(_ request: WireJobSteerRequest, _ call: RPCCall) throws -> Steering {
+        guard let verb = Steering.Verb(rawValue: request.verb) else {
+            throw RPCFailure(.invalid, "say hold, release, pause, resume or update")
+        }
+        var steering = Steering(verb, by: user(call), isAdministrator: call.peer.right == .admin, time: now())
+        guard verb == .update else { return steering }
+        let bare = steering
+        if request.hasPriority { steering.priority = Int(request.priority) }
+        if request.hasAccount { steering.account = AccountID(rawValue: request.account) }
+        if request.hasQueue { steering.queue = QueueID(rawValue: request.queue) }
+        if request.hasReservation { steering.reservation = ReservationID(rawValue: request.reservation) }
+        if request.hasLongestRunSeconds {
+            // No time at all is too short, and not the same as no limit.
+            steering.longestRun =
+                try Duration(limit: request.longestRunSeconds).map { max($0, .milliseconds(1)) } ?? .zero
+        }
+        guard steering != bare else {
+            throw RPCFailure(
+                .invalid,
+                "say what to change: --priority, --account, --queue, --reservation or --longest-run"
+            )
+        }
+        return steering
+    }
+
+    /// The jobs that are named, or else all that the caller may act on, as far as they fit the selection.
+    private func chosen(
+        by request: WireJobSteerRequest,
+        _ call: RPCCall,
+        _ state: ClusterState
+    ) async throws -> [JobRecord] {
+        let words = JobState.allCases.filter { !$0.isFinal }.map(\.rawValue) + ["held", "paused"]
+        let states = Set(request.states)
+        guard states.isSubset(of: words) else {
+            throw RPCFailure(.invalid, "a state is one of \(words.joined(separator: ", "))")
+        }
+        let isSelection = !request.labels.isEmpty || !states.isEmpty || !request.user.isEmpty
+        guard isSelection || !request.jobs.isEmpty, request.jobs.count <= Self.batchLimit else {
+            throw RPCFailure(
+                .invalid,
+                "name 1 to \(Self.batchLimit) jobs, or choose them with --label, --state or --user"
+            )
+        }
+        var jobs = request.jobs.isEmpty ? state.liveJobs : []
+        for name in request.jobs { jobs.append(try await ownJob(.with { $0.nameOrID = name }, call)) }
+        let owner = call.peer.right == .admin ? nil : user(call)
+        var seen: Set<JobID> = []
+        jobs = jobs.filter { job in
+            job.submitter == owner ?? job.submitter && (request.user.isEmpty || job.submitter.rawValue == request.user)
+                && (states.isEmpty || states.contains(job.state.rawValue) || states.contains(job.haltWord ?? ""))
+                && job.specification.labels.has(request.labels) && seen.insert(job.id).inserted
+        }
+        guard !jobs.isEmpty else {
+            throw RPCFailure(.notFound, "no job\(owner == nil ? "" : " of yours") fits; `godwit job list` shows all")
+        }
+        // A parent takes its children along.
+        return jobs.filter { job in job.parent.map { !seen.contains($0) } ?? true }
+    }
+
+    /// Waits a while for nodes to freeze or thaw containers; returns the names of those that they have not.
+    private func pending(_ jobs: Set<JobID>) async throws -> [String] {
+        let end = ContinuousClock.now + .seconds(10)
+        var open = jobs.sorted()
+        while true {
+            let left = await open.compactMap(replica.state.job).filter {
+                $0.state.mayHaveContainer && $0.isPaused != ($0.frozen != nil)
+            }
+            if left.isEmpty || ContinuousClock.now >= end {
+                return left.prefix(Self.toldLimit).map(\.specification.name)
+            }
+            open = left.map(\.id)
+            try await Task.sleep(for: .milliseconds(20))
+        }
+    }
+}

@@ -1,0 +1,49 @@
+package import ClusterModel
+package import ClusterState
+import Placement
+
+// Whether this node is what a job asks for.
+extension NodeController {
+    /// What a job's constraints, queue and GPUs say against this node, for an agent that is alone; in a cluster the
+    /// leader has asked that.
+    package nonisolated func constraintObstacle(_ specification: JobSpecification, _ state: ClusterState) -> String? {
+        guard let obstacle = misfit(specification, state.shares) else { return nil }
+        let isMeant = specification.constraints.nodes.contains { wanted in
+            closestText(to: wanted.rawValue, among: [node.rawValue]) != nil
+        }
+        let hint = obstacle == .name && isMeant ? " Did you mean '\(node)'?" : ""
+        return "Waits for a node: \(node) \(obstacle.text).\(hint)"
+    }
+
+    private nonisolated func misfit(_ job: JobSpecification, _ shares: ShareTable) -> Obstacle? {
+        let labels = shares.labels(of: node) + settings.labels
+        if let queue = job.terms.queue, shares.queue(queue)?.isServed(by: labels) != true { return .queue(queue) }
+        if let kind = job.resources.gpuKind, devices(of: kind).count < job.resources.gpus { return .gpuKind(kind) }
+        return Obstacle.constraint(
+            of: job.constraints,
+            on: node,
+            site: settings.site,
+            role: settings.role,
+            labels: labels
+        )
+    }
+
+    /// The smallest first, so that larger ones stay for who needs them.
+    func freeDevices(for specification: JobSpecification) -> [Int] {
+        guard specification.resources.gpus > 0 else { return [] }
+        let used = Set(claims.values.flatMap(\.devices))
+        func rank(_ index: Int) -> (ByteCount, Int) { (settings.deviceKinds[index]?.memory ?? .zero, index) }
+        return devices(of: specification.resources.gpuKind ?? GPUKind()).filter { !used.contains($0) }.sorted {
+            rank($0) < rank($1)
+        }
+    }
+
+    private nonisolated func devices(of kind: GPUKind) -> [Int] {
+        settings.devices.filter { kind.isMet(by: settings.deviceKinds[$0] ?? GPUKind()) }
+    }
+}
+
+extension NodeControllerSettings {
+    /// What the devices are, as the node's record has it.
+    package var gpus: [GPUKind]? { devices.isEmpty ? nil : devices.map { deviceKinds[$0] ?? GPUKind() } }
+}

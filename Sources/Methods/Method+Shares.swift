@@ -1,0 +1,39 @@
+package import ControlMessages
+import TLS
+
+extension Method<WireSharesShowRequest, WireSharesReply> {
+    /// Accounts with their usage, queues and reservations.
+    package static let sharesShow = Self(.sharesShow, place: .leaderElseHere, right: .user(.read), repeated: { $0 })
+}
+
+extension Method<WireAccountSetRequest, WireSharesReply> {
+    /// Makes, changes or removes an account, or sets the half-life of usage.
+    package static let accountSet = Self(.accountSet, place: .leader, right: .user(.admin), since: 9)
+}
+
+extension Method<WireQueueSetRequest, WireSharesReply> {
+    /// Makes, changes or removes a queue.
+    package static let queueSet = Self(.queueSet, place: .leader, right: .user(.admin), since: 9)
+}
+
+extension Method<WireQueueReserveRequest, WireSharesReply> {
+    /// Reserves nodes, or ends that.
+    package static let queueReserve = Self(.queueReserve, place: .leader, right: .user(.admin), since: 9)
+}
+
+extension Method<WireNodeLabelRequest, WireNodeLabelReply> {
+    /// Gives a node labels, or takes them.
+    package static let nodeLabel = Self(.nodeLabel, place: .leader, right: .user(.admin), on: .node, since: 9)
+}
+
+extension Method<WireJobSteerRequest, WireJobSteerReply> {
+    /// Holds, releases, pauses, resumes or updates jobs.
+    package static let jobSteer = Self(
+        .jobSteer,
+        place: .leader,
+        right: .user(.submit),
+        on: .ownJob,
+        since: 9,
+        timeout: { _ in .seconds(120) }
+    )
+}
