@@ -68,7 +68,7 @@ let package = Package(
         .target(name: "Placement", dependencies: ["ClusterModel", "QoS", "ClusterState"]),
         .target(name: "SWIM", dependencies: ["ClusterModel", "WireFormat"]),
         .target(name: "Raft", dependencies: ["ClusterModel", "WireFormat"]),
-        .target(name: "Overlay", dependencies: ["ClusterModel"]),
+        .target(name: "Overlay", dependencies: ["ClusterModel", "WireFormat"]),
         .target(name: "ResourceSamples", dependencies: ["ClusterModel"]),
         .target(name: "AgentConfiguration", dependencies: ["ClusterModel"]),
 
@@ -94,7 +94,7 @@ let package = Package(
             name: "ImageStore",
             dependencies: ["CLZ4", "COpenSSL", "Checkpointing", "ClusterModel", "LinuxSystem"]
         ),
-        .target(name: "Tunnels", dependencies: ["ClusterModel", "LinuxSystem"]),
+        .target(name: "Tunnels", dependencies: ["ClusterModel", "LinuxSystem", "Overlay"]),
         .target(name: "GPU", dependencies: ["CNVML", "LinuxSystem", "ResourceSamples", "ClusterModel"]),
 
         // MARK: What capabilities are made of
@@ -146,7 +146,8 @@ let package = Package(
             name: "Network",
             dependencies: [
                 "ClusterModel", "ClusterState", "LinuxSystem", "TLS", "ControlMessages", "Transport", "Tunnels",
-                "Methods", "Replication", "Capabilities", "Peers", lifecycle, logging, protobuf,
+                "Methods", "Replication", "Capabilities", "Peers", "WireFormat", "Overlay", "AgentConfiguration",
+                "Sites", lifecycle, logging, protobuf,
             ]
         ),
         .target(
@@ -250,6 +251,7 @@ let package = Package(
             name: "ClusterSim",
             dependencies: [
                 "ClusterModel", "Checkpointing", "ClusterState", "Placement", "QoS", "Raft", "SWIM", "WireFormat",
+                "Overlay",
             ]
         ),
         .executableTarget(name: "godwit-sim", dependencies: ["ClusterSim", "ClusterModel", "QoS", argumentParser]),
@@ -341,7 +343,7 @@ let package = Package(
         ),
         .testTarget(
             name: "ClusterSimTests",
-            dependencies: ["ClusterSim", "ClusterModel", "QoS", "Raft"],
+            dependencies: ["ClusterSim", "ClusterModel", "QoS", "Raft", "Overlay"],
             exclude: ["Histories"]
         ),
         .testTarget(name: "IntegrationTests", dependencies: ["integration", "Transport"]),

@@ -11,7 +11,8 @@ struct GodwitSim: ParsableCommand {
             vCPUs by cgroup weight, each as far as it can use them, and nothing is left idle. The same seed gives the same run.
             """,
         subcommands: [
-            ClusterCommand.self, GossipCommand.self, LeaderCommand.self, QoSCommand.self, LinpackCommand.self,
+            ClusterCommand.self, GossipCommand.self, LeaderCommand.self, PathsCommand.self, QoSCommand.self,
+            LinpackCommand.self,
             PassCommand.self, TraceCommand.self,
         ]
     )

@@ -1,0 +1,88 @@
+import ClusterModel
+
+// What a gateway does with messages that follow a path.
+
+extension Gateway {
+    struct Grant {
+        let claim: PathMessage.Claim
+        /// From whom the claim came, and to whom its packets go.
+        let next: NodeID
+        let until: Duration
+    }
+
+    private static let grantLimit = 65_536
+    /// Longer than any datagram is under way, so no older claim can follow one that is forgotten.
+    private static let grantLife = Duration.seconds(20)
+
+    mutating func send(_ message: PathMessage, to other: NodeID) {
+        if let hop = hop(to: other) { effects.append(.send(message, to: other, over: hop)) }
+    }
+
+    private func hop(to other: NodeID) -> Hop? { places[other].flatMap { peers[$0].link.hop } }
+
+    mutating func pass(_ message: PathMessage, from sender: NodeID, now: Duration) {
+        switch message {
+        case .probe: break
+        case .claim(let claim): grant(claim, from: sender, now: now)
+        case .granted(let claim):
+            guard hasReturned(message, along: claim.path, from: sender), var tunnel = tunnels[claim.tunnel],
+                tunnel.version == claim.version
+            else { return }
+            (tunnel.handshake, tunnel.claimCount, tunnel.claimAt) = (nil, 0, now + Self.grantLife / 4)
+            tunnels[claim.tunnel] = tunnel
+        case .trace(let id, let number, let path):
+            guard path.last == sender, !path.contains(node) else { return }
+            send(.traced(number: number, path: path + [node]), to: sender)
+            if let next = grants[id.reversed]?.next { send(.trace(id, number: number, path: path + [node]), to: next) }
+        case .traced(let number, let path):
+            if hasReturned(message, along: path, from: sender) { effects.append(.traced(number: number, path: path)) }
+        }
+    }
+
+    /// Passes an answer on towards the beginning of its path; true if that is here.
+    private mutating func hasReturned(_ message: PathMessage, along path: [NodeID], from sender: NodeID) -> Bool {
+        guard let place = path.dropLast().firstIndex(of: node), path[place + 1] == sender else { return false }
+        if place > 0 { send(message, to: path[place - 1]) }
+        return place == 0
+    }
+
+    private mutating func grant(_ claim: PathMessage.Claim, from sender: NodeID, now: Duration) {
+        let (id, path, old) = (claim.tunnel, claim.path, grants[claim.tunnel])
+        guard let place = path.dropFirst().firstIndex(of: node), path[place - 1] == sender, let hop = hop(to: sender),
+            path.first == id.near.node, path.last == id.far.node, path.allSatisfy({ $0 == node || places[$0] != nil }),
+            old != nil || grants.count < Self.grantLimit, claim.indices.allSatisfy({ owners[$0] ?? id == id })
+        else { return }
+        // So a packet only ever goes to one who has a later claim, or has had the same one earlier.
+        guard claim.version >= old?.claim.version ?? 0 else { return }
+        grants[id] = Grant(claim: claim, next: sender, until: now + Self.grantLife)
+        if old?.claim.version != claim.version { steer(claim.indices, of: id, .onward(hop), for: old?.claim.indices) }
+        guard id.far.node == node else { return send(.claim(claim), to: path[place + 1]) }
+        if old?.claim.path != path { chooseAt = .zero }
+        // Without an answer it comes again, until this end has learnt of the key.
+        guard let isNew = tunnels[id.reversed]?.accepts(claim.handshake, leads: node < id.near.node, now: now) else {
+            return
+        }
+        if isNew { effects.append(.deliver(claim.handshake, id.reversed)) }
+        send(.granted(.init(tunnel: id, version: claim.version, path: path)), to: sender)
+    }
+
+    /// Gives a tunnel new indices in the place of `old` ones.
+    mutating func steer(_ indices: [UInt32], of id: TunnelID, _ steering: Steering?, for old: [UInt32]?) {
+        for index in old ?? [] where !indices.contains(index) && owners[index] == id {
+            owners[index] = nil
+            effects.append(.steer(index, nil))
+        }
+        for index in indices {
+            owners[index] = id
+            effects.append(.steer(index, steering))
+        }
+    }
+
+    mutating func withdraw(where isOver: (Grant) -> Bool) {
+        let over = grants.values.filter(isOver).map(\.claim)
+        for claim in over.sorted(by: { $0.indices.lexicographicallyPrecedes($1.indices) }) {
+            grants[claim.tunnel] = nil
+            steer([], of: claim.tunnel, nil, for: claim.indices)
+        }
+    }
+}

@@ -1,0 +1,179 @@
+package import ClusterModel
+
+// The tunnels that end at a gateway, their paths, and which of them a site's packets take.
+
+extension Gateway {
+    /// Where the packets for a site leave the tunnel.
+    struct Exit {
+        var tunnel: TunnelID?
+        var hysteresis = Hysteresis()
+        /// From here to there; empty without a tunnel.
+        var path: [NodeID] = []
+        var since: Duration
+        /// The first path is no change.
+        var changeCount = -1
+    }
+
+    /// Notes that WireGuard knows both keys of a tunnel.
+    package mutating func open(_ id: TunnelID, now: Duration) {
+        guard tunnels[id] == nil, let place = places[id.far.node] else { return }
+        tunnels[id] = Tunnel()
+        peers[place].tunnels.append(id)
+        watch(place)
+        restart(id, now: now)
+        chooseAt = .zero
+    }
+
+    /// Ends a tunnel.
+    package mutating func close(_ id: TunnelID) {
+        guard let tunnel = tunnels.removeValue(forKey: id), let place = places[id.far.node] else { return }
+        steer([], of: id, nil, for: tunnel.claimed)
+        peers[place].tunnels.removeAll { $0 == id }
+        chooseAt = .zero
+    }
+
+    /// Takes a handshake of this end's WireGuard to the far end.
+    package mutating func carry(_ handshake: [UInt8], through id: TunnelID, now: Duration) {
+        guard let place = places[id.far.node], tunnels[id]?.send(handshake, now: now) == true else { return }
+        renewClaim(id)
+        tend(id, of: place, now: now)
+    }
+
+    /// Notes the answer to an echo.
+    package mutating func echoed(_ id: TunnelID, isLarge: Bool, now: Duration) {
+        guard var tunnel = tunnels[id] else { return }
+        if tunnel.readySince == nil { (tunnel.readySince, chooseAt) = (now, .zero) }
+        tunnel.unanswered = (0, isLarge ? 0 : tunnel.unanswered.large)
+        tunnel.echoAt = now + .milliseconds(250)
+        tunnel.echoCount += 1
+        if !isLarge, tunnel.echoCount % 4 == 0 || (1..<8).contains(tunnel.unanswered.large) {
+            tunnel.unanswered.large += 1
+            effects.append(.echo(id, isLarge: true))
+        }
+        tunnels[id] = tunnel
+    }
+
+    /// Sends a message the way that packets for a site go; each gateway that it meets answers.
+    package mutating func trace(to site: SiteID, number: UInt64) {
+        guard let id = exits[site]?.tunnel, let next = grants[id.reversed]?.next else { return }
+        send(.trace(id, number: number, path: [node]), to: next)
+    }
+
+    /// Whether all who use this gateway's older key have had time to change to the newer.
+    package func hasChangedOver(now: Duration) -> Bool {
+        peers.allSatisfy { peer in
+            guard let id = readyTunnel(to: peer), let since = tunnels[id]?.readySince else { return true }
+            return id == preferredTunnels(to: peer).first && now - since > .seconds(2)
+        }
+    }
+
+    private func preferredTunnels(to peer: Peer) -> [TunnelID] {
+        advert.keys.reversed().flatMap { own in
+            peer.advert.keys.reversed().map { TunnelID(near: .init(node, own), far: .init(peer.node, $0)) }
+        }
+    }
+
+    func readyTunnel(to peer: Peer) -> TunnelID? {
+        peer.path.isEmpty ? nil : preferredTunnels(to: peer).first { tunnels[$0]?.readySince != nil }
+    }
+
+    private mutating func renewClaim(_ id: TunnelID) {
+        guard var tunnel = tunnels[id] else { return }
+        version += 1
+        (tunnel.version, tunnel.claimAt, tunnel.claimCount) = (version, .zero, 0)
+        let old = exchange(&tunnel.claimed, with: tunnel.indices)
+        if old != tunnel.claimed { steer(tunnel.claimed, of: id, .here(id), for: old) }
+        tunnels[id] = tunnel
+    }
+
+    /// Gives a tunnel a fresh chance, on a new path.
+    private mutating func restart(_ id: TunnelID, now: Duration) {
+        renewClaim(id)
+        // The first echo makes WireGuard shake hands, which one end should begin.
+        let waits = node > id.far.node && tunnels[id]?.sessions.isEmpty == true
+        tunnels[id]?.echoAt = waits ? now + .seconds(2) : now
+        tunnels[id]?.unanswered = (0, 0)
+    }
+
+    /// Sends the claim and the echo that are due.
+    mutating func tend(_ id: TunnelID, of place: Int, now: Duration) {
+        let path = peers[place].path
+        guard path.count > 1, var tunnel = tunnels[id], now >= min(tunnel.claimAt, tunnel.echoAt) else { return }
+        let time = map.measure(path).roundTrip
+        if now >= tunnel.claimAt {
+            var claim = PathMessage.Claim(tunnel: id, version: tunnel.version, path: path, indices: tunnel.claimed)
+            if let (bytes, at) = tunnel.handshake, now - at < Tunnel.handshakeLife { claim.handshake = bytes }
+            send(.claim(claim), to: path[1])
+            tunnel.claimCount += 1
+            tunnel.claimAt = now + time + .milliseconds(15) * min(tunnel.claimCount, 60)
+        }
+        if now >= tunnel.echoAt {
+            effects.append(.echo(id, isLarge: false))
+            if !tunnel.sessions.isEmpty { tunnel.unanswered.small += 1 }
+            let count = tunnel.unanswered.small
+            tunnel.echoAt = now + time / 2 + .milliseconds(count > Tunnel.muteCount ? 250 : 50)
+            // A relay may have started anew.
+            if count == 4 { tunnel.claimAt = now }
+            if count == Tunnel.muteCount { (tunnel.readySince, chooseAt) = (nil, .zero) }
+        }
+        tunnels[id] = tunnel
+    }
+
+    func isMute(_ peer: Peer) -> Bool {
+        !peer.path.isEmpty && !peer.tunnels.isEmpty
+            && peer.tunnels.allSatisfy { tunnels[$0]?.unanswered.small ?? 0 >= Tunnel.muteCount }
+    }
+
+    mutating func choose(now: Duration) {
+        chooseAt = now + .milliseconds(500)
+        var offers: [SiteID: [(tunnel: TunnelID, cost: Int)]] = exits.mapValues { _ in [] }
+        var broken: Set<NodeID> = []
+        for place in watched where !peers[place].tunnels.isEmpty {
+            if !choosePath(to: place, now: now) { broken.insert(peers[place].node) }
+            let peer = peers[place]
+            guard let id = readyTunnel(to: peer), let cost = map.cost(peer.path) else { continue }
+            offers[peer.site, default: []].append((id, cost + (now < peer.doubtedUntil ? cost / 2 : 0)))
+        }
+        let before = exits.compactMapValues(\.tunnel)
+        for (site, offers) in offers {
+            var exit = exits[site] ?? Exit(since: now)
+            var chosen = offers.first { $0.tunnel.far.node == exit.tunnel?.far.node }
+            if chosen.map({ broken.contains($0.tunnel.far.node) }) == true { chosen = nil }
+            if let best = offers.min(by: { $0.cost < $1.cost }), exit.hysteresis.yields(chosen?.cost, to: best.cost, now: now) {
+                chosen = best
+            }
+            exit.tunnel = chosen?.tunnel
+            let path: [NodeID] = exit.tunnel.flatMap { grants[$0.reversed] }?.claim.path.reversed() ?? []
+            if path != exit.path { (exit.path, exit.since, exit.changeCount) = (path, now, exit.changeCount + 1) }
+            exits[site] = exit
+        }
+        let after = exits.compactMapValues(\.tunnel)
+        if after != before { effects.append(.route(after)) }
+    }
+
+    /// Returns false if the path that the peer had has broken.
+    private mutating func choosePath(to place: Int, now: Duration) -> Bool {
+        var peer = peers[place]
+        defer { peers[place] = peer }
+        if now > peer.shunned.until { peer.shunned.links = [] }
+        if isMute(peer) {
+            let links = zip(peer.path, peer.path.dropFirst()).map { [$0, $1] }
+            peer.shunned = (peer.shunned.links.union(links), now + .seconds(300))
+        }
+        if shortest == nil { shortest = map.paths(from: node) }
+        let shunned = peer.shunned.links
+        let best = (shunned.isEmpty ? shortest : map.paths(from: node, shunning: shunned))?[peer.node] ?? []
+        let present = map.cost(peer.path, shunning: shunned)
+        guard peer.hysteresis.yields(present, to: map.cost(best, shunning: shunned) ?? 0, now: now), best != peer.path
+        else { return true }
+        let hasBroken = present == nil && !peer.path.isEmpty
+        // If it has died, the news of its other links is still under way.
+        if hasBroken { peer.doubtedUntil = now + .seconds(1) }
+        peer.path = best
+        for id in peer.tunnels {
+            restart(id, now: now)
+            if best.isEmpty { tunnels[id]?.readySince = nil }
+        }
+        return !hasBroken
+    }
+}

@@ -1,0 +1,115 @@
+package import ClusterModel
+
+// What people are shown and told.
+
+extension Gateway {
+    /// How packets go to a site.
+    package struct SiteRoute: Sendable {
+        /// Empty when they do not.
+        package let path: [NodeID]
+        package let roundTrip: Duration
+        /// Nil when there never was a path.
+        package let since: Duration?
+        package let changeCount: Int
+        package let why: String
+    }
+
+    /// What lasts less long is no problem yet.
+    package static let grace = Duration.seconds(3)
+
+    /// This end of the link to each other gateway.
+    package var links: [(node: NodeID, site: SiteID, link: ProbedLink)] { peers.map { ($0.node, $0.site, $0.link) } }
+
+    /// The path in use, and the reason for it.
+    package func route(to site: SiteID) -> SiteRoute {
+        let (exit, path) = (exits[site], exits[site]?.path ?? [])
+        return SiteRoute(
+            path: path,
+            roundTrip: map.measure(path).roundTrip,
+            since: exit?.since,
+            changeCount: max(0, exit?.changeCount ?? 0),
+            why: path.isEmpty ? obstacle(to: site) : reason(for: path, to: site)
+        )
+    }
+
+    private func reason(for path: [NodeID], to site: SiteID) -> String {
+        let theirs = peers.filter { $0.site == site }
+        guard let cost = map.cost(path), let end = theirs.first(where: { $0.node == path.last }) else {
+            return "A link of it has just failed."
+        }
+        if cost >= PathMap.lastResort { return "It passes a drained gateway, as nothing else leads there." }
+        let others = theirs.filter { readyTunnel(to: $0) != nil }.compactMap { shortest?[$0.node] }
+        if let better = others.first(where: { map.cost($0) ?? .max < cost - 1000 }) {
+            let names = better.map(\.rawValue).joined(separator: " > ")
+            guard end.shunned.links.isEmpty else { return "\(names) is shorter, but has swallowed packets of late." }
+            return "It is kept until \(names) (\(Self.text(map.measure(better).roundTrip))) is 10 % better for 3 s."
+        }
+        let drained = theirs.filter(\.advert.isDraining).map { " \($0.node) is drained." }.joined()
+        guard path.count > 2 else { return "The direct link is the shortest." + drained }
+        let direct = map.measure([node, end.node])
+        let fault =
+            if end.link.state != .up { "is \(end.link.state.rawValue)" } else if direct.lostPerMille > PathMap.toleratedPerMille {
+                "loses \(direct.lostPerMille / 10) %"
+            } else { "takes \(Self.text(direct.roundTrip))" }
+        return "It is the shortest: the direct link \(fault)." + drained
+    }
+
+    private static func text(_ time: Duration) -> String { "\((time.inSeconds * 1000).text(decimals: 1)) ms" }
+
+    private func obstacle(to other: SiteID) -> String {
+        let theirs = peers.filter { $0.site == other && !$0.advert.keys.isEmpty }
+        guard let first = theirs.first(where: { $0.link.hop != nil }) ?? theirs.first else {
+            return "No gateway there has told its key: see `godwit site show \(other)`, and `godwitd doctor` on them."
+        }
+        if let peer = theirs.first(where: { !$0.path.isEmpty }) { return swallowed(peer) }
+        if let peer = theirs.first(where: { $0.link.state == .oneWay }) { return oneWay(peer) }
+        let endpoint = first.link.hop?.endpoint ?? first.advert.endpoints.first
+        return "Nothing comes from its gateways. If they run, a firewall seems to close UDP port "
+            + "\(endpoint?.port ?? first.advert.port) of \(endpoint?.address.description ?? first.node.rawValue): allow it "
+            + "outgoing at site \(site) and incoming at site \(other), or port \(advert.port) the other way."
+    }
+
+    private func oneWay(_ peer: Peer) -> String {
+        "Gateway \(node) hears \(peer.node), but is not heard. A firewall seems to close UDP from port \(advert.port) to "
+            + "\(peer.link.hop?.endpoint.description ?? ""): allow it outgoing at site \(site) and incoming at site \(peer.site)."
+    }
+
+    private func swallowed(_ peer: Peer) -> String {
+        "Probes get from \(node) to \(peer.node), but packets do not. The firewalls of the gateways must accept ICMPv6 echo "
+            + "on the interfaces gwt*, and those of relays must forward UDP from their tunnel port."
+    }
+
+    /// What is wrong with links and tunnels; `date` writes a moment for people.
+    package func problems(now: Duration, date: (Duration) -> String) -> [String] {
+        peers.flatMap { peer in
+            let (link, age) = (peer.link, now - peer.link.since)
+            var lines: [String] = []
+            // Without any path, that is told with its cause.
+            if exits[peer.site]?.tunnel != nil || peer.site == site {
+                if link.state == .oneWay, age > Self.grace { lines.append(oneWay(peer)) }
+                if isMute(peer) { lines.append(swallowed(peer)) }
+            }
+            if link.state == .silent, link.roundTrip != nil, node < peer.node, readyTunnel(to: peer) != nil,
+                age > Self.grace, age < .seconds(3600), let endpoint = link.hop?.endpoint
+            {
+                lines.append(
+                    "The link from \(peer.node) to \(node) is silent since \(date(link.since)), so packets take a detour. "
+                        + "Look at the line, and at the firewalls for UDP from and to \(endpoint)."
+                )
+            }
+            if link.state == .up, link.loss >= 0.03 {
+                lines.append(
+                    "The line from \(peer.node) (site \(peer.site)) to \(node) (site \(site)) loses "
+                        + "\(Int(link.loss * 100)) % of its packets. `godwit site links` shows all lines."
+                )
+            }
+            if node < peer.node, let id = readyTunnel(to: peer), tunnels[id]?.unanswered.large ?? 0 >= 8 {
+                lines.append(
+                    "Large packets vanish between \(node) and \(peer.node). Let IP fragments pass on that line, or give "
+                        + "the network a smaller `--mtu`."
+                )
+            }
+            return lines
+        }
+    }
+}

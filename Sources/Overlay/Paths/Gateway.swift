@@ -1,0 +1,208 @@
+package import ClusterModel
+
+/// All that a gateway decides about the packets between sites: it measures links, chooses paths, and relays.
+package struct Gateway: Sendable {
+    /// Where WireGuard's packets with one receiver index go.
+    package enum Steering: Sendable, Equatable {
+        case onward(Hop)
+        case here(TunnelID)
+    }
+
+    /// What the shell has to do. All steering comes before anything is sent: that keeps paths free of loops.
+    package enum Effect: Sendable, Equatable {
+        case steer(UInt32, Steering?)
+        case send(PathMessage, to: NodeID, over: Hop)
+        /// Hand a handshake to this end's WireGuard.
+        case deliver([UInt8], TunnelID)
+        /// Send a packet through the tunnel that the far end's kernel answers.
+        case echo(TunnelID, isLarge: Bool)
+        case advertise(GatewayAdvert)
+        /// Send each site's packets into this tunnel.
+        case route([SiteID: TunnelID])
+        case traced(number: UInt64, path: [NodeID])
+    }
+
+    struct Peer {
+        let node: NodeID
+        let site: SiteID
+        var advert: GatewayAdvert
+        var link: ProbedLink
+        var tunnels: [TunnelID] = []
+        /// From here to there; the peer's packets come back along it.
+        var path: [NodeID] = []
+        var hysteresis = Hysteresis()
+        var doubtedUntil = Duration.zero
+        /// Links of paths on which probes came through and packets did not.
+        var shunned: (links: Set<[NodeID]>, until: Duration) = ([], .zero)
+    }
+
+    /// How often `tick` is to be called.
+    package static let period = Duration.milliseconds(10)
+
+    package let node: NodeID
+    package let site: SiteID
+    /// What it has last told.
+    package private(set) var advert: GatewayAdvert
+    /// In the order of their names.
+    var peers: [Peer] = []
+    var places: [NodeID: Int] = [:]
+    var map = PathMap()
+    /// Nil when the map has changed.
+    var shortest: [NodeID: [NodeID]]?
+    var tunnels: [TunnelID: Tunnel] = [:]
+    var exits: [SiteID: Exit] = [:]
+    var version: UInt64 = 0
+    /// The claims of others that pass or end here.
+    var grants: [TunnelID: Grant] = [:]
+    var owners: [UInt32: TunnelID] = [:]
+    var effects: [Effect] = []
+    var chooseAt = Duration.zero
+
+    /// The places of the peers that are heard or have tunnels; the others need no look at each tick.
+    var watched: [Int] = []
+    private var tickedAt: Duration?
+    private var (probeAt, searchAt, reviewAt) = (Duration.zero, Duration.zero, Duration.zero)
+    private var isAdvertDue = true
+
+    package init(_ node: NodeID, site: SiteID, advert: GatewayAdvert) {
+        (self.node, self.site, self.advert) = (node, site, advert)
+    }
+
+    /// What is to be done since the last call.
+    package mutating func drainEffects() -> [Effect] { exchange(&effects, with: []) }
+
+    /// Changes what it tells of itself.
+    package mutating func set(keys: [[UInt8]], isDraining: Bool) {
+        guard keys != advert.keys || isDraining != advert.isDraining else { return }
+        (advert.keys, advert.isDraining, isAdvertDue) = (keys, isDraining, true)
+    }
+
+    /// Takes in what another gateway has signed.
+    package mutating func take(_ advert: GatewayAdvert, of other: NodeID, site: SiteID, now: Duration) {
+        guard other != node else { return }
+        if let place = places[other], peers[place].site == site {
+            if peers[place].advert.probeKey != advert.probeKey {
+                (peers[place].link, isAdvertDue, searchAt) = (ProbedLink(now: now), true, .zero)
+            }
+            if !advert.keys.contains(where: peers[place].advert.keys.contains) { peers[place].shunned.links = [] }
+            peers[place].advert = advert
+        } else {
+            forget(other)
+            let place = peers.lastIndex { $0.node < other }.map { $0 + 1 } ?? 0
+            peers.insert(Peer(node: other, site: site, advert: advert, link: ProbedLink(now: now)), at: place)
+            renumber(from: place)
+        }
+        chart(advert, of: other)
+    }
+
+    /// Has nothing more to do with a gateway, and relays nothing more for it.
+    package mutating func forget(_ other: NodeID) {
+        guard let place = places[other] else { return }
+        for id in peers[place].tunnels { close(id) }
+        withdraw { $0.next == other || $0.claim.tunnel.near.node == other || $0.claim.tunnel.far.node == other }
+        peers.remove(at: place)
+        (places[other], isAdvertDue) = (nil, true)
+        renumber(from: place)
+        chart(nil, of: other)
+    }
+
+    private mutating func renumber(from first: Int) {
+        for place in first..<peers.count { places[peers[place].node] = place }
+        (watched, searchAt) = ([], .zero)
+    }
+
+    mutating func watch(_ place: Int) { if !watched.contains(place) { watched.append(place) } }
+
+    private mutating func chart(_ advert: GatewayAdvert?, of node: NodeID) {
+        map.take(advert, of: node)
+        (shortest, chooseAt) = (nil, .zero)
+    }
+
+    /// Takes a message that `sender` has sealed, later than all that came from it before.
+    package mutating func receive(_ message: PathMessage, from sender: NodeID, over hop: Hop, now: Duration) {
+        guard let place = places[sender] else { return }
+        guard case .probe(let probe) = message else { return pass(message, from: sender, now: now) }
+        let (state, before) = (peers[place].link.state, peers[place].link.hop)
+        peers[place].link.receive(probe, over: hop, leads: node < sender, now: now)
+        if state == .silent { watch(place) }
+        if (state == .up) != (peers[place].link.state == .up) { isAdvertDue = true }
+        guard peers[place].link.hop != before else { return }
+        for index in grants.values.filter({ $0.next == sender }).flatMap(\.claim.indices).sorted() {
+            effects.append(.steer(index, .onward(hop)))
+        }
+    }
+
+    /// Lets time pass.
+    package mutating func tick(now: Duration) {
+        let standstill = max(.zero, now - (tickedAt ?? now) - Self.period * 2)
+        tickedAt = now
+        if now >= searchAt { search(now: now) }
+        let isDue = now >= probeAt
+        if isDue { probeAt = now + .milliseconds(Int(probeMilliseconds) - 5) }
+        for place in watched {
+            let wasUp = peers[place].link.state == .up
+            peers[place].link.tick(now: now, standstill: standstill)
+            let link = peers[place].link
+            if wasUp, link.state != .up { isAdvertDue = true }
+            // For a while after the silence too: the other end may hear that it is not heard.
+            guard isDue, let hop = link.hop, link.state != .silent || now - link.since < .seconds(3) else { continue }
+            probe(place, over: [hop], now: now)
+        }
+        if now >= reviewAt {
+            reviewAt = now + .seconds(1)
+            withdraw { now > $0.until }
+            if zip(advert.links, measuredLinks).contains(where: Self.differ) { isAdvertDue = true }
+        }
+        if exchange(&isAdvertDue, with: false) {
+            advert.links = measuredLinks
+            chart(advert, of: node)
+            effects.append(.advertise(advert))
+        }
+        if now >= chooseAt { choose(now: now) }
+        for place in watched { for id in peers[place].tunnels { tend(id, of: place, now: now) } }
+    }
+
+    /// Many links are probed less often, but so that their silence is still noticed within 0.35 s.
+    private var probeMilliseconds: UInt8 { UInt8(min(50, max(20, advert.links.count / 10 * 10))) }
+
+    private mutating func probe(_ place: Int, over hops: [Hop], now: Duration) {
+        let probe = peers[place].link.makeProbe(periodMilliseconds: probeMilliseconds, now: now)
+        for hop in hops { effects.append(.send(probe, to: peers[place].node, over: hop)) }
+    }
+
+    /// Tries all addresses of those to whom there is no link. They do the same, which opens most NATs.
+    private mutating func search(now: Duration) {
+        (searchAt, watched) = (now + .milliseconds(200), [])
+        for place in peers.indices {
+            let link = peers[place].link
+            if link.hop != nil || !peers[place].tunnels.isEmpty { watched.append(place) }
+            guard link.state != .up, now >= link.searchAt else { continue }
+            peers[place].link.searchAt = now + min(.milliseconds(900), now - link.since)
+            var hops = link.hop.map { [$0] } ?? []
+            for endpoint in peers[place].advert.endpoints.prefix(8) + map.endpoints(of: peers[place].node) {
+                if hops.count < 12, !hops.contains(Hop(to: endpoint)) { hops.append(Hop(to: endpoint)) }
+            }
+            probe(place, over: hops, now: now)
+        }
+    }
+
+    private var measuredLinks: [GatewayAdvert.Link] {
+        watched.sorted().compactMap { place in
+            let link = peers[place].link
+            guard link.state == .up, let hop = link.hop, let time = link.roundTrip else { return nil }
+            return GatewayAdvert.Link(
+                node: peers[place].node,
+                microseconds: UInt32(clamping: time.nanoseconds / 1000),
+                lostPerMille: UInt16(link.loss * 1000),
+                endpoint: hop.endpoint
+            )
+        }
+    }
+
+    /// Whether a change is worth an advert.
+    private static func differ(_ told: GatewayAdvert.Link, _ new: GatewayAdvert.Link) -> Bool {
+        let losses = [told, new].map { max(0, Int($0.lostPerMille) - PathMap.toleratedPerMille) }
+        return abs(Int(told.microseconds) - Int(new.microseconds)) > max(300, new.microseconds / 20)
+            || abs(losses[0] - losses[1]) > losses[1] / 4 || told.endpoint != new.endpoint
+    }
+}

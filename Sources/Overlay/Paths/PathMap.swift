@@ -1,0 +1,91 @@
+import ClusterModel
+
+/// The links between all gateways, and the shortest paths over them. Costs are microseconds.
+struct PathMap: Sendable {
+    /// What a hop costs beside its round trip, so that noise makes no detour.
+    static let hopCost = 3000
+    /// For what is taken only where nothing else leads.
+    static let lastResort = 600_000_000
+    /// Loss up to this costs nothing: chance alone would make one line look better than its like.
+    static let toleratedPerMille = 50
+
+    private var links: [NodeID: [NodeID: GatewayAdvert.Link]] = [:]
+    /// Of the links that both ends name.
+    private var costs: [NodeID: [NodeID: Int]] = [:]
+    private var draining: Set<NodeID> = []
+
+    /// Takes in what a gateway says; nil forgets it.
+    mutating func take(_ advert: GatewayAdvert?, of node: NodeID) {
+        for (other, _) in costs.removeValue(forKey: node) ?? [:] { costs[other]?[node] = nil }
+        links[node] = nil
+        if advert?.isDraining == true { draining.insert(node) } else { draining.remove(node) }
+        for there in advert?.links ?? [] {
+            links[node, default: [:]][there.node] = there
+            guard let back = links[there.node]?[node] else { continue }
+            let excess = max(0, Int(max(there.lostPerMille, back.lostPerMille)) - Self.toleratedPerMille)
+            let cost = Self.hopCost + Int(max(there.microseconds, back.microseconds)) + excess * 4000
+            costs[node, default: [:]][there.node] = cost
+            costs[there.node, default: [:]][node] = cost
+        }
+    }
+
+    /// Where others hear a gateway from.
+    func endpoints(of node: NodeID) -> [UDPEndpoint] {
+        costs[node]?.keys.sorted().compactMap { links[$0]?[node]?.endpoint } ?? []
+    }
+
+    /// The sum of a path's round trips, and the loss of its worst link.
+    func measure(_ path: [NodeID]) -> (roundTrip: Duration, lostPerMille: Int) {
+        zip(path, path.dropFirst()).reduce((.zero, 0)) { sum, ends in
+            let both = [links[ends.0]?[ends.1], links[ends.1]?[ends.0]].compactMap(\.self)
+            let (time, loss) = (both.map(\.microseconds).max() ?? 0, both.map(\.lostPerMille).max() ?? 0)
+            return (sum.0 + .microseconds(time), max(sum.1, Int(loss)))
+        }
+    }
+
+    /// Nil when a link of it is missing.
+    func cost(_ path: [NodeID], shunning shunned: Set<[NodeID]> = []) -> Int? {
+        guard path.count > 1 else { return nil }
+        var sum = 0
+        for (from, to) in zip(path, path.dropFirst()) {
+            guard let cost = costs[from]?[to] else { return nil }
+            sum += cost + toll(from, to, shunned)
+        }
+        return sum
+    }
+
+    private func toll(_ from: NodeID, _ to: NodeID, _ shunned: Set<[NodeID]>) -> Int {
+        (draining.contains(to) ? Self.lastResort : 0)
+            + (!shunned.isEmpty && shunned.contains([from, to]) ? 2 * Self.lastResort : 0)
+    }
+
+    /// Dijkstra's algorithm; ties go by name.
+    func paths(from origin: NodeID, shunning shunned: Set<[NodeID]> = []) -> [NodeID: [NodeID]] {
+        var done: [NodeID: [NodeID]] = [:]
+        var open = [origin: (cost: 0, before: origin)]
+        while let (node, best) = open.min(by: { ($0.value.cost, $0.key) < ($1.value.cost, $1.key) }) {
+            let path = (done[best.before] ?? []) + [node]
+            (open[node], done[node]) = (nil, path)
+            guard path.count < Way.nodeLimit else { continue }
+            for (next, cost) in costs[node] ?? [:] where done[next] == nil {
+                let sum = best.cost + cost + toll(node, next, shunned)
+                if sum < open[next]?.cost ?? .max { open[next] = (sum, node) }
+            }
+        }
+        return done
+    }
+}
+
+/// Keeps a choice until another has been clearly better for a while.
+struct Hysteresis: Sendable {
+    private var betterSince: Duration?
+
+    /// Whether to give up what costs `present`; nil is what no longer works.
+    mutating func yields(_ present: Int?, to best: Int, now: Duration) -> Bool {
+        let since = betterSince.take() ?? now
+        guard let present, present - best < PathMap.lastResort / 2 else { return true }
+        guard present - best > 1000 + present % PathMap.lastResort / 10 else { return false }
+        if now - since < .seconds(3) { betterSince = since }
+        return betterSince == nil
+    }
+}

@@ -1,0 +1,85 @@
+import ClusterModel
+
+/// One end of a link over UDP: whether it carries, its round trip and its loss.
+package struct ProbedLink: Sendable {
+    /// What gets through.
+    package enum State: String, Sendable {
+        case silent
+        /// This end hears the other, but is not heard.
+        case oneWay = "one way"
+        case up
+    }
+
+    /// Six probes in a row are not lost by chance, and at 20 ms each TCP's first retransmission finds the new path.
+    private static let patienceInPeriods = 7
+    /// The probes over which loss is averaged.
+    private static let memory = 512.0
+    private static let window = Duration.seconds(5)
+
+    package private(set) var state = State.silent
+    /// When it came up or ceased to be.
+    package private(set) var since: Duration
+    /// How the other end was last heard.
+    package private(set) var hop: Hop?
+    /// The share of the other end's probes that does not arrive.
+    package private(set) var loss = 0.0
+    var searchAt = Duration.zero
+
+    private var number: UInt32 = 0
+    private var last: (probe: PathMessage.Probe, at: Duration)?
+    private var hopHeardAt = Duration.zero
+    private var deadline = Duration.zero
+    private var pause = (length: Duration.zero, until: Duration.zero)
+    private var least: (present: Duration, before: Duration, until: Duration)?
+
+    init(now: Duration) { since = now }
+
+    /// The least of the last seconds: the length of the line, without the queues that would follow traffic around.
+    package var roundTrip: Duration? { least.map { min($0.present, $0.before) } }
+
+    mutating func makeProbe(periodMilliseconds: UInt8, now: Duration) -> PathMessage {
+        number &+= 1
+        var echo: UInt64 = 0
+        if state != .silent, let last { echo = max(1, last.probe.sent &+ UInt64(clamping: (now - last.at).nanoseconds)) }
+        let sent = UInt64(clamping: now.nanoseconds)
+        return .probe(.init(number: number, periodMilliseconds: periodMilliseconds, sent: sent, echo: echo))
+    }
+
+    /// Of several addresses that work, the end that `leads` stays with one, and the other answers there.
+    mutating func receive(_ probe: PathMessage.Probe, over way: Hop, leads: Bool, now: Duration) {
+        let period = Duration.milliseconds(Int(probe.periodMilliseconds))
+        if hop == way || !leads || state == .silent || now - hopHeardAt > period * 3 { (hop, hopHeardAt) = (way, now) }
+        if let last, last.probe.echo != 0, probe.number != last.probe.number {
+            if state == .up {
+                for _ in 1..<min(32, probe.number &- last.probe.number) { loss += (1 - loss) / Self.memory }
+                loss -= loss / Self.memory
+            }
+            // A line or machine that stalls will do so again.
+            let gap = now - last.at
+            if gap < .milliseconds(500), gap > pause.length || now > pause.until { pause = (gap, now + .seconds(60)) }
+        }
+        last = (probe, now)
+        deadline = now + max(period * Self.patienceInPeriods, min(pause.length + period * 2, .milliseconds(400)))
+        enter(probe.echo == 0 ? .oneWay : .up, now: now)
+        guard state == .up else { return }
+        let time = min(max(.microseconds(1), now - .nanoseconds(probe.echo)), .seconds(5))
+        if let known = least, now < known.until {
+            least?.present = min(known.present, time)
+        } else {
+            least = (time, least?.present ?? time, now + Self.window)
+        }
+    }
+
+    /// While this end stood still it could hear nothing.
+    mutating func tick(now: Duration, standstill: Duration) {
+        guard state != .silent else { return }
+        deadline += standstill
+        // Who hears nothing sends only a probe a second.
+        if now >= deadline, state == .up || now >= deadline + .seconds(3) { enter(.silent, now: now) }
+    }
+
+    private mutating func enter(_ new: State, now: Duration) {
+        if (new == .up) != (state == .up) { since = now }
+        state = new
+    }
+}

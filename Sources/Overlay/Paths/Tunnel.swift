@@ -1,0 +1,60 @@
+import ClusterModel
+
+/// One end of a tunnel: its handshakes, its claim, and whether packets come through.
+struct Tunnel: Sendable {
+    /// WireGuard keeps three sessions, and may be asking for a fourth.
+    static let indexLimit = 4
+    /// After so many echoes without an answer it does not carry.
+    static let muteCount = 20
+    /// WireGuard has given up a handshake by then (whitepaper, section 6.1).
+    static let handshakeLife = Duration.milliseconds(5500)
+
+    private(set) var sessions: [UInt32] = []
+    private var initiation: (index: UInt32, at: Duration)?
+    private var delivered: [UInt8] = []
+    /// What the far end has yet to get.
+    var handshake: (bytes: [UInt8], at: Duration)?
+
+    /// The indices in the last claim.
+    var claimed: [UInt32] = []
+    var version: UInt64 = 0
+    var claimAt = Duration.zero
+    /// How often the claim was sent since it was last granted.
+    var claimCount = 0
+
+    var echoAt = Duration.zero
+    var echoCount = 0
+    var unanswered = (small: 0, large: 0)
+    var readySince: Duration?
+
+    /// The receiver indices of the packets that it takes.
+    var indices: [UInt32] { sessions + (initiation.map { [$0.index] } ?? []) }
+
+    /// Initiation, response and cookie reply (whitepaper, section 5.4).
+    private static func isHandshake(_ bytes: [UInt8]) -> Bool { [148: 1, 92: 2, 64: 3][bytes.count] == bytes.first ?? 0 }
+
+    private static func index(_ bytes: ArraySlice<UInt8>) -> UInt32 { bytes.reduce(0) { $0 << 8 | UInt32($1) } }
+
+    /// Notes what this end's WireGuard sends; false if it is no handshake.
+    mutating func send(_ bytes: [UInt8], now: Duration) -> Bool {
+        guard Self.isHandshake(bytes) else { return false }
+        if bytes[0] == 1 { initiation = (Self.index(bytes[4..<8]), now) }
+        if bytes[0] == 2 { begin(Self.index(bytes[4..<8])) }
+        handshake = (bytes, now)
+        return true
+    }
+
+    /// Whether WireGuard should get what the far end has sent.
+    mutating func accepts(_ bytes: [UInt8], leads: Bool, now: Duration) -> Bool {
+        guard Self.isHandshake(bytes), exchange(&delivered, with: bytes) != bytes else { return false }
+        guard let initiation else { return true }
+        if bytes[0] == 2, Self.index(bytes[8..<12]) == initiation.index { begin(initiation.index) }
+        // Initiations that cross undo each other, which costs five seconds.
+        return bytes[0] != 1 || !leads || now - initiation.at > Self.handshakeLife
+    }
+
+    private mutating func begin(_ index: UInt32) {
+        (sessions, initiation) = (sessions.suffix(Self.indexLimit - 2) + [index], nil)
+        echoAt = .zero
+    }
+}

@@ -1,0 +1,32 @@
+package import ClusterModel
+
+/// Where datagrams go on the underlay.
+package struct UDPEndpoint: Sendable, Hashable, CustomStringConvertible {
+    package var address: IPv4Address
+    package var port: UInt16
+
+    package init(_ address: IPv4Address, port: UInt16) { (self.address, self.port) = (address, port) }
+
+    /// Reads `ADDRESS:PORT`.
+    package init?(_ text: some StringProtocol) {
+        let parts = text.split(separator: ":", omittingEmptySubsequences: false)
+        guard parts.count == 2, let address = IPv4Address(parts[0]), let port = UInt16(parts[1]) else { return nil }
+        self.init(address, port: port)
+    }
+
+    /// A port of this machine that no other reaches.
+    package static func loopback(_ port: UInt16) -> Self { Self(IPv4Address(rawValue: 0x7f00_0001), port: port) }
+
+    package var description: String { "\(address):\(port)" }
+}
+
+/// Both ends of a datagram: a NAT lets an answer in only from the address that was asked.
+package struct Hop: Sendable, Hashable {
+    /// All zeros leave it to the kernel.
+    package var source: IPv4Address
+    package var endpoint: UDPEndpoint
+
+    package init(from source: IPv4Address = IPv4Address(rawValue: 0), to endpoint: UDPEndpoint) {
+        (self.source, self.endpoint) = (source, endpoint)
+    }
+}
