@@ -47,6 +47,8 @@ package struct ListenConfiguration: Sendable, Equatable {
     package var port = 7420
     /// A further TCP port; 0 is none.
     package var secondPort = 0
+    /// The UDP port of a gateway's tunnels.
+    package var tunnelPort = 7421
 }
 
 /// The cluster that the agent is a member of; which one that is says the certificate.
@@ -70,6 +72,10 @@ package struct ClusterConfiguration: Sendable, Equatable {
     package var proxy: PeerAddress?
     /// A file with `USER:PASSWORD` for it.
     package var proxyCredentials: String?
+    /// Where other sites reach the tunnel port, if a router forwards it.
+    package var tunnelAddress: PeerAddress?
+    /// How often a gateway replaces its key of WireGuard.
+    package var tunnelKeyPeriod = Duration.seconds(86_400)
     /// How long containers may run without a leader, and how much longer than that a silent node is waited for.
     package var partitionTimeout: Duration = .seconds(30)
     /// Whether the leader may make this agent a voter.

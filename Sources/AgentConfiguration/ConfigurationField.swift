@@ -301,6 +301,8 @@ extension ConfigurationField {
             "TCP port",
             "A further port, such as 443 for sites that may dial no other; 0 is none."
         ),
+        .integer(.listen, "tunnelPort", \.listen.tunnelPort, 1...65535, "UDP port",
+            "Carries all packets between a gateway and other sites or guests, while the cluster's network is on."),
     ]
 
     private static let cluster: [ConfigurationField] = [
@@ -352,6 +354,11 @@ extension ConfigurationField {
             example: "/etc/godwit/proxy",
             "File with USER:PASSWORD for that proxy; only root may read it."
         ) { $0.hasPrefix("/") ? $0 : nil },
+        .optional(.cluster, "tunnelAddress", \.cluster.tunnelAddress, unit: "IPv4 ADDRESS[:PORT]", example: "192.0.2.1:51820",
+            "Where other sites reach listen.tunnelPort, if not under that number at the address that they dial."
+        ) { (try? PeerAddress($0)).flatMap { IPv4Address($0.host) == nil ? nil : $0 } },
+        .duration(.cluster, "tunnelKeyPeriod", \.cluster.tunnelKeyPeriod, .seconds(5) ... .seconds(720 * 3600),
+            "How often a gateway replaces its key of WireGuard."),
         .duration(
             .cluster,
             "partitionTimeout",

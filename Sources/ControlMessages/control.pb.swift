@@ -187,6 +187,15 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
   /// NetworkSetRequest -> NetworkReply
   case networkSet // = 141
 
+  /// PathsRequest -> SiteRoutesReply
+  case siteRoutes // = 150
+
+  /// PathsRequest -> SiteLinksReply
+  case siteLinks // = 151
+
+  /// SiteTraceRequest -> SiteTraceReply
+  case packetTrace // = 152
+
   /// PortOpenRequest -> PortOpenReply
   case portOpen // = 78
 
@@ -349,6 +358,9 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case 135: self = .portPass
     case 140: self = .networkShow
     case 141: self = .networkSet
+    case 150: self = .siteRoutes
+    case 151: self = .siteLinks
+    case 152: self = .packetTrace
     case 175: self = .sharesShow
     case 176: self = .accountSet
     case 177: self = .queueSet
@@ -435,6 +447,9 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case .portPass: return 135
     case .networkShow: return 140
     case .networkSet: return 141
+    case .siteRoutes: return 150
+    case .siteLinks: return 151
+    case .packetTrace: return 152
     case .sharesShow: return 175
     case .accountSet: return 176
     case .queueSet: return 177
@@ -502,6 +517,9 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     .siteTrace,
     .networkShow,
     .networkSet,
+    .siteRoutes,
+    .siteLinks,
+    .packetTrace,
     .portOpen,
     .portConnect,
     .accessAddress,
@@ -823,6 +841,11 @@ package nonisolated struct WireSiteTraceReply: Sendable {
   package var why: String = String()
 
   package var roundTripSeconds: Double = 0
+
+  /// Of PACKET_TRACE, which fills nothing else: the gateways that a packet met, with round trips from the first.
+  package var packetHops: [WireSiteHop] = []
+
+  package var packetWhy: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -4041,7 +4064,7 @@ package nonisolated struct WireJobMigration: Sendable {
 fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireMethod: SwiftProtobuf._ProtoNameProviding {
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0METHOD_UNSPECIFIED\0\u{1}METHOD_STATUS\0\u{1}METHOD_NODE_LIST\0\u{1}METHOD_NODE_SHOW\0\u{1}METHOD_NODE_CORDON\0\u{1}METHOD_NODE_DRAIN\0\u{1}METHOD_NODE_UNDRAIN\0\u{1}METHOD_NODE_REMOVE\0\u{1}METHOD_NODE_LEAVE\0\u{1}METHOD_NODE_LOGS\0\u{2}\u{7}METHOD_JOB_SUBMIT\0\u{1}METHOD_JOB_PLAN\0\u{1}METHOD_JOB_LIST\0\u{1}METHOD_JOB_SHOW\0\u{1}METHOD_JOB_WATCH\0\u{1}METHOD_JOB_EXPLAIN\0\u{1}METHOD_JOB_LOGS\0\u{1}METHOD_JOB_CHECKPOINT\0\u{1}METHOD_JOB_RESTORE\0\u{1}METHOD_JOB_RESIZE\0\u{1}METHOD_JOB_CANCEL\0\u{1}METHOD_JOB_MIGRATE\0\u{2}\u{5}METHOD_CLUSTER_MEMBERS\0\u{1}METHOD_CLUSTER_VOTERS\0\u{1}METHOD_CLUSTER_EVENTS\0\u{1}METHOD_KEYRING_LIST\0\u{1}METHOD_KEYRING_ROTATE\0\u{1}METHOD_CERTIFICATE_REVOKE\0\u{1}METHOD_REVOCATION_LIST\0\u{1}METHOD_AUTHORITY_ADD\0\u{1}METHOD_AUTHORITY_REMOVE\0\u{1}METHOD_AUTHORITY_LIST\0\u{1}METHOD_ACCESS_SHOW\0\u{1}METHOD_ACCESS_GATES\0\u{1}METHOD_ACCESS_PATH\0\u{1}METHOD_ACCESS_ACCOUNT\0\u{1}METHOD_ACCESS_VOTERS\0\u{2}\u{2}METHOD_CHECKPOINT_LIST\0\u{1}METHOD_CHECKPOINT_SHOW\0\u{1}METHOD_CHECKPOINT_VERIFY\0\u{1}METHOD_CHECKPOINT_EXPORT\0\u{1}METHOD_CHECKPOINT_IMPORT\0\u{1}METHOD_CHECKPOINT_REMOVE\0\u{2}\u{b}METHOD_ECHO\0\u{2}\u{6}METHOD_SITE_LIST\0\u{1}METHOD_SITE_SHOW\0\u{1}METHOD_SITE_TRACE\0\u{2}\u{3}METHOD_SITE_SET\0\u{2}\u{3}METHOD_PORT_OPEN\0\u{1}METHOD_PORT_CONNECT\0\u{1}METHOD_ACCESS_ADDRESS\0\u{2}\u{14}METHOD_RAFT\0\u{1}METHOD_PROPOSE\0\u{1}METHOD_JOIN\0\u{2}\u{2}METHOD_GOSSIP_EXCHANGE\0\u{1}METHOD_PEER_PING\0\u{1}METHOD_FORWARD\0\u{1}METHOD_RENEW\0\u{1}METHOD_COPY_FETCH\0\u{1}METHOD_COPY_CHECK\0\u{1}METHOD_MIGRATION_FETCH\0\u{1}METHOD_MIGRATION_PAGES\0\u{1}METHOD_MIGRATION_FRAMES\0\u{1}METHOD_COPY_OFFER\0\u{1}METHOD_SEALING_KEY\0\u{1}METHOD_JOB_ENVIRONMENT\0\u{1}METHOD_CHECKPOINT_KEY\0\u{2}\u{4}METHOD_TRUST_FETCH\0\u{2}\u{f}METHOD_PORT_PASS\0\u{2}\u{5}METHOD_NETWORK_SHOW\0\u{1}METHOD_NETWORK_SET\0\u{2}\"METHOD_SHARES_SHOW\0\u{1}METHOD_ACCOUNT_SET\0\u{1}METHOD_QUEUE_SET\0\u{1}METHOD_QUEUE_RESERVE\0\u{1}METHOD_NODE_LABEL\0\u{1}METHOD_JOB_STEER\0\u{2}\u{a}METHOD_JOB_RESTART\0\u{1}METHOD_JOB_GRAPH\0\u{2}\u{9}METHOD_ARCHIVE_FETCH\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0METHOD_UNSPECIFIED\0\u{1}METHOD_STATUS\0\u{1}METHOD_NODE_LIST\0\u{1}METHOD_NODE_SHOW\0\u{1}METHOD_NODE_CORDON\0\u{1}METHOD_NODE_DRAIN\0\u{1}METHOD_NODE_UNDRAIN\0\u{1}METHOD_NODE_REMOVE\0\u{1}METHOD_NODE_LEAVE\0\u{1}METHOD_NODE_LOGS\0\u{2}\u{7}METHOD_JOB_SUBMIT\0\u{1}METHOD_JOB_PLAN\0\u{1}METHOD_JOB_LIST\0\u{1}METHOD_JOB_SHOW\0\u{1}METHOD_JOB_WATCH\0\u{1}METHOD_JOB_EXPLAIN\0\u{1}METHOD_JOB_LOGS\0\u{1}METHOD_JOB_CHECKPOINT\0\u{1}METHOD_JOB_RESTORE\0\u{1}METHOD_JOB_RESIZE\0\u{1}METHOD_JOB_CANCEL\0\u{1}METHOD_JOB_MIGRATE\0\u{2}\u{5}METHOD_CLUSTER_MEMBERS\0\u{1}METHOD_CLUSTER_VOTERS\0\u{1}METHOD_CLUSTER_EVENTS\0\u{1}METHOD_KEYRING_LIST\0\u{1}METHOD_KEYRING_ROTATE\0\u{1}METHOD_CERTIFICATE_REVOKE\0\u{1}METHOD_REVOCATION_LIST\0\u{1}METHOD_AUTHORITY_ADD\0\u{1}METHOD_AUTHORITY_REMOVE\0\u{1}METHOD_AUTHORITY_LIST\0\u{1}METHOD_ACCESS_SHOW\0\u{1}METHOD_ACCESS_GATES\0\u{1}METHOD_ACCESS_PATH\0\u{1}METHOD_ACCESS_ACCOUNT\0\u{1}METHOD_ACCESS_VOTERS\0\u{2}\u{2}METHOD_CHECKPOINT_LIST\0\u{1}METHOD_CHECKPOINT_SHOW\0\u{1}METHOD_CHECKPOINT_VERIFY\0\u{1}METHOD_CHECKPOINT_EXPORT\0\u{1}METHOD_CHECKPOINT_IMPORT\0\u{1}METHOD_CHECKPOINT_REMOVE\0\u{2}\u{b}METHOD_ECHO\0\u{2}\u{6}METHOD_SITE_LIST\0\u{1}METHOD_SITE_SHOW\0\u{1}METHOD_SITE_TRACE\0\u{2}\u{3}METHOD_SITE_SET\0\u{2}\u{3}METHOD_PORT_OPEN\0\u{1}METHOD_PORT_CONNECT\0\u{1}METHOD_ACCESS_ADDRESS\0\u{2}\u{14}METHOD_RAFT\0\u{1}METHOD_PROPOSE\0\u{1}METHOD_JOIN\0\u{2}\u{2}METHOD_GOSSIP_EXCHANGE\0\u{1}METHOD_PEER_PING\0\u{1}METHOD_FORWARD\0\u{1}METHOD_RENEW\0\u{1}METHOD_COPY_FETCH\0\u{1}METHOD_COPY_CHECK\0\u{1}METHOD_MIGRATION_FETCH\0\u{1}METHOD_MIGRATION_PAGES\0\u{1}METHOD_MIGRATION_FRAMES\0\u{1}METHOD_COPY_OFFER\0\u{1}METHOD_SEALING_KEY\0\u{1}METHOD_JOB_ENVIRONMENT\0\u{1}METHOD_CHECKPOINT_KEY\0\u{2}\u{4}METHOD_TRUST_FETCH\0\u{2}\u{f}METHOD_PORT_PASS\0\u{2}\u{5}METHOD_NETWORK_SHOW\0\u{1}METHOD_NETWORK_SET\0\u{2}\u{9}METHOD_SITE_ROUTES\0\u{1}METHOD_SITE_LINKS\0\u{1}METHOD_PACKET_TRACE\0\u{2}\u{17}METHOD_SHARES_SHOW\0\u{1}METHOD_ACCOUNT_SET\0\u{1}METHOD_QUEUE_SET\0\u{1}METHOD_QUEUE_RESERVE\0\u{1}METHOD_NODE_LABEL\0\u{1}METHOD_JOB_STEER\0\u{2}\u{a}METHOD_JOB_RESTART\0\u{1}METHOD_JOB_GRAPH\0\u{2}\u{9}METHOD_ARCHIVE_FETCH\0")
 }
 
 nonisolated extension WireFailure: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
@@ -4483,7 +4506,7 @@ nonisolated extension WireSiteTraceRequest: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension WireSiteTraceReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".SiteTraceReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}hops\0\u{1}why\0\u{3}round_trip_seconds\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}hops\0\u{1}why\0\u{3}round_trip_seconds\0\u{3}packet_hops\0\u{3}packet_why\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4494,6 +4517,8 @@ nonisolated extension WireSiteTraceReply: SwiftProtobuf.Message, SwiftProtobuf._
       case 1: try { try decoder.decodeRepeatedMessageField(value: &self.hops) }()
       case 2: try { try decoder.decodeSingularStringField(value: &self.why) }()
       case 3: try { try decoder.decodeSingularDoubleField(value: &self.roundTripSeconds) }()
+      case 4: try { try decoder.decodeRepeatedMessageField(value: &self.packetHops) }()
+      case 5: try { try decoder.decodeSingularStringField(value: &self.packetWhy) }()
       default: break
       }
     }
@@ -4509,6 +4534,12 @@ nonisolated extension WireSiteTraceReply: SwiftProtobuf.Message, SwiftProtobuf._
     if self.roundTripSeconds.bitPattern != 0 {
       try visitor.visitSingularDoubleField(value: self.roundTripSeconds, fieldNumber: 3)
     }
+    if !self.packetHops.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.packetHops, fieldNumber: 4)
+    }
+    if !self.packetWhy.isEmpty {
+      try visitor.visitSingularStringField(value: self.packetWhy, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -4516,6 +4547,8 @@ nonisolated extension WireSiteTraceReply: SwiftProtobuf.Message, SwiftProtobuf._
     if lhs.hops != rhs.hops {return false}
     if lhs.why != rhs.why {return false}
     if lhs.roundTripSeconds != rhs.roundTripSeconds {return false}
+    if lhs.packetHops != rhs.packetHops {return false}
+    if lhs.packetWhy != rhs.packetWhy {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -280,6 +280,9 @@ package nonisolated struct WireAdvert: Sendable {
   /// `to` is the other end, `address` is empty if that one dialled; at most 2,048
   package var links: [WireSiteLink] = []
 
+  /// of a gateway of the network: see paths.md
+  package var attachment: Data = Data()
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -755,7 +758,7 @@ nonisolated extension WireSignedAdvert: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension WireAdvert: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Advert"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}node\0\u{1}sequence\0\u{1}addresses\0\u{1}links\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}node\0\u{1}sequence\0\u{1}addresses\0\u{1}links\0\u{1}attachment\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -767,6 +770,7 @@ nonisolated extension WireAdvert: SwiftProtobuf.Message, SwiftProtobuf._MessageI
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self.sequence) }()
       case 3: try { try decoder.decodeRepeatedStringField(value: &self.addresses) }()
       case 4: try { try decoder.decodeRepeatedMessageField(value: &self.links) }()
+      case 5: try { try decoder.decodeSingularBytesField(value: &self.attachment) }()
       default: break
       }
     }
@@ -785,6 +789,9 @@ nonisolated extension WireAdvert: SwiftProtobuf.Message, SwiftProtobuf._MessageI
     if !self.links.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.links, fieldNumber: 4)
     }
+    if !self.attachment.isEmpty {
+      try visitor.visitSingularBytesField(value: self.attachment, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -793,6 +800,7 @@ nonisolated extension WireAdvert: SwiftProtobuf.Message, SwiftProtobuf._MessageI
     if lhs.sequence != rhs.sequence {return false}
     if lhs.addresses != rhs.addresses {return false}
     if lhs.links != rhs.links {return false}
+    if lhs.attachment != rhs.attachment {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -19,6 +19,12 @@ extension Relay {
     /// Nothing else that the same key signs begins so.
     private var head: [UInt8] { Array("godwit advert 1\n\(tls.server.identity.cluster)\n".utf8) }
 
+    /// Nil unless it is a node of this cluster that is trusted now.
+    func signer(of signed: WireSignedAdvert) -> Station? {
+        let signature = Signature(certificates: Array(signed.certificates), bytes: Array(signed.signature))
+        return (try? tls.server.signer(of: head + signed.advert, signature)).flatMap { Station($0) }
+    }
+
     func take(_ signed: WireSignedAdvert, from link: Link) {
         guard let advert = try? WireAdvert(serializedBytes: signed.advert), advert.links.count <= Self.limits.links,
             advert.addresses.count <= Self.addressLimit
@@ -26,10 +32,7 @@ extension Relay {
         let node = NodeID(rawValue: advert.node)
         guard map.isNews(advert.sequence, of: node), map.station(node) != nil || adverts.count < Self.limits.adverts
         else { return }
-        let signature = Signature(certificates: Array(signed.certificates), bytes: Array(signed.signature))
-        guard let signer = try? tls.server.signer(of: head + signed.advert, signature), let station = Station(signer),
-            station.node == node, signer.cluster == tls.server.identity.cluster
-        else {
+        guard let station = signer(of: signed), station.node == node else {
             if link.doubted.count < 64 { link.doubted[advert.node] = signed }
             return
         }
@@ -40,6 +43,7 @@ extension Relay {
         }
         map.take(advert.roundTrips, of: station, sequence: advert.sequence)
         adverts[node] = (signed, advert, eventLoop.uptime)
+        noteAttachment(of: node, signer: station)
         for other in links.values where other !== link && (own.isGateway || !other.peer.isGateway) {
             other.send(.advert(signed))
         }
@@ -49,6 +53,7 @@ extension Relay {
     private func advertise() {
         sequence = max(sequence + 1, UInt64(clamping: now().rawValue))
         var advert = WireAdvert.with { ($0.node, $0.sequence) = (own.node.rawValue, sequence) }
+        advert.attachment = Data(attached)
         let further = Set(dialledAs.values).subtracting(listening).map { $0.text() }.sorted()
         advert.addresses = Array((listening.map { $0.text() } + further).prefix(Self.addressLimit))
         for link in links.values where link.isLive {
@@ -81,6 +86,7 @@ extension Relay {
                 if !links.isEmpty { settleSoon(advertising: true) }
             } else if map.members[node] == nil, ways[node] == nil {
                 adverts[node] = nil
+                noteAttachment(of: node, signer: nil)
                 map.forget(node)
                 settleSoon(advertising: false)
             }

@@ -98,6 +98,7 @@ extension Relay: PeerWays {
     package func certificates() -> Set<CertificateSummary> { Set(links.values.map(\.certificate)) }
 
     package func disconnect(_ certificates: Set<CertificateSummary>) {
+        reviewed.at = .zero
         for link in links.values where certificates.contains(link.certificate) { link.close() }
     }
 }

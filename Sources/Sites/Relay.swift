@@ -54,6 +54,8 @@ package actor Relay {
         var ways: [NodeID: Way] = [:]
         var receive: (@Sendable ([UInt8], NodeID) -> Void)?
         var seedProblems: [String] = []
+        var attachments: [NodeID: Attachment] = [:]
+        var attachmentsChanged: (@Sendable () -> Void)?
     }
 
     nonisolated let own: Station
@@ -70,6 +72,8 @@ package actor Relay {
     var map = LinkMap()
     var adverts: [NodeID: (signed: WireSignedAdvert, advert: WireAdvert, at: Duration)] = [:]
     var sequence: UInt64 = 0
+    var attached: [UInt8] = []
+    var reviewed = (digest: UInt64(0), at: Duration.zero)
     var isAdvertDue = false
     var isSettling = false
     /// Since when no way leads to a site.
@@ -145,6 +149,7 @@ package actor Relay {
             tidyLinks()
             tidyAdverts()
         }
+        reviewAttachments()
         dial()
         return plan.needsLinks || new.isSeeking || !links.isEmpty
     }

@@ -40,7 +40,8 @@ package struct SealingKey: Sendable, CustomReflectable {
         return SealedMessage.open(Array(box.dropFirst(Self.byteCount)), under: key, purpose: purpose)
     }
 
-    private func agree(with other: [UInt8], salt: [UInt8]) throws(TLSError) -> [UInt8] {
+    /// The key that the owner of `other` gets from this public key and the same salt.
+    package func agree(with other: [UInt8], salt: [UInt8]) throws(TLSError) -> [UInt8] {
         LibSSL.enter()
         let own = unsafe EVP_PKEY_new_raw_private_key(NID_X25519, nil, secret, secret.count)
         defer { unsafe EVP_PKEY_free(own) }

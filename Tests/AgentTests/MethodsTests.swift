@@ -41,6 +41,7 @@ struct MethodsTests {
         .echo, .status, .nodeList, .nodeShow, .jobPlan, .jobList, .jobShow, .jobWatch, .jobExplain, .jobLogs,
         .clusterMembers, .clusterVoters, .sharesShow, .clusterEvents, .revocationList, .authorityList, .checkpointList,
         .checkpointShow, .accessShow, .siteList, .siteShow, .siteTrace, .networkShow,
+        .siteRoutes, .siteLinks, .packetTrace,
     ]
     private static let forSubmitters = forReaders.union([
         .jobSubmit, .jobCheckpoint, .jobRestore, .jobResize, .jobCancel, .jobMigrate, .jobSteer, .checkpointVerify,

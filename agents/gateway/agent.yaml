@@ -24,6 +24,9 @@ listen:
   # A further port, such as 443 for sites that may dial no other; 0 is none. (TCP port; 0...65535;
   # default 0)
   secondPort: 0
+  # Carries all packets between a gateway and other sites or guests, while the cluster's network is
+  # on. (UDP port; 1...65535; default 7421)
+  tunnelPort: 7421
 
 # The cluster that this agent belongs to. Which one it is says the certificate.
 cluster:
@@ -38,6 +41,11 @@ cluster:
   # File with USER:PASSWORD for that proxy; only root may read it. (an absolute path; or nothing;
   # default "")
   proxyCredentials: ""
+  # Where other sites reach listen.tunnelPort, if not under that number at the address that they
+  # dial. (IPv4 ADDRESS[:PORT]; or nothing; default "")
+  tunnelAddress: ""
+  # How often a gateway replaces its key of WireGuard. (length of time; 5s...30d; default 1d)
+  tunnelKeyPeriod: 1d
   # How long jobs run on a node that hears no leader, unless they say `onPartition: continue`; a
   # lost node's jobs start elsewhere a little later. The same on every node. (length of time;
   # 5s...1h; default 30s)
@@ -204,12 +212,17 @@ shutdown:
 limits:
   # Whether containers are started on this node. (true or false; default false)
   schedulesJobs: false
-  # Jobs that have not ended; a submission over it is refused. (jobs; 1...100000; default 1000)
-  jobs: 1000
-  # Ended jobs that are remembered; the oldest are forgotten first. (jobs; 0...1000000; default
-  # 1000)
+  # Jobs that have not ended; a submission over it is refused. (jobs; 1...250000; default 200000)
+  jobs: 200000
+  # Jobs that have a container on this node at once; more wait. (jobs; 1...100000; default 1000)
+  containers: 1000
+  # Ended jobs that stay in memory, with their environment; older ones are archived. (jobs;
+  # 0...1000000; default 1000)
   endedJobs: 1000
-  # How long an ended job is remembered. (length of time; 0s...3650d; default 7d)
+  # Archived jobs that this agent keeps on its disk; the oldest are forgotten first. (jobs;
+  # 0...10000000; default 250000)
+  archivedJobs: 250000
+  # How long an ended job is remembered, archived or not. (length of time; 0s...3650d; default 7d)
   endedRetention: 7d
   # Open connections of the control plane; one more is refused. (connections; 1...65536; default
   # 4096)

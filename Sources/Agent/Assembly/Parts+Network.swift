@@ -17,15 +17,17 @@ extension Parts {
             logger: base.logger,
             now: base.now
         )
+        let paths = Paths(context, boundaries.network.configuration, relay: boundaries.relay, peers: boundaries.link)
         let service = NetworkService(
             context,
             hub: base.hub,
             guards: [],
-            parts: []
+            parts: [paths]
         ) {
             guard let host = cluster.advertised?.host else { return nil }
             return try SocketAddress.makeAddressResolvingHost(host, port: 0).ipAddress.flatMap { IPAddress($0) }
         }
-        return (service, [.network(service)])
+        // The tunnels stop last: until then this gateway may hold the address of its site.
+        return (service, [.paths(paths), .network(service)])
     }
 }

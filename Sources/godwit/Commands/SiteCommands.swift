@@ -8,7 +8,7 @@ struct SiteGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "site",
         abstract: "Look at sites and the ways between them, and set their limits.",
-        subcommands: [SiteList.self, SiteShow.self, SiteTrace.self, SiteSet.self]
+        subcommands: [SiteList.self, SiteShow.self, SiteRoutes.self, SiteLinks.self, SiteTrace.self, SiteSet.self]
     )
 }
 
@@ -62,7 +62,10 @@ struct SiteTrace: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "trace",
         abstract: "Show each hop between two nodes or sites, its round trip, and why this way.",
-        discussion: "A site stands for one of its gateways. JSON: SiteTraceReply."
+        discussion: """
+            A site stands for one of its gateways. First comes the way of the agents' own traffic. While the cluster's \
+            network is on, one packet then follows the path of the containers'. JSON: SiteTraceReply.
+            """
     )
 
     @Argument(help: "The node or site at which the way begins.", completion: nodeCompletion)
@@ -76,7 +79,13 @@ struct SiteTrace: GodwitCommand {
 
     func run(in surroundings: Surroundings) async throws -> ExitStatus {
         try await options.printRepeatedly(every: watching.period, in: surroundings) {
-            try await $0.call(.siteTrace, .with { ($0.from, $0.to) = (from, to) })
+            let request = WireSiteTraceRequest.with { ($0.from, $0.to) = (from, to) }
+            var reply = try await $0.call(.siteTrace, request)
+            // Refused by older agents, and while the network is off.
+            if let packet = try? await $0.call(.packetTrace, request) {
+                (reply.packetHops, reply.packetWhy) = (packet.packetHops, packet.packetWhy)
+            }
+            return reply
         } table: {
             $1.siteTrace($0)
         }

@@ -46,15 +46,64 @@ extension Presentation {
 
     /// A way, hop by hop.
     func siteTrace(_ reply: WireSiteTraceReply) -> [String] {
+        let whole = reply.roundTripSeconds > 0 ? "\(roundTrip(reply.roundTripSeconds)) from end to end. " : ""
+        var lines = hopTable(reply.hops, titles: ("NODE", "ROUND TRIP")) + paragraph(whole + reply.why)
+        if !reply.packetHops.isEmpty { lines += [""] + hopTable(reply.packetHops, titles: ("PACKET AT", "ANSWERED IN")) }
+        guard !reply.packetWhy.isEmpty else { return lines }
+        return lines + paragraph((reply.packetHops.isEmpty ? "Packets have no way. " : "") + reply.packetWhy)
+    }
+
+    private func hopTable(_ hops: [WireSiteHop], titles: (node: String, time: String)) -> [String] {
         var table = Table(columns: [
-            .init(title: "NODE"), .init(title: "SITE"), .init(title: "ROUND TRIP", isRight: true),
+            .init(title: titles.node), .init(title: "SITE"), .init(title: titles.time, isRight: true),
             .init(title: "HOW", minimumWidth: 12),
         ])
-        table.rows = reply.hops.map { hop in
+        table.rows = hops.map { hop in
             [.init(hop.node, .strong), .init(hop.site), .init(roundTrip(hop.roundTripSeconds)), .init(hop.how)]
         }
-        let whole = reply.roundTripSeconds > 0 ? "\(roundTrip(reply.roundTripSeconds)) from end to end. " : ""
-        return table.lines(self) + paragraph(whole + reply.why)
+        return table.lines(self)
+    }
+
+    /// The paths of packets; where there is none, the reason stands below in full.
+    func siteRoutes(_ reply: WireSiteRoutesReply) -> [String] {
+        var table = Table(columns: [
+            .init(title: "FROM"), .init(title: "TO SITE"), .init(title: "PATH"),
+            .init(title: "ROUND TRIP", isRight: true), .init(title: "SINCE", dropOrder: 1),
+            .init(title: "WHY", minimumWidth: 30),
+        ])
+        table.rows = reply.routes.map { route in
+            let path = route.path.dropFirst().joined(separator: " > ")
+            return [
+                .init(route.from + (route.isActive ? "*" : ""), .strong), .init(route.site),
+                path.isEmpty ? .init("none", .bad) : .init(path), .init(roundTrip(route.roundTripSeconds)),
+                .init(clock(route.sinceUnixSeconds)), .init(path.isEmpty ? "" : route.why),
+            ]
+        }
+        let obstacles = reply.routes.filter(\.path.isEmpty).flatMap { paragraph("\($0.from) to \($0.site): \($0.why)") }
+        return gatewayLines(table, silent: reply.silent) + obstacles
+    }
+
+    /// The links that carry packets.
+    func siteLinks(_ reply: WireSiteLinksReply) -> [String] {
+        var table = Table(columns: [
+            .init(title: "FROM"), .init(title: "TO"), .init(title: "STATE"), .init(title: "SINCE", dropOrder: 1),
+            .init(title: "ROUND TRIP", isRight: true), .init(title: "LOSS", isRight: true),
+            .init(title: "HEARD FROM", dropOrder: 2),
+        ])
+        table.rows = reply.links.map { link in
+            let loss = link.state == "up" ? "\((link.loss * 100).text(decimals: 1)) %" : ""
+            return [
+                .init(link.from, .strong), .init(link.to), .init(link.state, loss.isEmpty ? .bad : .good),
+                .init(clock(link.sinceUnixSeconds)), .init(roundTrip(link.roundTripSeconds)), .init(loss),
+                .init(link.address),
+            ]
+        }
+        return gatewayLines(table, silent: reply.silent)
+    }
+
+    private func gatewayLines(_ table: Table, silent: [String]) -> [String] {
+        (table.rows.isEmpty ? ["No gateway hears another site."] : table.lines(self))
+            + (silent.isEmpty ? [] : paragraph("No answer from \(silent.joined(separator: ", "))."))
     }
 
     private func roundTrip(_ seconds: Double) -> String {

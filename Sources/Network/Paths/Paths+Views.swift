@@ -1,0 +1,154 @@
+package import Capabilities
+import ClusterModel
+import ClusterState
+import ControlMessages
+import Methods
+import Overlay
+import Peers
+import Replication
+import SwiftProtobuf
+import Synchronization
+import TLS
+import Transport
+import Tunnels
+
+extension Capability {
+    /// Shows how packets go between sites, and says what keeps them from it.
+    package static func paths(_ paths: Paths) -> Capability {
+        let routes = [
+            Route(.siteRoutes) { request, _ in try await paths.routes(from: request.from) },
+            Route(.siteLinks) { request, _ in try await paths.links(from: request.from) },
+            Route(.packetTrace) { request, _ in try await paths.trace(request) },
+        ]
+        return Capability("paths", routes: routes, services: [paths]) { await paths.problems() }
+    }
+}
+
+extension Paths {
+    private static let patience = Duration.seconds(2)
+
+    private var core: Gateway? { running?.loop.state.withLock { $0.core } }
+
+    private func date(_ moment: Duration) -> Timestamp { context.now() - (ProbeLoop.now - moment) }
+
+    func problems() -> [String] {
+        guard let core else { return [] }
+        let lost = sites.sorted { $0.key < $1.key }.compactMap { site, known -> String? in
+            let route = core.route(to: site)
+            guard route.path.isEmpty, ProbeLoop.now - (route.since ?? known) > Gateway.grace else { return nil }
+            return "Packets have no way from \(core.node) to site \(site) since \(date(route.since ?? known)). \(route.why)"
+        }
+        return lost + core.problems(now: ProbeLoop.now) { "\(date($0))" }
+    }
+
+    /// The gateway of that name, or else those of the site or the worker's site; all for none.
+    private func gateways(_ name: String) async throws -> [NetworkMember] {
+        let state = await context.replica.state
+        guard state.network.settings != nil else {
+            throw RPCFailure(.conflict, "the cluster's network is off; `godwit network enable` switches it on")
+        }
+        let members = state.networkMembers
+        let named = members.first { $0.node.rawValue == name }
+        if let named, named.isGateway { return [named] }
+        let found = members.filter { $0.isGateway && (name.isEmpty || $0.site.rawValue == named?.site.rawValue ?? name) }
+        guard found.isEmpty, !name.isEmpty else { return found }
+        throw RPCFailure(.notFound, "the network has no node or site \(quoted(name)); see `godwit network show`")
+    }
+
+    /// Only a gateway knows its own. Returns the answers of the others, and who gave none.
+    private func ask<Reply>(
+        _ method: Method<WirePathsRequest, Reply>,
+        of name: String,
+        own: Reply
+    ) async throws -> (replies: [Reply], silent: [String]) {
+        let (node, peers) = (context.own.node, peers)
+        let asked = try await gateways(name).map(\.node)
+        let replies = await withTaskGroup(of: (NodeID, Reply?).self) { group in
+            for other in asked where other != node {
+                group.addTask(name: "paths.ask") {
+                    let request = WirePathsRequest.with { $0.from = other.rawValue }
+                    return (other, try? await peers.call(method, request, on: other, timeout: Self.patience))
+                }
+            }
+            var replies = [node: own]
+            for await (other, reply) in group { replies[other] = reply }
+            return replies
+        }
+        return (asked.compactMap { replies[$0] }, asked.filter { replies[$0] == nil }.map(\.rawValue))
+    }
+
+    func routes(from name: String) async throws -> WireSiteRoutesReply {
+        var reply = WireSiteRoutesReply()
+        if let core {
+            let isActive = (try? context.kernel.movingAddresses(on: NetworkNames.site))?.isEmpty == false
+            for (site, known) in sites.sorted(by: { $0.key < $1.key }) {
+                let route = core.route(to: site)
+                var row = WirePacketRoute()
+                (row.from, row.site, row.path) = (core.node.rawValue, site.rawValue, route.path.map(\.rawValue))
+                (row.roundTripSeconds, row.sinceUnixSeconds) = (route.roundTrip.inSeconds, date(route.since ?? known).seconds)
+                (row.changeCount, row.why, row.isActive) = (UInt32(clamping: route.changeCount), route.why, isActive)
+                reply.routes.append(row)
+            }
+        }
+        let all = try await ask(.siteRoutes, of: name, own: reply)
+        (reply.routes, reply.silent) = (all.replies.flatMap(\.routes), all.silent)
+        return reply
+    }
+
+    func links(from name: String) async throws -> WireSiteLinksReply {
+        var reply = WireSiteLinksReply()
+        for (node, site, link) in core?.links ?? [] {
+            guard let hop = link.hop else { continue }
+            var row = WirePacketLink()
+            (row.from, row.to, row.site) = (context.own.node.rawValue, node.rawValue, site.rawValue)
+            (row.state, row.sinceUnixSeconds, row.address) = (link.state.rawValue, date(link.since).seconds, "\(hop.endpoint)")
+            if link.state == .up { (row.roundTripSeconds, row.loss) = (link.roundTrip?.inSeconds ?? 0, link.loss) }
+            reply.links.append(row)
+        }
+        let all = try await ask(.siteLinks, of: name, own: reply)
+        (reply.links, reply.silent) = (all.replies.flatMap(\.links), all.silent)
+        return reply
+    }
+
+    func trace(_ request: WireSiteTraceRequest) async throws -> WireSiteTraceReply {
+        let (from, to) = try await (gateways(request.from), gateways(request.to))
+        guard let site = to.first?.site, site != from.first?.site else { return .init() }
+        if request.from == context.own.node.rawValue, let loop = running?.loop { return await trace(to: site, loop) }
+        let found = try await routes(from: request.from).routes.filter { $0.site == site.rawValue }
+        guard let first = found.first(where: \.isActive) ?? found.first else {
+            return .with { $0.packetWhy = "No gateway for \(request.from) has tunnels; `godwit status` says more." }
+        }
+        if first.from == context.own.node.rawValue, let loop = running?.loop { return await trace(to: site, loop) }
+        let further = WireSiteTraceRequest.with { ($0.from, $0.to) = (first.from, request.to) }
+        return try await peers.call(.packetTrace, further, on: NodeID(rawValue: first.from), timeout: Self.patience * 2)
+    }
+
+    private func trace(to site: SiteID, _ loop: ProbeLoop) async -> WireSiteTraceReply {
+        let (number, start) = (UInt64.random(in: .min ... .max), ProbeLoop.now)
+        let core = loop.state.withLock { state in
+            state.traces[number] = [([state.core.node], start)]
+            state.core.trace(to: site, number: number)
+            if !state.isEnded { loop.carryOut(&state) }
+            return state.core
+        }
+        defer { loop.state.withLock { $0.traces[number] = nil } }
+        let route = core.route(to: site)
+        var answers: [(path: [NodeID], at: Duration)] = []
+        while answers.last?.path.last != route.path.last, ProbeLoop.now - start < Self.patience, !Task.isCancelled {
+            try? await Task.sleep(for: .milliseconds(10))
+            answers = loop.state.withLock { $0.traces[number] ?? [] }
+        }
+        var reply = WireSiteTraceReply()
+        let path = answers.last?.path ?? []
+        reply.packetHops = path.map { node in
+            var hop = WireSiteHop()
+            (hop.node, hop.site) = (node.rawValue, (core.links.first { $0.node == node }?.site ?? core.site).rawValue)
+            hop.roundTripSeconds = ((answers.first { $0.path.last == node }?.at ?? start) - start).inSeconds
+            hop.how = node == core.node ? "seals it" : node == route.path.last ? "opens it" : "passes it on, sealed"
+            return hop
+        }
+        reply.packetWhy = route.why
+        if let last = path.last, last != route.path.last { reply.packetWhy += " But this packet was lost after \(last)." }
+        return reply
+    }
+}

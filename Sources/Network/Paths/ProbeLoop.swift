@@ -1,0 +1,119 @@
+import ClusterModel
+import LinuxSystem
+import Overlay
+import Synchronization
+import Tunnels
+
+/// Runs the core on the tunnel port. Its thread waits for nothing else: who is late with probes is taken for dead.
+final class ProbeLoop: Sendable {
+    struct State {
+        var core: Gateway
+        var seal: ProbeSeal
+        var steering: SteeringTable
+        var tunnels: [TunnelID: OpenTunnel] = [:]
+        var exits: [SiteID: TunnelID] = [:]
+        /// How far each trace has come, and when.
+        var traces: [UInt64: [(path: [NodeID], at: Duration)]] = [:]
+        var isEnded = false
+    }
+
+    /// Datagrams that are read from a port before the others and the clock have their turn.
+    private static let burstLimit = 512
+
+    let state: Mutex<State>
+    private let port: UDPPort
+    private let echoes: EchoPort
+    private let advertise: @Sendable (GatewayAdvert) -> Void
+    private let exitsChanged: ThreadEvent
+
+    static var now: Duration { .nanoseconds(MonotonicClock.nanoseconds()) }
+
+    init(
+        _ node: NodeID,
+        site: SiteID,
+        _ configuration: PathConfiguration,
+        exitsChanged: ThreadEvent,
+        advertise: @escaping @Sendable (GatewayAdvert) -> Void
+    ) throws {
+        do { port = try UDPPort(UDPEndpoint(IPv4Address(rawValue: 0), port: configuration.port)) } catch {
+            throw NetworkProblem("\(error). Set listen.tunnelPort to a free one.")
+        }
+        echoes = try EchoPort()
+        (self.exitsChanged, self.advertise) = (exitsChanged, advertise)
+        let seal = try ProbeSeal(node)
+        var advert = GatewayAdvert(probeKey: seal.publicKey, port: configuration.port)
+        advert.endpoints = configuration.endpoint.map { [$0] } ?? []
+        state = Mutex(State(core: Gateway(node, site: site, advert: advert), seal: seal, steering: try SteeringTable()))
+    }
+
+    /// Until the state says that it has ended.
+    func run() {
+        Readiness.hurry()
+        var tickAt = Self.now
+        while let tunnels = state.withLock({ $0.isEnded ? nil : $0.tunnels }) {
+            let descriptors = [port.descriptor, echoes.descriptor] + tunnels.values.map(\.handshakes.descriptor)
+            let ready = Readiness.wait(for: descriptors, within: tickAt - Self.now)
+            state.withLock { state in
+                guard !state.isEnded else { return }
+                // Taken before reading, so that no link is judged by a time whose probes lie unread.
+                let now = Self.now
+                read(ready, &state)
+                if now >= tickAt {
+                    tickAt = max(tickAt + Gateway.period, now)
+                    state.core.tick(now: now)
+                }
+                carryOut(&state)
+            }
+        }
+    }
+
+    private func read(_ ready: [Int32], _ state: inout State) {
+        for _ in 0..<Self.burstLimit {
+            guard let (bytes, hop) = port.receive() else { break }
+            guard let (message, sender) = state.seal.open(bytes) else { continue }
+            state.core.receive(message, from: sender, over: hop, now: Self.now)
+        }
+        guard ready.contains(where: { $0 != port.descriptor }) else { return }
+        for _ in 0..<Self.burstLimit {
+            guard let (count, target) = echoes.receive() else { break }
+            guard let id = state.tunnels.first(where: { $0.value.far == target })?.key else { continue }
+            state.core.echoed(id, isLarge: count > EchoPort.leastBytes, now: Self.now)
+        }
+        for (id, tunnel) in state.tunnels where ready.contains(tunnel.handshakes.descriptor) {
+            guard let (bytes, hop) = tunnel.handshakes.receive(), hop.endpoint.port == tunnel.listener else { continue }
+            state.core.carry(bytes, through: id, now: Self.now)
+        }
+    }
+
+    func carryOut(_ state: inout State) {
+        let effects = state.core.drainEffects()
+        var changes: [(index: UInt32, target: SteeringTable.Target?)] = []
+        for case .steer(let index, let steering) in effects {
+            switch steering {
+            case nil: changes.append((index, nil))
+            case .onward(let hop): changes.append((index, .onward(hop)))
+            case .here(let id):
+                changes.append((index, state.tunnels[id].map { .here(listener: $0.listener, sender: $0.handshakes.number) }))
+            }
+        }
+        state.steering.steer(changes)
+        for effect in effects {
+            switch effect {
+            case .steer: break
+            case .send(let message, let peer, let hop):
+                if let bytes = state.seal.seal(message, for: peer) { port.send(bytes, over: hop) }
+            case .deliver(let bytes, let id):
+                if let tunnel = state.tunnels[id] { tunnel.handshakes.send(bytes, over: Hop(to: .loopback(tunnel.listener))) }
+            case .echo(let id, let isLarge):
+                guard let tunnel = state.tunnels[id] else { continue }
+                echoes.send(bytes: isLarge ? tunnel.mtu : EchoPort.leastBytes, from: tunnel.near, to: tunnel.far)
+            case .advertise(let advert): advertise(advert)
+            case .route(let exits):
+                state.exits = exits
+                exitsChanged.signal()
+            case .traced(let number, let path):
+                if state.traces[number]?.count ?? 0 < Way.nodeLimit { state.traces[number]?.append((path, Self.now)) }
+            }
+        }
+    }
+}

@@ -1,0 +1,127 @@
+import Capabilities
+import ClusterModel
+import ClusterState
+import LinuxSystem
+import Logging
+import Overlay
+import Sites
+import Synchronization
+import Tunnels
+
+/// Does for a gateway all that may block: interfaces, keys and routes. It belongs to one thread.
+struct TunnelKeeper {
+    /// An old key goes after so long even if somebody has not changed over.
+    private static let overlapLimit = Duration.seconds(60)
+
+    private let context: NetworkContext
+    private let loop: ProbeLoop
+    private let keyPeriod: Duration
+    private var set: TunnelSet
+    private var told: [NodeID: (attachment: Attachment, keys: [[UInt8]])] = [:]
+    private var plan: NetworkPlan?
+    private var prefixes: [SiteID: [IPPrefix]] = [:]
+    /// A site without a path keeps its last tunnel: that carries on while the agent there starts anew.
+    private var exits: [SiteID: TunnelID] = [:]
+    private var routed: (routes: Set<KernelRoute>, at: Duration)?
+    private var keyMadeAt = Duration.zero
+    private var failure: (text: String, at: Duration)?
+
+    init(_ context: NetworkContext, loop: ProbeLoop, wireGuard: any WireGuard, keyPeriod: Duration) {
+        (self.context, self.loop, self.keyPeriod) = (context, loop, keyPeriod)
+        set = TunnelSet(context.own.node, kernel: context.kernel, wireGuard: wireGuard)
+    }
+
+    /// Returns what is wrong.
+    mutating func look(_ new: NetworkPlan, _ attachments: [NodeID: Attachment], isStopping: Bool) -> String? {
+        if new != plan {
+            let others = new.sites.map(\.site).filter { $0 != new.own.site }
+            (plan, prefixes) = (new, Dictionary(uniqueKeysWithValues: others.map { ($0, new.prefixes(of: $0)) }))
+        }
+        learn(attachments, new)
+        // First, since a failover waits for it.
+        var problem: String?
+        do { try route(new) } catch { problem = "\(error)" }
+        if failure.map({ ProbeLoop.now - $0.at > .seconds(1) }) ?? true {
+            do {
+                try makeTunnels(new)
+                failure = nil
+            } catch {
+                try? set.clear()
+                failure = ("\(error) Meanwhile it carries no packets to other sites; `godwit forward` works.", ProbeLoop.now)
+            }
+        }
+        let (tunnels, keys, listeners) = (set.tunnels, set.keys, set.listeners)
+        loop.state.withLock { state in
+            state.steering.setListeners(listeners)
+            for id in exchange(&state.tunnels, with: tunnels).keys where tunnels[id] == nil { state.core.close(id) }
+            for id in tunnels.keys { state.core.open(id, now: ProbeLoop.now) }
+            state.core.set(keys: keys, isDraining: new.own.isDraining || isStopping)
+        }
+        return failure?.text ?? problem
+    }
+
+    /// Believes those whom both their certificate and the state make gateways of the same site.
+    private mutating func learn(_ attachments: [NodeID: Attachment], _ plan: NetworkPlan) {
+        var gone = Set(told.keys)
+        for member in plan.members where member.isGateway {
+            guard let attachment = attachments[member.node], attachment.site == member.site else { continue }
+            if attachment != told[member.node]?.attachment {
+                guard var advert = GatewayAdvert(attachment.bytes) else { continue }
+                let inner = plan.containerNetworks
+                let hosts = attachment.hosts.filter { host in !inner.contains { $0.contains(IPAddress(host)) } }
+                advert.endpoints += hosts.map { [port = advert.port] in UDPEndpoint($0, port: port) }
+                told[member.node] = (attachment, advert.keys)
+                loop.state.withLock { [advert] in
+                    $0.seal.learn(advert.probeKey, of: member.node)
+                    $0.core.take(advert, of: member.node, site: member.site, now: ProbeLoop.now)
+                }
+            }
+            gone.remove(member.node)
+        }
+        for node in gone {
+            told[node] = nil
+            loop.state.withLock {
+                $0.seal.learn(nil, of: node)
+                $0.core.forget(node)
+            }
+            context.logger.notice("tunnel.peer.removed", metadata: ["node": "\(node)"])
+        }
+    }
+
+    private mutating func makeTunnels(_ plan: NetworkPlan) throws {
+        let now = ProbeLoop.now
+        if set.keys.isEmpty || !set.isWhole { try set.clear() }
+        if set.keys.isEmpty || set.keys.count == 1 && now - keyMadeAt > keyPeriod {
+            try set.addKey()
+            keyMadeAt = now
+        } else if set.keys.count > 1,
+            now - keyMadeAt > Self.overlapLimit || loop.state.withLock({ $0.core.hasChangedOver(now: now) })
+        {
+            set.dropOldKey()
+            context.logger.info("tunnel.key.replaced")
+        }
+        var wanted = TunnelSet.Wanted(prefixes: prefixes, mtu: plan.settings.mtu, address: IPAddress(plan.own.address))
+        for (node, known) in told where known.attachment.site != plan.own.site {
+            wanted.keys[known.attachment.site, default: [:]][node] = known.keys
+        }
+        try set.make(wanted)
+    }
+
+    private mutating func route(_ plan: NetworkPlan) throws {
+        let working = loop.state.withLock { $0.exits }
+        defer { context.fitness.set(!working.isEmpty) }
+        for (site, id) in working where exits.updateValue(id, forKey: site)?.far.node != id.far.node {
+            context.logger.info("tunnel.chosen", metadata: ["site": "\(site)", "node": "\(id.far.node)"])
+        }
+        let (four, six) = (IPAddress(plan.own.address), plan.settings.ipv6(plan.own.address))
+        var routes: Set<KernelRoute> = []
+        for (site, prefixes) in prefixes {
+            guard let device = exits[site].flatMap({ set.tunnels[$0] })?.device else { continue }
+            routes.formUnion(prefixes.map { KernelRoute($0, device: device, source: $0.address.isIPv6 ? six : four) })
+        }
+        if let routed, routed.routes == routes, ProbeLoop.now - routed.at < .seconds(5) { return }
+        routed = nil
+        try context.kernel.setRoutes(Array(routes), of: .paths)
+        routed = (routes, ProbeLoop.now)
+    }
+}

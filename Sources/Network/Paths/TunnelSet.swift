@@ -1,0 +1,146 @@
+import ClusterModel
+import Overlay
+import TLS
+import Tunnels
+
+/// A peer on an interface of WireGuard.
+struct OpenTunnel: Sendable {
+    let device: String
+    let site: SiteID
+    let key: [UInt8]
+    /// The interface's port.
+    let listener: UInt16
+    /// What the interface takes for the peer.
+    let handshakes: UDPPort
+    let near: IPAddress
+    let far: EchoPort.Target
+    var mtu: Int
+}
+
+/// A gateway's keys, and a tunnel from each of them to each key of the other sites' gateways.
+///
+/// On one interface only one peer may send from an address. So the tunnels to one site are on different interfaces, and
+/// the routes choose; those to different sites share them.
+struct TunnelSet {
+    /// What the tunnels follow from.
+    struct Wanted: Equatable {
+        var keys: [SiteID: [NodeID: [[UInt8]]]] = [:]
+        var prefixes: [SiteID: [IPPrefix]] = [:]
+        var mtu: Int
+        /// The gateway's own: without one, the kernel's check of sources refuses what takes another way back.
+        var address: IPAddress
+    }
+
+    private struct Device {
+        let name: String
+        let key: [UInt8]
+        let port: UInt16
+        let index: UInt32
+    }
+
+    private let node: NodeID
+    private let kernel: any KernelNetwork
+    private let wireGuard: any WireGuard
+    /// By their public halves; they are nowhere but here and in WireGuard.
+    private var secrets: [[UInt8]: [UInt8]] = [:]
+    private var devices: [Device] = []
+    private var deviceCount = 0
+    private var made: Wanted?
+    /// The newest last.
+    private(set) var keys: [[UInt8]] = []
+    private(set) var tunnels: [TunnelID: OpenTunnel] = [:]
+
+    init(_ node: NodeID, kernel: any KernelNetwork, wireGuard: any WireGuard) {
+        (self.node, self.kernel, self.wireGuard) = (node, kernel, wireGuard)
+    }
+
+    var listeners: Set<UInt16> { Set(devices.map(\.port)) }
+
+    /// False when an interface is gone, as it is when its wireguard-go has died.
+    var isWhole: Bool { devices.allSatisfy { (try? kernel.link($0.name)?.isUp) == true } }
+
+    mutating func addKey() throws {
+        let secret = try SecureRandom.bytes(SealingKey.byteCount)
+        let key = try SealingKey(secret: secret).publicKey
+        keys.append(key)
+        (secrets[key], made) = (secret, nil)
+    }
+
+    mutating func dropOldKey() {
+        secrets[keys.removeFirst()] = nil
+        made = nil
+    }
+
+    /// Removes all keys and interfaces, also those of an earlier run.
+    mutating func clear() throws {
+        let names = try devices.map(\.name) + kernel.links().map(\.name)
+        (keys, secrets, devices, tunnels, made) = ([], [:], [], [:], nil)
+        for name in Set(names) where name.hasPrefix(WireGuardNames.tunnelPrefix) { try wireGuard.stop(name) }
+    }
+
+    mutating func make(_ wanted: Wanted) throws {
+        guard wanted != made else { return }
+        var pairs: [TunnelID: (own: [UInt8], other: [UInt8], site: SiteID)] = [:]
+        for own in keys {
+            if !devices.contains(where: { $0.key == own }) { try addDevice(own, wanted) }
+            for (site, gateways) in wanted.keys {
+                for (peer, others) in gateways {
+                    for other in others { pairs[TunnelID(near: .init(node, own), far: .init(peer, other))] = (own, other, site) }
+                }
+            }
+        }
+        tunnels = tunnels.filter { pairs[$0.key]?.site == $0.value.site }
+        for (id, pair) in pairs {
+            if tunnels[id] == nil { try open(id, from: pair.own, to: pair.other, at: pair.site, wanted) }
+            tunnels[id]?.mtu = wanted.mtu
+        }
+        for device in devices {
+            let peers = tunnels.values.filter { $0.device == device.name }.map { tunnel in
+                let allowed = wanted.prefixes[tunnel.site, default: []] + [IPPrefix(Self.address(of: tunnel.key))]
+                return WireGuardPeer(key: tunnel.key, allowed: allowed, endpoint: .loopback(tunnel.handshakes.number))
+            }
+            guard keys.contains(device.key), !peers.isEmpty || devices.count(where: { $0.key == device.key }) == 1 else {
+                try wireGuard.stop(device.name)
+                devices.removeAll { $0.name == device.name }
+                continue
+            }
+            try kernel.claimLink(device.name, mtu: wanted.mtu)
+            try kernel.setAddresses([wanted.address, Self.address(of: device.key)], on: device.name)
+            try wireGuard.setPeers(peers, on: device.name)
+        }
+        made = wanted
+    }
+
+    private mutating func open(_ id: TunnelID, from own: [UInt8], to other: [UInt8], at site: SiteID, _ wanted: Wanted) throws {
+        // One who tells another's key as its own must not take that one's place.
+        let taken = Set(tunnels.filter { $0.value.site == site || $0.key.far.key == id.far.key }.map(\.value.device))
+        let device = try devices.first { $0.key == own && !taken.contains($0.name) } ?? addDevice(own, wanted)
+        tunnels[id] = OpenTunnel(
+            device: device.name,
+            site: site,
+            key: other,
+            listener: device.port,
+            handshakes: try UDPPort(.loopback(0)),
+            near: Self.address(of: own),
+            far: EchoPort.Target(Self.address(of: other), link: device.index),
+            mtu: wanted.mtu
+        )
+    }
+
+    @discardableResult
+    private mutating func addDevice(_ key: [UInt8], _ wanted: Wanted) throws -> Device {
+        deviceCount += 1
+        let name = WireGuardNames.tunnelPrefix + String(TunnelID.End(node, key).key >> 24 + UInt64(deviceCount), radix: 16)
+        let port = try wireGuard.start(name, secret: secrets[key] ?? [], port: 0, mtu: wanted.mtu)
+        devices.append(Device(name: name, key: key, port: port, index: try kernel.link(name)?.index ?? 0))
+        return devices[devices.count - 1]
+    }
+
+    /// Where the holder of a key answers echoes.
+    private static func address(of key: [UInt8]) -> IPAddress {
+        guard let address = IPAddress(bytes: [0xfe, 0x80, 0, 0, 0, 0, 0, 0] + key.prefix(8)) else {
+            preconditionFailure("a key of \(key.count) bytes")
+        }
+        return address
+    }
+}

@@ -1,0 +1,65 @@
+internal import Glibc
+import LinuxSystem
+
+/// A socket whose addresses, options and control messages are bytes, laid out as on 64-bit Linux.
+final class Socket: Sendable {
+    let descriptor: OwnedDescriptor
+
+    init(_ family: Int32, _ type: __socket_type, protocol kind: Int32 = 0) throws(SystemError) {
+        let number = socket(family, Int32(type.rawValue | SOCK_CLOEXEC.rawValue), kind)
+        guard number >= 0 else { throw .last("open", family == AF_INET6 ? "a socket of IPv6" : "a socket") }
+        descriptor = OwnedDescriptor(owning: number)
+    }
+
+    func set(_ level: Int32, _ option: Int32, _ value: [UInt8]) {
+        unsafe setsockopt(descriptor.rawValue, level, option, value, socklen_t(value.count))
+    }
+
+    func connect(to address: [UInt8]) -> Bool {
+        unsafe address.withUnsafeBytes {
+            unsafe Glibc.connect(descriptor.rawValue, $0.assumingMemoryBound(to: sockaddr.self).baseAddress, .init($0.count)) == 0
+        }
+    }
+
+    /// The address that it got.
+    func bind(to address: [UInt8]) -> [UInt8]? {
+        var (address, length) = (address, socklen_t(address.count))
+        let isBound = unsafe address.withUnsafeMutableBytes { bytes in
+            let pointer = unsafe bytes.assumingMemoryBound(to: sockaddr.self).baseAddress
+            return unsafe Glibc.bind(descriptor.rawValue, pointer, length) == 0
+                && getsockname(descriptor.rawValue, pointer, &length) == 0
+        }
+        return isBound ? address : nil
+    }
+
+    @discardableResult
+    func send(_ bytes: [UInt8], to address: [UInt8], control: [UInt8] = [], flags: Int = MSG_DONTWAIT) -> Bool {
+        var all = control + address + bytes
+        let count = unsafe withHeader(&all, control.count, address.count) {
+            unsafe sendmsg(descriptor.rawValue, &$0, Int32(flags | MSG_NOSIGNAL))
+        }
+        return count == bytes.count
+    }
+
+    /// Never waits; cuts a datagram off at 4 KiB.
+    func receive() -> (bytes: [UInt8], address: [UInt8], control: [UInt8])? {
+        var all = [UInt8](repeating: 0, count: 64 + 4096)
+        let count = unsafe withHeader(&all, 32, 32) { unsafe recvmsg(descriptor.rawValue, &$0, Int32(MSG_DONTWAIT)) }
+        return count < 0 ? nil : (Array(all[64..<64 + count]), Array(all[32..<64]), Array(all[..<32]))
+    }
+
+    /// `all` is the control messages, the address and the payload.
+    private func withHeader(_ all: inout [UInt8], _ control: Int, _ address: Int, _ call: (inout msghdr) -> Int) -> Int {
+        unsafe all.withUnsafeMutableBytes { all in
+            guard let base = all.baseAddress else { return -1 }
+            var payload = unsafe iovec(iov_base: base + control + address, iov_len: all.count - control - address)
+            return unsafe withUnsafeMutablePointer(to: &payload) { payload in
+                var header = unsafe msghdr(
+                    msg_name: base + control, msg_namelen: socklen_t(address), msg_iov: payload, msg_iovlen: 1,
+                    msg_control: base, msg_controllen: control, msg_flags: 0
+                )
+                return unsafe call(&header)
+            }
+        }
+    }
+}

@@ -1,0 +1,90 @@
+import ClusterModel
+internal import Glibc
+package import LinuxSystem
+
+/// One step in the configuration of an interface.
+enum WireGuardChange {
+    /// Port 0 stays as it is.
+    case identify(secret: [UInt8], port: UInt16)
+    /// Adds a peer, or prefixes to one; no other peer has them afterwards.
+    case add(WireGuardPeer)
+    case remove([UInt8])
+}
+
+/// How one interface is read and changed.
+protocol WireGuardControl {
+    func read() throws(SystemError) -> (port: UInt16, peers: [WireGuardPeer])
+    func apply(_ changes: [WireGuardChange]) throws(SystemError)
+}
+
+/// The kernel's WireGuard where it has one, else wireguard-go.
+package struct SystemWireGuard: WireGuard {
+    private let kernel: any KernelNetwork
+
+    /// Its interfaces carry the mark of `kernel`.
+    package init(_ kernel: any KernelNetwork) { self.kernel = kernel }
+
+    private func control(_ name: String) throws(SystemError) -> any WireGuardControl {
+        try kernel.link(name)?.kind == .wireGuard ? WireGuardNetlink(name: name) : WireGuardSocket(name: name)
+    }
+
+    package func start(_ name: String, secret: [UInt8], port: UInt16, mtu: Int) throws(SystemError) -> UInt16 {
+        if try kernel.link(name)?.isOurs != true {
+            do { try kernel.ensureLink(name, .wireGuard, mtu: mtu) } catch {
+                guard error.code == EOPNOTSUPP else { throw error }
+                try launch(name)
+            }
+        }
+        try kernel.claimLink(name, mtu: mtu)
+        let control = try control(name)
+        // wireguard-go has a port only when it has noticed that the interface is up.
+        for _ in 0..<600 {
+            let present = try control.read().port
+            if present != 0 {
+                try control.apply([.identify(secret: secret, port: port == present ? 0 : port)])
+                return port == 0 ? present : port
+            }
+            MonotonicClock.sleepThread(for: .milliseconds(5))
+        }
+        throw SystemError("open the port of", name, code: ETIMEDOUT)
+    }
+
+    /// The program goes into the background when interface and socket are there, and ends with the interface.
+    private func launch(_ name: String) throws(SystemError) {
+        guard let program = WireGuardProgram.path else {
+            throw SystemError("make the interface", name, code: EOPNOTSUPP, remedy: WireGuardProgram.remedy)
+        }
+        let command = ProgramCommand(program, [name], environment: [], workingDirectory: "/", startsSession: true)
+        _ = try? ProcessControl.waitForChild(ProcessRunner.spawn(command))
+        guard try kernel.link(name) == nil else { return }
+        throw SystemError("make an interface with", program, code: ENODEV, remedy: "It needs root and /dev/net/tun.")
+    }
+
+    package func setPeers(_ peers: [WireGuardPeer], on name: String) throws(SystemError) {
+        let control = try control(name)
+        var found = Dictionary(try control.read().peers.map { ($0.key, Set($0.allowed)) }) { first, _ in first }
+        var (changes, stale) = ([WireGuardChange](), Set<IPPrefix>())
+        for var peer in peers {
+            if let known = found.removeValue(forKey: peer.key) {
+                stale.formUnion(known)
+                peer = WireGuardPeer(key: peer.key, allowed: peer.allowed.filter { !known.contains($0.network) })
+                if peer.allowed.isEmpty { continue }
+            }
+            changes.append(.add(peer))
+        }
+        stale.subtract(peers.flatMap(\.allowed).map(\.network))
+        // To replace a peer's prefixes would take all away for a moment. So the stale ones go to a peer that goes.
+        let nobody = [UInt8](repeating: 0x55, count: 32)
+        if !stale.isEmpty { changes += [.add(WireGuardPeer(key: nobody, allowed: Array(stale))), .remove(nobody)] }
+        try control.apply(found.keys.map(WireGuardChange.remove) + changes)
+    }
+
+    package func peers(on name: String) throws(SystemError) -> [WireGuardPeer] { try control(name).read().peers }
+
+    package func stop(_ name: String) throws(SystemError) {
+        guard try kernel.link(name)?.isOurs != false else { return }
+        try kernel.removeLink(name)
+        // A program that was killed has left it.
+        try? FileSystem.removeAll(WireGuardSocket(name: name).path)
+    }
+}
