@@ -294,14 +294,29 @@ package final class ContainerRuntime: Sendable {
             if let shim = folder.readShim(), shim.isAlive { _ = await watch(id, folder).value }
         }
         stage(of: id).clear()
+        // Of one that has ended by itself runc would only remove folders, and run the hooks that devices may have.
+        if case .code = folder.readExit()?.cause, let record = folder.readRecord(), record.devices == nil {
+            forgetRuntimeState(id)
+        }
         try await deleteRuntimeState(id)
         if cgroup.exists { try await cgroup.remove() }
         if case .code = folder.readExit()?.cause { await lingerNetwork(of: id) }
         try await removeNetwork(of: id)
-        try explaining("removing the container's folder") { () throws(SystemError) in try folder.remove() }
+        // Unmounting waits for the kernel, deleting for the disk.
+        try await onThread {
+            Result {
+                try explaining("removing the container's folder") { () throws(SystemError) in try folder.remove() }
+            }
+        }.get()
         arrivals.withLock { $0[id] = nil }
         forgetRun(of: id)
         watches.withLock { $0[id] = nil }
+    }
+
+    /// Spares a short job the start of another runc; leaves the folder when more is in it than runc's one file.
+    private func forgetRuntimeState(_ id: ContainerID) {
+        let known = "\(configuration.runcRoot)/\(id)"
+        if (try? FileSystem.list(known)) == ["state.json"] { try? FileSystem.removeAll(known) }
     }
 
     func deleteRuntimeState(_ id: ContainerID) async throws {

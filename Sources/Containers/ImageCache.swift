@@ -130,7 +130,7 @@ package actor ImageCache {
 
     private func stored(_ key: ImageKey) -> PreparedImage? {
         guard let image = read(key) else { return nil }
-        try? FileSystem.writeAtomically("", to: "\(folder)/\(key)/used")
+        try? FileSystem.writePlain([], to: "\(folder)/\(key)/used")
         return image
     }
 

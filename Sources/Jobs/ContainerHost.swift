@@ -41,6 +41,8 @@ package struct ContainerPlan: Sendable, Equatable {
     var isFenced: Bool
     /// What of the node it may use, and as whom; nil for a job that is bound to no account.
     var confinement: Confinement?
+    /// The array that the job is a task of.
+    var array: JobID?
 
     init(
         key: ContainerKey,

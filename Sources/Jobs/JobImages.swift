@@ -29,6 +29,9 @@ final class JobImages: Sendable {
     /// The images that must stay.
     var all: Set<ImageKey> { images.withLock { Set($0.values.map(\.key)) } }
 
+    /// Whether some job has this image.
+    func needs(_ key: ImageKey) -> Bool { images.withLock { $0.values.contains { $0.key == key } } }
+
     /// The jobs of which an image is noted.
     var jobs: Set<JobID> { images.withLock { Set($0.keys) } }
 

@@ -152,6 +152,7 @@ extension NodeController {
             // A task of its own, so that a start that waits for an image can be given up.
             let making = Task(name: "container.start") {
                 var plan = plan
+                plan.array = record.isTask ? record.parent : nil
                 plan.specification.environment = try await unsealed(record).environment
                 try await host.start(plan)
             }
@@ -271,7 +272,8 @@ extension NodeController {
         await noteLateEnd(of: key.job)
         await discard(key)
         await decideNow()
-        await reconcile([key.job])
+        // Those that were given to this node before its room was free would wait for the next pass.
+        await reconcile([key.job] + replica.state.activeJobs(on: node).filter { $0.state == .queued }.map(\.id))
     }
 
     /// Deletes what is left of a container that has ended.

@@ -230,11 +230,17 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     }
 
     /// The image that the job had at its first start, so that a registry is asked once and all iterations run the same
-    /// program.
+    /// program, as do the tasks of an array on this node.
     private func prepareImage(_ plan: ContainerPlan) async throws -> PreparedImage {
-        if let known = jobImages.image(of: plan.key.job), let image = await images.image(known.key) { return image }
+        let owner = plan.array ?? plan.key.job
+        if let known = jobImages.image(of: plan.key.job) ?? jobImages.image(of: owner),
+            let image = await images.image(known.key)
+        {
+            note(known, of: plan.key.job, isStored: image.size > .zero)
+            return image
+        }
         let image = try await images.prepare(plan.specification.image, under: plan.confinement)
-        note(image.pin, of: plan.key.job, isStored: image.size > .zero)
+        for job in [plan.key.job, owner] { note(image.pin, of: job, isStored: image.size > .zero) }
         if image.size > .zero { await collectImages() }
         return image
     }
@@ -332,9 +338,10 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     }
 
     package func forget(_ job: JobID) async throws {
+        let image = jobImages.image(of: job)?.key
         try jobImages.forget(job)
         try archive.remove(job)
-        await collectImages()
+        if let image, !jobImages.needs(image) { await collectImages() }
     }
 
     // MARK: Counters and limits

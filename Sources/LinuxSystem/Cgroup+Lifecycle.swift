@@ -134,7 +134,8 @@ extension Cgroup {
 
     /// Works with rmdir(2) from the leaves up: the files in a cgroup cannot be removed and need not be.
     private static func failureOfRemovingTree(_ folder: String) -> SystemError? {
-        guard FileSystem.exists(folder) else { return nil }
+        // Most have none below them, and some dozen files to look through.
+        guard unsafe rmdir(folder) != 0, FileSystem.exists(folder) else { return nil }
         let names: [String]
         do throws(SystemError) { names = try FileSystem.list(folder) } catch { return error.isAbsent ? nil : error }
         for name in names where FileSystem.status("\(folder)/\(name)")?.kind == .folder {

@@ -44,10 +44,12 @@ package actor ArchiveService: Service {
         let last = await replica.state.lastArchived
         guard last > complete else { return }
         do {
+            var hadGaps = false
             while let gap = try await replica.archiveGaps().ranges.last {
                 guard try await narrow(gap) else { return }
-                vainLooks = 0
+                (vainLooks, hadGaps) = (0, true)
             }
+            if hadGaps { logger.notice("archive.fetched") }
             complete = last
         } catch {
             logger.debug("archive.fetch.failed", metadata: ["error": "\(error)"])
