@@ -30,6 +30,8 @@ struct BenchmarkContext: Sendable {
     var agents: [Int]
     /// Whether rounds count that begin while other work uses the machine.
     var anyLoad = false
+    /// How many run through the queue, and how many wait in it.
+    var jobs = (short: 0, waiting: 0)
     /// Where godwitd, godwit and godwit-shim are.
     var programs: String
     /// The CRIU that an agent would use here; nil when there is none that works.

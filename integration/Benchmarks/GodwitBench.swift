@@ -12,7 +12,7 @@ struct GodwitBench: AsyncParsableCommand {
         CommandLineBenchmark.self, ContainerStartBenchmark.self, ResizeBenchmark.self, MonitoringBenchmark.self,
         RestingAgentBenchmark.self, RPCBenchmark.self, ImageStoreBenchmark.self, CheckpointBenchmark.self,
         CopiesBenchmark.self, MigrationBenchmark.self, PolicyBenchmark.self, DeadlineBenchmark.self,
-        GossipBenchmark.self,
+        GossipBenchmark.self, QueueBenchmark.self,
         ConsensusBenchmark.self, SitesBenchmark.self,
     ]
 
@@ -24,7 +24,7 @@ struct GodwitBench: AsyncParsableCommand {
             peer      the same work by the tool that the row names
             verdict   whether the goal was reached; a row without a goal is for information
 
-            Needs root, runc, CRIU and cc, for gossip also serf, for consensus also etcd, and the programs as
+            Needs root, runc, CRIU and cc, for gossip also serf, for consensus also etcd, for queue also Slurm, and the programs as
             `agents/packaging/build` makes them. Run it from the project's folder on a machine that does nothing else. What it makes carries
             its own name and is removed at the end.
 
@@ -40,6 +40,12 @@ struct GodwitBench: AsyncParsableCommand {
     var runs = 5
     @Option(help: ArgumentHelp("How long an agent's consumption is watched.", valueName: "n"))
     var seconds = 60
+
+    @Option(help: ArgumentHelp("How many short jobs run through the queue.", valueName: "n"))
+    var shortJobs = 500
+
+    @Option(help: ArgumentHelp("How many jobs wait in the queue.", valueName: "n"))
+    var waitingJobs = 10_000
     @Option(
         help: ArgumentHelp(
             "How many agents gossip; may be repeated, one size after the other (default: 8, 16, 32; at most 64).",
@@ -66,6 +72,9 @@ struct GodwitBench: AsyncParsableCommand {
         guard (1...100).contains(runs) else { throw ValidationError("--runs must be 1 to 100.") }
         guard (5...3600).contains(seconds) else { throw ValidationError("--seconds must be 5 to 3600.") }
         guard agents.allSatisfy({ (4...64).contains($0) }) else { throw ValidationError("--agents must be 4 to 64.") }
+        guard [shortJobs, waitingJobs].allSatisfy((1...100_000).contains) else {
+            throw ValidationError("--short-jobs and --waiting-jobs must be 1 to 100000.")
+        }
         for name in only where !Self.benchmarks.contains(where: { $0.name == name }) {
             throw ValidationError("there is no benchmark '\(name)'; --list names them.")
         }
@@ -92,6 +101,7 @@ struct GodwitBench: AsyncParsableCommand {
                 benchmark: benchmark.name
             )
             context.anyLoad = anyLoad
+            context.jobs = (shortJobs, waitingJobs)
             reports.append(try await measure(benchmark, context))
             if Interruption.hasHappened { break }
         }

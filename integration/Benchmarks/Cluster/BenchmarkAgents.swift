@@ -17,7 +17,7 @@ struct BenchmarkAgents: Sendable {
     /// Where each answers with its metrics; empty when they have none.
     let metricsPorts: [Int]
     private let program: String
-    private let user: IdentityBundle
+    let user: IdentityBundle
 
     /// Of all clients of this program; ends with it.
     static let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
@@ -64,7 +64,7 @@ struct BenchmarkAgents: Sendable {
         return number - 1
     }
 
-    private static func folder(of number: Int, _ context: BenchmarkContext) -> String {
+    static func folder(of number: Int, _ context: BenchmarkContext) -> String {
         "\(context.folder)/ours/\(name(of: number))"
     }
 

@@ -8,7 +8,7 @@ import Synchronization
 /// Configuration, root file system and overlay options are the same; only paths and the cgroup's name differ. Mounting
 /// the overlay is done once and counts for nobody but Godwit.
 struct PlainContainer: Sendable {
-    static let id = "plain"
+    private let id: String
 
     private let runc: String
     private let root: String
@@ -18,14 +18,15 @@ struct PlainContainer: Sendable {
     let output: OutputPipe
 
     /// Copies the bundle of a container's folder, as `Containers` lays it out.
-    init(copying container: String, of context: BenchmarkContext, image: String) throws {
+    init(copying container: String, of context: BenchmarkContext, image: String, id: String = "plain") throws {
+        self.id = id
         guard let runc = ProcessRunner.find("runc", in: context.searchPath) else {
             throw BenchmarkFailure("runc is not installed; on Debian: apt-get install runc")
         }
         self.runc = runc
         searchPath = context.searchPath
         root = context.runtimeFolder + "/plain"
-        folder = context.folder + "/plain"
+        folder = "\(context.folder)/\(id)"
         output = try OutputPipe()
         for part in ["bundle/rootfs", "layer/upper", "layer/work", "layer/skeleton/etc", "etc"] {
             try FileSystem.createFolder("\(folder)/\(part)")
@@ -45,7 +46,7 @@ struct PlainContainer: Sendable {
         let configuration = try FileSystem.readText("\(container)/bundle/config.json")
             .replacing("\\/", with: "/")
             .replacing(container, with: folder)
-            .replacing("\(context.cgroupParent)/\(name)", with: "\(context.cgroupParent)/\(Self.id)")
+            .replacing("\(context.cgroupParent)/\(name)", with: "\(context.cgroupParent)/\(id)")
         try FileSystem.writeAtomically(configuration, to: "\(folder)/bundle/config.json")
         try Mounts.overlay(
             on: "\(folder)/bundle/rootfs",
@@ -58,10 +59,17 @@ struct PlainContainer: Sendable {
 
     /// `runc run --detach`; returns how long it took.
     @discardableResult
-    func start() throws -> Duration { try measure(["run", "--detach", "--bundle", "\(folder)/bundle", Self.id]) }
+    func start() throws -> Duration { try measure(["run", "--detach", "--bundle", "\(folder)/bundle", id]) }
+
+    /// What runs it to its end and removes it, with `true` where its model has `wait`.
+    func shortRun() throws -> ProgramCommand {
+        let file = "\(folder)/bundle/config.json"
+        try FileSystem.writeAtomically(try FileSystem.readText(file).replacing(#""wait""#, with: #""true""#), to: file)
+        return ProgramCommand(runc, ["--root", root, "run", "--bundle", "\(folder)/bundle", id])
+    }
 
     /// `runc delete --force`.
-    func remove() throws { try measure(["delete", "--force", Self.id]) }
+    func remove() throws { try measure(["delete", "--force", id]) }
 
     /// Makes room for the next one, when the container is removed.
     func removeFolder() throws {
@@ -72,7 +80,7 @@ struct PlainContainer: Sendable {
     /// `runc update` of CPU shares and quota; returns how long it took.
     func update(shares: Int, quota: Int) throws -> Duration {
         try measure([
-            "update", "--cpu-share", "\(shares)", "--cpu-quota", "\(quota)", "--cpu-period", "100000", Self.id,
+            "update", "--cpu-share", "\(shares)", "--cpu-quota", "\(quota)", "--cpu-period", "100000", id,
         ])
     }
 
@@ -82,7 +90,7 @@ struct PlainContainer: Sendable {
         try FileSystem.createFolder(images, mode: 0o700)
         return try measure(
             ["checkpoint", "--image-path", images, "--work-path", "\(folder)/criu", "--file-locks"]
-                + (leavesRunning ? ["--leave-running"] : []) + [Self.id]
+                + (leavesRunning ? ["--leave-running"] : []) + [id]
         )
     }
 
@@ -91,7 +99,7 @@ struct PlainContainer: Sendable {
         try measure(
             [
                 "restore", "--detach", "--image-path", images, "--work-path", "\(folder)/criu", "--file-locks",
-                "--bundle", "\(folder)/bundle", Self.id,
+                "--bundle", "\(folder)/bundle", id,
             ]
         )
     }

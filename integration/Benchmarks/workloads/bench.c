@@ -143,6 +143,7 @@ int main(int count, char **words)
     is_all_noise = count == 3 && !strcmp(words[1], "noise");
     if (is_all_noise || (count == 3 && !strcmp(words[1], "hold"))) return hold((size_t)atoi(words[2]));
     if (count == 4 && !strcmp(words[1], "spin")) return spin(atof(words[2]), atoi(words[3]));
+    if (count == 2 && !strcmp(words[1], "true")) return 0;
     if (count == 2 && !strcmp(words[1], "wait"))
         for (;;) pause();
     return 2;

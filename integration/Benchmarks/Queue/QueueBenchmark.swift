@@ -1,0 +1,217 @@
+import ClusterModel
+import ControlAPI
+import ControlMessages
+import LinuxSystem
+import Methods
+import TLS
+
+/// Many jobs through three agents, beside runc alone and a real Slurm with as many slots.
+struct QueueBenchmark: Benchmark {
+    static let name = "queue"
+    static let summary = "short jobs a second; submission and `job list` with many waiting; peers: runc run, Slurm"
+    static let packages = "slurmctld slurmd slurm-client munge"
+
+    private static let slotsOfNode = Machine.processorCount * 2
+    /// With a longest run time a job waits for its vCPUs.
+    private static let slot = "resources: {cpus: 0.5}\nlongestRun: 1h"
+
+    /// What both sides do.
+    private struct Figures {
+        /// Jobs a second.
+        var (array, single) = (0.0, 0.0)
+        /// Milliseconds.
+        var submissions: [Double] = []
+        var list = (firstLine: 0.0, whole: 0.0)
+    }
+
+    func run(_ context: BenchmarkContext) async throws -> [BenchmarkRow] {
+        _ = try context.peer("slurmctld", package: Self.packages)
+        let root = try await context.makeRoot()
+        let agents = try BenchmarkAgents(context, ports: freePorts(3))
+        let processes = ProcessSet()
+        defer { processes.endAll() }
+        for number in 0..<3 {
+            var command = agents.command(number)
+            command.arguments += ["--set", "cluster.voterAfter=5s"]
+            try processes.start(number, command, log: agents.logPath(of: number))
+            try await agents.waitForNodes(number + 1)
+        }
+        let user = AgentConnection(context: context, client: try await agents.connect(0))
+        try agents.user.save(to: context.folder + "/user.pem")
+        let program = try context.program("godwit")
+        func godwit(_ words: String...) -> ProgramCommand {
+            ProgramCommand(
+                program,
+                words + ["--identity", context.folder + "/user.pem", "--agent", "127.0.0.1:\(agents.ports[0])"]
+            )
+        }
+        try await wait(for: "three voters", user) { $0.voters.count == 3 }
+        let runc = try await plainRate(user, root: root)
+        let (short, waiting) = context.jobs
+        var ours = Figures()
+        ours.array = try await rate(context, "an array") {
+            _ = try await user.submit("array", ["true"], root: root, more: "array: \(short)\n\(Self.slot)")
+            try await wait(for: "the end of the array", user) { $0.jobsQueued + $0.jobsRunning == 0 }
+        }
+        ours.single = try await rate(context, "one by one") {
+            try await inLanes(4, count: short) { number, _ in
+                _ = try await user.submit("short-\(number)", ["true"], root: root, more: Self.slot)
+            }
+            try await wait(for: "the end of the jobs", user) { $0.jobsQueued + $0.jobsRunning == 0 }
+        }
+        _ = try await listing(godwit("job", "list", "--state", "completed"), jobs: short + 1, rounds: 1)
+
+        for number in 0..<3 * Self.slotsOfNode {
+            _ = try await user.waitForStart(of: user.submit("busy-\(number)", ["wait"], root: root, more: Self.slot))
+        }
+        try await inLanes(32, count: waiting) { number, _ in
+            _ = try await user.submit("w-\(number)", ["true"], root: root, more: Self.slot)
+        }
+        var calls: [Double] = []
+        for number in 0..<context.rounds * 40 {
+            let file = context.folder + "/job.yaml"
+            try FileSystem.writeAtomically(
+                "name: c-\(number)\nimage: {rootfs: \(root)}\ncommand: [/bench]\n\(Self.slot)",
+                to: file
+            )
+            ours.submissions.append(try await godwit("job", "submit", file).timed().whole * 1000)
+            let began = ContinuousClock.now
+            _ = try await user.submit("d-\(number)", ["true"], root: root, more: Self.slot)
+            calls.append(began.duration(to: .now).inSeconds * 1000)
+        }
+        ours.list = try await listing(godwit("job", "list"), jobs: waiting, rounds: context.rounds)
+        let memory = Double(try ProcessUse.residentBytes(of: processes.pids[0] ?? 0).rawValue) / 1e6
+        try await inLanes(32, count: waiting) { number, _ in try await user.cancel("w-\(number)") }
+        let ended = try await listing(
+            godwit("job", "list", "--state", "cancelled"),
+            jobs: waiting,
+            rounds: context.rounds
+        )
+        await user.client.close()
+        processes.endAll()
+
+        let peer = try await slurm(context, processes)
+        func row(
+            _ name: String,
+            _ ours: Double,
+            _ peer: Double,
+            _ goal: BenchmarkGoal? = .ratioAtMost(1)
+        ) -> BenchmarkRow {
+            BenchmarkRow(name, unit: "ms", ours: ours, peer: peer, goal: goal)
+        }
+        var rows: [BenchmarkRow] = []
+        for (how, rate, slurm) in [("as an array", ours.array, peer.array), ("one by one", ours.single, peer.single)] {
+            rows += [
+                BenchmarkRow(
+                    "\(short) short jobs \(how); peer: runc run in parallel",
+                    unit: "/s",
+                    ours: rate,
+                    peer: runc,
+                    goal: .ratioAtLeast(0.8)
+                ),
+                BenchmarkRow(
+                    "the same; peer: Slurm, \(3 * Self.slotsOfNode) slots, no containers",
+                    unit: "/s",
+                    ours: rate,
+                    peer: slurm
+                ),
+            ]
+        }
+        return rows + [
+            row(
+                "godwit job submit, \(waiting) waiting, p50; peer: sbatch",
+                ours.submissions.median,
+                peer.submissions.median
+            ),
+            row("the same, p99", ours.submissions.percentile(0.99), peer.submissions.percentile(0.99)),
+            row("the same on an open connection, p50", calls.median, peer.submissions.median, nil),
+            row("the same, p99", calls.percentile(0.99), peer.submissions.percentile(0.99), nil),
+            row(
+                "godwit job list, \(waiting) waiting, first line; peer: squeue",
+                ours.list.firstLine,
+                peer.list.firstLine,
+                .atMost(50)
+            ),
+            row("the same, whole", ours.list.whole, peer.list.whole),
+            row(
+                "\(waiting) ended, first line; peer: squeue of as many waiting",
+                ended.firstLine,
+                peer.list.firstLine,
+                .atMost(50)
+            ),
+            row("the same, whole", ended.whole, peer.list.whole),
+            BenchmarkRow("the leader's memory, \(waiting) waiting", unit: "MB", ours: memory),
+        ]
+    }
+
+    private func slurm(_ context: BenchmarkContext, _ processes: ProcessSet) async throws -> Figures {
+        let slurm = try await SlurmPeer(context, slotsOfNode: Self.slotsOfNode, processes)
+        var peer = Figures()
+        peer.array = try await rate(context, "Slurm, an array") {
+            try await slurm.submit(options: "--array=1-\(context.jobs.short)")
+            try await slurm.waitForEnd()
+        }
+        peer.single = try await rate(context, "Slurm, one by one") {
+            try await inLanes(4, count: context.jobs.short) { _, _ in try await slurm.submit() }
+            try await slurm.waitForEnd()
+        }
+        // No job then outlives the daemons, and its scheduler has less to do than ours.
+        try await slurm.command("scontrol update PartitionName=all State=DOWN").timed()
+        try await inLanes(4, count: context.jobs.waiting) { _, _ in try await slurm.submit() }
+        for _ in 0..<context.rounds * 40 { peer.submissions.append(try await slurm.submit() * 1000) }
+        peer.list = try await listing(slurm.command("squeue"), jobs: context.jobs.waiting, rounds: context.rounds)
+        return peer
+    }
+
+    /// Containers a second that runc runs from bundles like ours, which are made once.
+    private func plainRate(_ user: AgentConnection, root: String) async throws -> Double {
+        let context = user.context
+        let model = try await user.submit("model", ["wait"], root: root, more: "constraints: {node: n1}")
+        _ = try await user.waitForStart(of: model)
+        let folder = BenchmarkAgents.folder(of: 0, context) + "/state/containers/\(model)-1"
+        let lanes = try (0..<3 * Self.slotsOfNode).map {
+            try PlainContainer(copying: folder, of: context, image: root, id: "plain-\($0)").shortRun()
+        }
+        try await user.cancel(model)
+        return try await rate(context, "runc") {
+            try await inLanes(lanes.count, count: context.jobs.short) { _, lane in try await lanes[lane].timed() }
+        }
+    }
+
+    private func rate(
+        _ context: BenchmarkContext,
+        _ what: String,
+        _ body: () async throws -> Void
+    ) async throws -> Double {
+        let began = ContinuousClock.now
+        try await body()
+        let rate = Double(context.jobs.short) / began.duration(to: .now).inSeconds
+        say("  \(what): \(figure(rate)) a second\n")
+        return rate
+    }
+
+    private func wait(for what: String, _ user: AgentConnection, until isDone: (WireStatusReply) -> Bool) async throws {
+        let limit = Duration.seconds(60 + user.context.jobs.short)
+        _ = try await user.context.eventually(what, within: limit, every: .milliseconds(250)) {
+            isDone(try await user.client.call(.status)) ? true : nil
+        }
+    }
+
+    /// Median milliseconds of a list, which must have at least so many jobs.
+    private func listing(
+        _ command: ProgramCommand,
+        jobs: Int,
+        rounds: Int
+    ) async throws -> (firstLine: Double, whole: Double) {
+        var (first, whole): ([Double], [Double]) = ([], [])
+        for _ in 0..<rounds {
+            let run = try await command.timed()
+            guard run.lines > jobs else {
+                throw BenchmarkFailure("\(command.arguments) listed \(run.lines - 1) of \(jobs) jobs")
+            }
+            first.append(run.firstLine * 1000)
+            whole.append(run.whole * 1000)
+        }
+        return (first.median, whole.median)
+    }
+}
