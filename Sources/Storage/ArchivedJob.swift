@@ -6,6 +6,7 @@ package struct ArchivedJob: Sendable, Codable, Equatable {
     /// From 1, the same on every agent.
     package var number: UInt64
     package var id: JobID
+    /// Several may have had it.
     package var name = ""
     /// The array that it is a task of.
     package var array: JobID?

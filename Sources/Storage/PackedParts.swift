@@ -5,6 +5,7 @@ import CLZ4
 /// Layout: the byte 1, with which no JSON begins; then for each part its length, the length of its LZ4 block (4 bytes
 /// each, most significant first) and the block.
 package struct PackedParts {
+    /// All parts so far.
     package private(set) var bytes: [UInt8] = [1]
     private var offset = 1
 
