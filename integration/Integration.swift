@@ -13,7 +13,7 @@ let scenarios: [any Scenario.Type] = [
     WhoMayDoWhat.self, FullDisk.self, RestartAmongOthers.self, Forwarding.self, SecondSite.self, GatewaysInTurn.self,
     RollingUpgrade.self, SiteCutOff.self, PathsBetweenSites.self, DeadlineAcrossSites.self, ManyNodes.self,
     ClusterLife.self,
-    TrustAtStart.self, SecretsAreSealed.self, ManyJobs.self,
+    TrustAtStart.self, Workflows.self, SecretsAreSealed.self, ManyJobs.self,
     CheckpointOutlivesNode.self, Migration.self, NetworkedContainers.self, DeadlinesAreSaved.self,
     MigrationUnderFaults.self, KillNine.self, Partitions.self,
     EverythingAtOnce.self, LeastRights.self,

@@ -26,11 +26,13 @@ extension Capability {
                 Route(.jobCancel, service.cancel),
                 Route(.jobCheckpoint, service.checkpoint),
                 Route(.jobExplain, service.explain),
+                Route(.jobGraph, service.graph),
                 Route(.jobList, service.list),
                 Route(streaming: .jobLogs, service.logs),
                 Route(.jobMigrate, service.migrate),
                 Route(.jobPlan, service.plan),
                 Route(.jobResize, service.resize),
+                Route(.jobRestart, service.restart),
                 Route(.jobRestore, service.restore),
                 service.showRoute,
                 Route(.jobSubmit, service.submit),
@@ -46,7 +48,8 @@ extension Capability {
                 Route(.nodeUndrain, service.undrain),
                 Route(.revocationList, service.revocations),
                 Route(.status, service.status),
-            ]
+            ],
+            duties: [ScheduleDuty()]
         )
     }
 }

@@ -219,7 +219,7 @@ extension ControlService {
                 job: job.id,
                 generation: entry.generation,
                 description: [UInt8](try encoder.encode(description)) + [0x0A],
-                document: Array(try await unsealed(job).document.jsonText.utf8) + [0x0A]
+                document: Array(try await unsealed(job).untied.document.jsonText.utf8) + [0x0A]
             )
         } catch let error as ImageStoreError {
             throw RPCFailure(.unavailable, error.description)

@@ -14,7 +14,9 @@ import Transport
 // Submitting jobs and acting on them.
 extension ControlService {
     func submit(_ request: WireJobSubmitRequest, _ call: RPCCall) async throws -> WireJobSubmitReply {
-        let specification = try await settled(specification(request.document), call)
+        let work = try work(request.document)
+        guard let job = work.single else { return try await submit(work, request, call) }
+        let specification = try await settled(job, call)
         let account = try await admit(specification, call)
         if await replica.state.nodes.isEmpty, let impossible = await controller.impossibility(specification) {
             throw RPCFailure(.invalid, "job '\(specification.name)' can never run here: \(impossible)")
@@ -176,7 +178,9 @@ extension ControlService {
     }
 
     func plan(_ request: WireJobPlanRequest, _ call: RPCCall) async throws -> WireJobPlanReply {
-        let specification = try await settled(specification(request.document), call)
+        let work = try work(request.document)
+        guard let job = work.single else { return try await plan(work, call) }
+        let specification = try await settled(job, call)
         let maySubmit = (try? call.require(.submit)) != nil
         let account = maySubmit ? try await admit(specification, call) : nil
         let moment = now()
@@ -212,13 +216,9 @@ extension ControlService {
         return await controller.host.missing(of: specification.pathsOnNode)
     }
 
-    private func specification(_ document: WireDocument) throws -> JobSpecification {
+    func work(_ document: WireDocument) throws -> Work {
         do {
-            return try documents.jobSpecification(
-                [UInt8](document.content),
-                name: document.name,
-                baseFolder: document.workingDirectory
-            )
+            return try documents.work([UInt8](document.content), baseFolder: document.workingDirectory)
         } catch let error as DocumentProblems {
             let count = error.problems.count
             throw RPCFailure(

@@ -37,7 +37,7 @@ extension ControlService {
         var records: [JobRecord] = []
         func isWanted(_ job: JobRecord) -> Bool {
             // An array speaks for its tasks that have no container.
-            states.contains(job.state)
+            states.contains(job.shownState)
                 && (array.map { job.parent == $0 } ?? (!job.isTask || job.state.mayHaveContainer))
         }
         func add(_ group: JobGroup, limit: Int) {
@@ -45,6 +45,7 @@ extension ControlService {
         }
         add(array.map(JobGroup.children) ?? .active, limit: limit)
         if array == nil, states.contains(.queued) { add(.waiting, limit: isPaged ? limit : Self.unpagedLimit) }
+        if array == nil, !states.contains(.queued) { add(.begunParents, limit: limit) }
         let wantsEnded = states.contains(where: \.isFinal)
         if wantsEnded { add(.ended, limit: limit) }
         var rows: [(mark: JobMark, summary: WireJobSummary)] = []

@@ -160,6 +160,7 @@ extension ControlService {
         reply.recentDecisions = try await replica.decisions(of: record.id, after: 0, limit: 20).map {
             $0.wire(jobName: record.specification.name)
         }
+        reply.failedTasks = record.wireFailedTasks
         reply.exit = record.lastExit?.sentence ?? ""
         if let speed = standing?.speed {
             reply.speed.fixedSeconds = speed.fixedSeconds
@@ -197,7 +198,7 @@ extension ControlService {
 
     /// Which interval between checkpoints holds, and why.
     private func checkpointRule(_ record: JobRecord) async -> String {
-        guard !record.state.isFinal else { return "" }
+        guard !record.state.isFinal, !record.isParent else { return "" }
         if let interval = record.specification.checkpoint.interval {
             return "Checkpoints are taken every \(interval.text), as the job says."
         }
@@ -239,6 +240,7 @@ extension ControlService {
 
     func logs(_ request: WireJobLogsRequest, _ replies: Replies<WireJobLogsReply>) async throws {
         let record = try await job(request.job)
+        try record.requireNoParent()
         guard request.tailLines <= LogQuery.tailLimit else {
             throw RPCFailure(
                 .invalid,

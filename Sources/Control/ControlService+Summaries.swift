@@ -54,7 +54,7 @@ extension ControlService {
         let silent = holders.isEmpty ? [] : await silent(among: holders)
         var reasons: [JobID: String] = [:]
         for record in records {
-            if record.state == .queued { reasons[record.id] = record.haltSentence ?? record.message }
+            if record.shownState == .queued { reasons[record.id] = record.haltSentence ?? record.message }
             guard isBusy(record), let holder = record.node, silent.contains(holder) else { continue }
             reasons[record.id] = "Node \(holder), where it is, does not answer."
         }

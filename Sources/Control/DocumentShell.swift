@@ -9,16 +9,22 @@ struct DocumentShell: Sendable {
     ///
     /// - Throws: `DocumentProblems`.
     func jobSpecification(_ bytes: [UInt8], name: String, baseFolder: String) throws -> JobSpecification {
-        let document: DocumentNode
-        do {
-            document = try YAMLDocument.read(bytes)
-        } catch let problem as DocumentProblem {
+        let folder = baseFolder.hasPrefix("/") ? baseFolder : "/"
+        return try JobSpecificationParser.parse(tree(bytes), folder: folder, now: WallClock.now())
+    }
+
+    /// The same for a document that may be a workflow.
+    func work(_ bytes: [UInt8], baseFolder: String) throws -> Work {
+        let (document, folder, now) = (try tree(bytes), baseFolder.hasPrefix("/") ? baseFolder : "/", WallClock.now())
+        if let workflow = try Workflow(document, folder: folder, now: now) {
+            return Work(workflow: workflow.name, jobs: workflow.jobs)
+        }
+        return Work(jobs: [try JobSpecificationParser.parse(document, folder: folder, now: now)])
+    }
+
+    private func tree(_ bytes: [UInt8]) throws -> DocumentNode {
+        do { return try YAMLDocument.read(bytes) } catch let problem as DocumentProblem {
             throw DocumentProblems([problem])
         }
-        return try JobSpecificationParser.parse(
-            document,
-            folder: baseFolder.hasPrefix("/") ? baseFolder : "/",
-            now: WallClock.now()
-        )
     }
 }

@@ -30,6 +30,7 @@ extension JobRecord {
             summary.totalIterations = UInt32(totalIterations)
         }
         summary.progress = progress(consumed: consumed)
+        if flow != nil { addFlow(to: &summary) }
         if !state.isFinal {
             summary.allocationVcpus = (standing?.allocation ?? allocation).rawValue
             summary.usageVcpus = state.mayHaveContainer ? standing?.usage.rawValue ?? 0 : 0

@@ -5,7 +5,7 @@ import StateCore
 // What users ask of a job. A request is kept in the record until it is done, so that a crash in between resumes it.
 extension JobChange {
     mutating func requestCheckpoint(stops: Bool, by user: UserID) throws(Refusal) {
-        try requireNoParent()
+        try record.requireNoParent()
         try requireUnended(else: "nothing is left to checkpoint.")
         guard record.state == .running || record.state == .checkpointing else {
             throw refuse("only a running job can be checkpointed", remedyUntilItRuns)
@@ -36,7 +36,7 @@ extension JobChange {
     }
 
     mutating func requestRestore(_ generation: CheckpointGeneration?, by user: UserID) throws(Refusal) {
-        try requireNoParent()
+        try record.requireNoParent()
         try requireUnended(else: "its checkpoints are deleted. Submit it again.")
         if generation != .beginning { try requireRestorable(generation) }
         switch record.state {

@@ -30,6 +30,8 @@ package enum JobGroup: Sendable, Comparable {
     case after(String)
     /// Schedules with a turn to come.
     case scheduled
+    /// Live parents of which a child has started.
+    case begunParents
     /// Those with an environment that is sealed under this key; 0: that is not sealed.
     case environment(key: UInt64)
     /// Ended ones that nothing keeps in the state; these alone are in the order of their ends.

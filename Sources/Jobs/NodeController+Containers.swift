@@ -153,7 +153,7 @@ extension NodeController {
             let making = Task(name: "container.start") {
                 var plan = plan
                 plan.array = record.isTask ? record.parent : nil
-                plan.specification.environment = try await unsealed(record).environment
+                plan.specification.environment = try await unsealed(record).environment + (record.flow?.variables ?? [])
                 try await host.start(plan)
             }
             await offerGivingUp(of: key.job) { _ in making.cancel() }

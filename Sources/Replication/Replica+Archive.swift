@@ -16,8 +16,13 @@ extension Replica {
 
     /// The record of a job; nil when it is forgotten.
     package func job(_ id: JobID) async throws -> JobRecord? {
-        if let record = state.job(id) { return record }
-        return try await archived(.id(id)).first
+        if let record = state.job(id) ?? state.unborn(id) { return record }
+        if let record = try await archived(.id(id)).first { return record }
+        // A task that was cancelled before it had a record.
+        guard let (parent, index) = id.lineage, let array = try await job(parent),
+            let task = try? array.task(at: array.position(ofTask: index))
+        else { return nil }
+        return task.id == id ? task : nil
     }
 
     /// The job that a user's submission with this idempotency key made.
@@ -28,6 +33,16 @@ extension Replica {
 
     /// Finds a job as the state does; a whole name or identity in the archive comes before a beginning of one.
     package func resolve(_ reference: String) async throws -> JobRecord {
+        var reference = reference
+        // Through the parent: an older one of its name may have had the same index.
+        if let (name, index) = splitIndex(reference) {
+            let parent = try await resolve(name)
+            if let turn = try parent.name(ofTurn: index) {
+                reference = turn
+            } else if let task = try parent.task(at: parent.position(ofTask: index)) {
+                return try await job(task.id) ?? task
+            }
+        }
         let found = Result { try state.resolve(reference) }
         let known = try? found.get()
         if let known, known.specification.name == reference || known.id.rawValue == reference { return known }
@@ -35,6 +50,7 @@ extension Replica {
             if let record = try await archived(query).first { return record }
         }
         guard case .failure(let error) = found, (error as? Refusal)?.code == .notFound else { return try found.get() }
+        if let task = try await job(JobID(rawValue: reference)) { return task }
         let matches = try await archived(.idBeginning(reference), limit: 2)
         guard matches.count < 2 else {
             throw Refusal(.conflict, "'\(reference)' matches several jobs that have ended. Give more characters.")

@@ -60,7 +60,9 @@ struct ArchiveTable: JobArchive {
                 switch query {
                 case .id(let id): ("id = ?", [id.rawValue])
                 case .name(let name): ("name = ? ORDER BY submitted DESC, number DESC", [name])
-                case .idBeginning(let text): ("id >= ? AND id < ? ORDER BY id", [text, text + "~"])
+                // The identities of tasks begin with that of their array.
+                case .idBeginning(let text):
+                    ("id >= ? AND id < ? AND id NOT LIKE '%-%' ORDER BY id", [text, text + "~"])
                 case .submission(let text): ("submission = ?", [text])
                 case .numbers(let range): ("number >= ? AND number < ? ORDER BY number", Self.bounds(range))
                 }

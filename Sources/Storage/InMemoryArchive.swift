@@ -21,7 +21,8 @@ final class InMemoryArchive: JobArchive {
             switch query {
             case .id(let id): all.filter { $0.id == id }
             case .name(let name): all.reversed().filter { $0.name == name }.sorted { $0.submitted > $1.submitted }
-            case .idBeginning(let text): all.filter { $0.id.rawValue.hasPrefix(text) }.sorted { $0.id < $1.id }
+            case .idBeginning(let text):
+                all.filter { $0.id.rawValue.hasPrefix(text) && !$0.id.rawValue.contains("-") }.sorted { $0.id < $1.id }
             case .submission(let text): all.filter { $0.submission == text }
             case .numbers(let range): all.filter { range.contains($0.number) }
             }

@@ -31,6 +31,9 @@ struct ClusterCommand: ParsableCommand {
             "Agents, 1 to 300; without it, 3 to 9 by the seed. Profile sites: up to 9 at three sites, more at up to 100."
     )
     var agents: Int?
+    @Flag(help: "Submit workflows, and check that no task or turn is lost, skipped or started twice.")
+    var flows = false
+
     @Flag(help: "Print failed seeds only, and a summary at the end.")
     var quiet = false
     @Flag(help: "Run each seed in a second process as well, and compare everything that happened.")
@@ -58,10 +61,11 @@ struct ClusterCommand: ParsableCommand {
         guard let range = Self.range(seeds) else { throw ExitCode.failure }
         var options = ClusterSimulation.Options()
         (options.profile, options.agents) = (profile, agents)
+        if flows { (options.hasFlows, options.jobs) = (true, 3) }
         var total = ClusterStatistics()
         var failed: [UInt64] = []
         var events = 0
-        let other = twice ? try SecondRun(seeds: seeds, profile: profile, agents: agents) : nil
+        let other = twice ? try SecondRun(seeds: seeds, profile: profile, agents: agents, flows: flows) : nil
         for seed in range {
             let report = ClusterSimulation(seed: seed, options: options, origin: ContinuousClock().systemEpoch).run()
             events += report.events

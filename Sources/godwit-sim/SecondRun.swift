@@ -9,9 +9,10 @@ final class SecondRun {
     private var rest = Data()
 
     /// Starts this program again.
-    init(seeds: String, profile: ClusterProfile.Name, agents: Int?) throws {
+    init(seeds: String, profile: ClusterProfile.Name, agents: Int?, flows: Bool) throws {
         process.executableURL = URL(filePath: "/proc/self/exe").resolvingSymlinksInPath()
         process.arguments = ["cluster", "--digests", "--seeds", seeds, "--profile", profile.rawValue]
+        if flows { process.arguments?.append("--flows") }
         if let agents { process.arguments?.append(contentsOf: ["--agents", "\(agents)"]) }
         process.standardOutput = pipe
         try process.run()

@@ -38,14 +38,14 @@ struct MethodsTests {
 
     /// Whatever is not named here is refused to them, so a new method is closed until somebody decides otherwise.
     private static let forReaders: Set<WireMethod> = [
-        .echo, .status, .nodeList, .nodeShow, .jobPlan, .jobList, .jobShow, .jobWatch, .jobExplain, .jobLogs,
+        .echo, .status, .nodeList, .nodeShow, .jobPlan, .jobList, .jobShow, .jobWatch, .jobExplain, .jobLogs, .jobGraph,
         .clusterMembers, .clusterVoters, .sharesShow, .clusterEvents, .revocationList, .authorityList, .checkpointList,
         .checkpointShow, .accessShow, .siteList, .siteShow, .siteTrace, .networkShow,
         .siteRoutes, .siteLinks, .packetTrace,
     ]
     private static let forSubmitters = forReaders.union([
         .jobSubmit, .jobCheckpoint, .jobRestore, .jobResize, .jobCancel, .jobMigrate, .jobSteer, .checkpointVerify,
-        .checkpointExport, .checkpointImport, .checkpointRemove, .portOpen, .portConnect,
+        .checkpointExport, .checkpointImport, .checkpointRemove, .portOpen, .portConnect, .jobRestart,
     ])
 
     @Test(arguments: UserRight.allCases)

@@ -1,5 +1,7 @@
 /* Ends in the way that its first argument names: code:N, segv, memory (until it is killed), flood (prints 8 MiB),
- * open FILE... (prints its user and whether it may open each, and ends with code 5 when it may not). */
+ * open FILE... (prints its user and whether it may open each, and ends with code 5 when it may not),
+ * task FOLDER (notes its host name and $WORD in FOLDER/starts; waits while FOLDER/hold-INDEX exists, and ends with
+ * code 3 when FOLDER/fail-INDEX does). */
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,6 +17,17 @@ int main(int count, char **words)
         for (;;) memset(malloc(1 << 20), 1, 1 << 20);
     if (!strcmp(how, "flood"))
         for (int i = 0; i < 131072; i++) printf("%06d %056d\n", i, i);
+    if (!strcmp(how, "task")) {
+        char hold[64], fail[64];
+        const char *index = getenv("GODWIT_TASK_INDEX") ?: "";
+        snprintf(hold, sizeof hold, "hold-%s", index);
+        snprintf(fail, sizeof fail, "fail-%s", index);
+        if (chdir(words[2])) return 4;
+        dprintf(open("starts", O_WRONLY | O_APPEND | O_CREAT, 0644), "%s %s\n", getenv("HOSTNAME"), getenv("WORD"));
+        printf("task %s\n", index);
+        while (!access(hold, F_OK)) usleep(20000);
+        return access(fail, F_OK) ? 0 : 3;
+    }
     if (!strcmp(how, "open")) {
         int denied = 0;
         printf("user %d group %d\n", (int)getuid(), (int)getgid());

@@ -62,6 +62,18 @@ package struct TaskIndices: Sendable, Codable, Equatable, CustomStringConvertibl
         preconditionFailure("\(self) has no position \(position)")
     }
 
+    /// The indices at some positions.
+    package subscript(positions: Range<Int>) -> TaskIndices {
+        var (result, before) = (self, 0)
+        result.runs = runs.compactMap { run in
+            defer { before += run.count }
+            let part = positions.clamped(to: before..<(before + run.count))
+            let first = run.first + (part.lowerBound - before) * run.step
+            return part.isEmpty ? nil : Run(first: first, count: part.count, step: run.step)
+        }
+        return result
+    }
+
     /// Where an index stands; nil when it is none of these.
     package func position(of index: Int) -> Int? {
         var before = 0

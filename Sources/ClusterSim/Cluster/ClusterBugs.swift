@@ -70,4 +70,12 @@ package struct ClusterBugs: OptionSet, Sendable {
     package static let listensToRevoked = ClusterBugs(rawValue: 1 << 40)
     /// The voter plan is told that all members answer.
     package static let choosesVotersBlindly = ClusterBugs(rawValue: 1 << 41)
+
+    // Arrays and schedules.
+    /// A new leader counts the next turn from now.
+    package static let countsTurnsFromReign = ClusterBugs(rawValue: 1 << 48)
+    /// A new leader does not know how far an array has come.
+    package static let beginsArraysAnew = ClusterBugs(rawValue: 1 << 49)
+    /// A new leader strikes off the tasks that the last one handed out.
+    package static let takesBegunTasksForDone = ClusterBugs(rawValue: 1 << 50)
 }

@@ -28,6 +28,7 @@ struct ClusterCheckers {
     /// Whether two incarnations at once are a violation: where clocks are worse than fencing bears, nothing is
     /// promised.
     var forbidsTwoAtOnce = true
+    var flows = FlowChecker()
     /// By idempotency key, in the order in which clients asked.
     var histories: [String: [RegisterOperation]] = [:]
     private(set) var acknowledged: [String: JobID] = [:]
@@ -127,6 +128,9 @@ struct ClusterCheckers {
             if case .membership(let next, _) = entry.payload { noteMembership(next, at: entry.index) }
             outcomes.append(outcome)
             states.append(state)
+            for job in outcome?.acceptance?.changed.compactMap(state.job) ?? [] where job.flow != nil {
+                if let violation = flows.violation(in: job, state) { report(violation) }
+            }
             noteDecisions(outcome?.acceptance?.decisions ?? [])
             if state.lastDecision != UInt64(decisions.count) {
                 report(
@@ -203,6 +207,7 @@ struct ClusterCheckers {
                 report("submission \(job.specification.name): became job \(other) and job \(job.id)")
             }
             holders[job.specification.name] = job.id
+            if hasEnded, let violation = flows.violation(atEndOf: job, state) { report(violation) }
             if hasEnded, !job.state.isFinal {
                 report("progress: job \(job.id) is \(job.state.rawValue): \(job.message)")
             }

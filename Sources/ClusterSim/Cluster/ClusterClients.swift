@@ -59,6 +59,8 @@ extension ClusterSimulation {
         lastValue += 1
         switch draw(0..<12) {
         case 0..<4 where checkers.acknowledged[key] != nil: begin(.write(lastValue), on: key, by: number)
+        // Most workflows are to come to their end.
+        case 4 where options.hasFlows && draw(0..<20) > 0: begin(.read, on: key, by: number)
         case 4 where checkers.acknowledged[key] != nil: begin(.cancel, on: key, by: number)
         default: begin(.read, on: key, by: number)
         }
@@ -102,7 +104,8 @@ extension ClusterSimulation {
         case (.read, _): return agent.requestRead(for: .reader(number, attempt: attempt, key: pending.key))
         case (.submit, _):
             let isMarked = pending.attempts == 1 || !options.bugs.contains(.dropsIdempotencyKey)
-            command = .job(.submit(submission(of: pending.key, time: time, isMarked: isMarked)))
+            let job = submission(of: pending.key, time: time, isMarked: isMarked)
+            command = options.hasFlows ? workflow(job) : .job(.submit(job))
         case (.write(let value), let job?):
             let pin = Resize.Allocation.pin(VCPUCount(Double(value) / 100))
             command = .job(.requestResize(Resize(job: job, allocation: pin, by: Self.user, time: time)))

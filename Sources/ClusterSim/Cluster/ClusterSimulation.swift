@@ -17,6 +17,8 @@ package final class ClusterSimulation {
         package var agents: Int?
         /// Jobs that clients submit at most.
         package var jobs = 14
+        /// Whether each of them is a workflow with an array, a schedule and dependencies.
+        package var hasFlows = false
         package var bugs: ClusterBugs = []
         /// Called with each Raft node that starts, so that tests can plant mistakes inside.
         package var prepare: (@Sendable (inout RaftNode) -> Void)?
@@ -89,6 +91,8 @@ package final class ClusterSimulation {
     var lastContainer: UInt64 = 0
     var lastAttempt: UInt64 = 0
     var lastValue = 0
+    /// The newest term whose leader has looked at the schedules.
+    var flowTerm: Term?
     /// A digest of everything that happened.
     private var trace: UInt64 = 0xcbf2_9ce4_8422_2325
     private var eventCount = 0

@@ -209,7 +209,9 @@ extension SimulatedAgent {
             world.schedule(.container(number, container, .done), after: world.runTime())
         case .done:
             guard containers[index].phase == .running else { return }
-            end(index, world.exit())
+            let exit = world.exit()
+            world.checkers.flows.exits[job, default: []].append(exit)
+            end(index, exit)
         case .fenced:
             guard let fence = containers[index].fence, !containers[index].isGone else { return }
             if now < fence { return scheduleFence(containers[index]) }

@@ -23,6 +23,11 @@ extension SimulatedAgent {
             )
             world.noteDeclaringLost(record.node, by: number)
         }
+        if world.options.hasFlows {
+            let isNewReign = world.flowTerm.map { $0 < raft.term } ?? true
+            if isNewReign { world.flowTerm = raft.term }
+            for (what, command) in flowCommands(isNewReign: isNewReign) { proposeHere(command, as: what) }
+        }
         if bugs.contains(.takesJobsOfSilentNode) { takeJobs(of: suspects) }
         for command in Placement.plan(machine.state, suspects: suspects, now: wall) {
             switch command {

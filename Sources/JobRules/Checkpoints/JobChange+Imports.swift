@@ -64,7 +64,7 @@ package struct CheckpointRelease: Sendable, Codable, Equatable {
 extension JobChange {
     /// The job was made for an imported checkpoint: it stands still with it, as if it had been stopped there.
     mutating func begun(with entry: CatalogEntry, by user: UserID) throws(Refusal) {
-        try requireNoParent()
+        try record.requireNoParent()
         guard entry.completedIterations < record.totalIterations else {
             throw Refusal(
                 .invalid,
@@ -84,7 +84,7 @@ extension JobChange {
 
     /// An imported checkpoint becomes the newest generation of the job.
     mutating func importCheckpoint(_ entry: CatalogEntry, by user: UserID) throws(Refusal) {
-        try requireNoParent()
+        try record.requireNoParent()
         try requireUnended(else: "import the checkpoint as a job of its own.")
         guard entry.generation == record.lastGeneration.next else {
             throw Refusal(

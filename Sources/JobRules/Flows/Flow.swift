@@ -118,10 +118,20 @@ extension JobRecord {
             }
     }
 
+    /// Refuses what needs a container.
+    package func requireNoParent() throws(Refusal) {
+        guard isParent else { return }
+        let name = specification.name
+        let child = flow?.steps?.first?.name ?? "\(name)[\(specification.array?.indices[0] ?? 1)]"
+        let example = flow?.turns.map { "\(name)[\(max(1, $0.last))]" } ?? child
+        throw Refusal(.conflict, "'\(name)' has no container of its own. Name one of its jobs, such as '\(example)'.")
+    }
+
     /// The groups that a live job is in for its ties.
     var flowGroups: [JobGroup] {
         guard let flow else { return [] }
         var groups: [JobGroup] = flow.turns?.due == nil ? [] : [.scheduled]
+        if isParent, firstStarted != nil { groups.append(.begunParents) }
         if let parent {
             groups.append(.children(of: parent))
             if isThrottled { groups.append(.throttled(by: parent)) }
@@ -155,8 +165,8 @@ extension JobID {
     }
 
     /// What ``child(_:round:)`` was made of.
-    var lineage: (parent: JobID, index: Int)? {
-        guard let dash = rawValue.lastIndex(of: "-"),
+    package var lineage: (parent: JobID, index: Int)? {
+        guard rawValue.utf8.count <= 64, let dash = rawValue.lastIndex(of: "-"),
             let index = Int(rawValue[dash...].dropFirst().prefix { $0 != "r" })
         else { return nil }
         return (JobID(rawValue: String(rawValue[..<dash])), index)

@@ -94,13 +94,6 @@ extension JobChange {
         if record.isGated { throw Refusal(.stale, "Job \(record.id) is not to be begun. \(record.message)") }
     }
 
-    func requireNoParent() throws(Refusal) {
-        guard record.isParent else { return }
-        let name = record.specification.name
-        let child = record.flow?.steps?.first?.name ?? "\(name)[\(record.identity(ofTaskAt: 0)?.index ?? 1)]"
-        throw Refusal(.conflict, "'\(name)' has no container of its own. Name one of its jobs, such as '\(child)'.")
-    }
-
     fileprivate mutating func judgeDependencies() {
         guard let awaited = record.flow?.awaited else { return }
         var what = "All that it waited for has happened."

@@ -65,7 +65,7 @@ extension JobTable {
     /// The task that `NAME[17]` means; nil when the state has no such array.
     func task(named reference: String) throws(Refusal) -> JobRecord? {
         guard let (name, index) = splitIndex(reference), let array = try? resolve(name) else { return nil }
-        if array.flow?.turns != nil { return records[array.id.child(index)] }
+        if let turn = try array.name(ofTurn: index) { return records.job(named: turn) }
         return try array.task(at: array.position(ofTask: index)).map { records[$0.id] ?? unborn($0.id) ?? $0 }
     }
 

@@ -1,5 +1,5 @@
 package import ClusterModel
-import StateCore
+package import StateCore
 
 /// Where a schedule stands.
 package struct Turns: Sendable, Codable, Equatable {
@@ -93,6 +93,15 @@ extension JobTable {
 }
 
 extension JobRecord {
+    /// Nil unless it is a schedule; refuses a turn that it has not had.
+    package func name(ofTurn number: Int) throws(Refusal) -> String? {
+        guard let last = flow?.turns?.last else { return nil }
+        guard number > 0, number <= last else {
+            throw Refusal(.notFound, "'\(specification.name)' has no turn \(number); it has had \(last) so far.")
+        }
+        return "\(specification.name)[\(number)]"
+    }
+
     fileprivate func turn(_ number: Int, due: Timestamp, at time: Timestamp) -> JobRecord {
         let variables = [("GODWIT_TURN", "\(number)"), ("GODWIT_TURN_TIME", due.secondsText)]
         var turn = child(number, id: id.child(number), variables: variables)

@@ -60,7 +60,7 @@ package struct TaskTable: Sendable, Equatable {
     /// The state is copied with every write, and a change then copies one page.
     private var pages: [[TaskMark]] = []
     /// The array that began each round: one that had ended is restarted as a new job.
-    private(set) var rounds: [JobID]
+    package private(set) var rounds: [JobID]
     package private(set) var count = 0
     package private(set) var counts = FlowCounts()
     /// How many wait without a record.

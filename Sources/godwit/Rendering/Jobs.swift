@@ -83,14 +83,14 @@ extension Presentation {
                 .init(job.progress >= 0 ? percent(job.progress) : unknown),
                 .init(isPlaced ? vcpus(job.allocationVcpus) : unknown),
                 .init(isPlaced && job.isMeasured ? vcpus(job.usageVcpus) : unknown),
-                .init(length(job.consumedCpuSeconds)),
+                .init(job.hasCounts ? unknown : length(job.consumedCpuSeconds)),
                 .init(job.hasDeadline ? distance(to: job.deadlineUnixSeconds) : ""),
                 .init(job.slack.map(length) ?? "", (job.slack ?? 0) < 0 ? .bad : .plain),
                 .init(job.conditionText, job.conditionTone),
                 .init(job.node),
                 .init(length(max(0, now - job.submittedUnixSeconds).rounded())),
                 .init(job.endedUnixSeconds > 0 ? distance(to: job.endedUnixSeconds) : ""),
-                .init(job.state == "running" ? "" : job.message, .faint),
+                .init(job.state == "running" && !job.hasCounts ? "" : job.message, .faint),
             ]
         }
         return table
@@ -124,6 +124,11 @@ extension Presentation {
                 .notice
             )
         }
+        for tasks in reply.failedTasks {
+            let indices = shortened(tasks.indices, to: 400, usesUnicode: usesUnicode)
+            fields.add(printable(tasks.end), "\(count(tasks.count, "task")): \(indices)", .bad)
+        }
+        fields.add("next turn", job.counts.nextTurnUnixSeconds > 0 ? moment(job.counts.nextTurnUnixSeconds) : "")
         fields.add("address", job.address)
         addTerms(of: job, to: &fields)
         fields.add("retries", job.retries > 0 ? String(job.retries) : "")
@@ -138,7 +143,7 @@ extension Presentation {
             let done = job.iterationText.isEmpty ? "" : "\(dot)iteration \(job.iterationText)"
             progress.add("progress", "\(bar(job.progress, width: 24)) \(percent(job.progress))\(done)")
         }
-        progress.add("CPU time", cpuTimeText(job))
+        progress.add("CPU time", job.hasCounts ? "" : cpuTimeText(job))
         if job.hasDeadline {
             progress.add("deadline", moment(job.deadlineUnixSeconds))
             if !job.hasEnded, job.predictedEndUnixSeconds > 0 {

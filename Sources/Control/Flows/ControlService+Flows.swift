@@ -1,0 +1,196 @@
+import Capabilities
+import ClusterModel
+import ClusterState
+import ControlMessages
+import Jobs
+import Metrics
+import Replication
+import SwiftProtobuf
+import TLS
+import Telemetry
+import Transport
+
+/// What a document asks for: one job, or those of a workflow.
+struct Work {
+    var workflow: String?
+    var jobs: [JobSpecification]
+
+    /// The job, where it has nothing to do with others.
+    var single: JobSpecification? { workflow == nil ? jobs.first { !$0.hasFlow } : nil }
+}
+
+// Submitting arrays, schedules, workflows and jobs that wait for others.
+extension ControlService {
+    func submit(_ work: Work, _ request: WireJobSubmitRequest, _ call: RPCCall) async throws -> WireJobSubmitReply {
+        let key = request.idempotencyKey
+        // A repetition is not judged anew: its turns may be over, and its names may mean other jobs.
+        var record = try await replica.job(submittedBy: user(call), withKey: key)
+        if let record {
+            var job = work.jobs[0].withoutValues()
+            job.terms = record.specification.terms
+            guard work.workflow == record.specification.name || job == record.specification.withoutValues() else {
+                throw RPCFailure(
+                    .conflict,
+                    "the idempotency key was used for '\(record.specification.name)' with another specification; use a new key"
+                )
+            }
+            if work.workflow == nil { try await requireSameValues(work.jobs[0], as: record.id) }
+        } else {
+            var all = try await submissions(of: work, call)
+            if !request.allowInfeasible, let reason = await obstacle(to: all, searches: request.refuseMissing) {
+                throw RPCFailure(
+                    .conflict,
+                    "nothing was submitted. \(reason) Submit it with --allow-infeasible to have it tried all the same"
+                )
+            }
+            all[0].idempotencyKey = key.isEmpty ? nil : key
+            record = try await submit(all)
+        }
+        guard let record else { throw Refusal(.conflict, "Not accepted.") }
+        return .with {
+            ($0.id, $0.name) = (record.id.rawValue, record.specification.name)
+            if let admission = record.admission { $0.admission = admission.wire }
+            $0.waitsFor = "Was submitted. \(record.message)"
+        }
+    }
+
+    func plan(_ work: Work, _ call: RPCCall) async throws -> WireJobPlanReply {
+        let maySubmit = (try? call.require(.submit)) != nil
+        let all = try await submissions(of: work, call, admits: maySubmit)
+        var admission = all[0].admission
+        if let reason = await obstacle(to: all, searches: maySubmit) {
+            admission = AdmissionSummary(verdict: .infeasible, reason: reason)
+        }
+        return .with { ($0.name, $0.admission) = (all[0].specification.name, admission?.wire ?? WireAdmission()) }
+    }
+
+    /// Makes all durable or none, and returns the first.
+    func submit(_ submissions: [Submission]) async throws -> JobRecord? {
+        var all: [Submission] = []
+        for submission in submissions { all.append(try await sealed(submission)) }
+        let acceptance = try await propose(.flow(.submitTogether(first: all[0], others: Array(all.dropFirst()))))
+        if acceptance.submitted == all[0].id { metrics.jobsSubmitted.increment(by: all.count) }
+        if let id = acceptance.submitted { return try await replica.job(id) }
+        return try await replica.job(submittedBy: all[0].submitter, withKey: all[0].idempotencyKey ?? "")
+    }
+
+    private func submissions(of work: Work, _ call: RPCCall, admits: Bool = true) async throws -> [Submission] {
+        var all: [Submission] = []
+        for job in work.jobs {
+            var submission = submission(of: try await settled(job, call), by: user(call))
+            if admits { submission.account = try await admit(job, call) }
+            all.append(try await tied(submission, after: all))
+        }
+        guard let name = work.workflow else { return all }
+        return workflow(name, of: all, steps: all.map { WorkflowStep(job: $0.id, name: $0.specification.name) })
+    }
+
+    func submission(of specification: JobSpecification, by owner: UserID) -> Submission {
+        var generator = SystemRandomNumberGenerator()
+        var result = Submission(
+            id: .random(using: &generator),
+            specification: specification,
+            submitter: owner,
+            time: now()
+        )
+        result.flow = Flow()
+        return result
+    }
+
+    /// A new workflow, followed by its jobs.
+    func workflow(_ name: String, of jobs: [Submission], steps: [WorkflowStep]) -> [Submission] {
+        // It never runs, but every job has an image.
+        let specification = JobSpecification(name: name, kind: .batch, image: jobs[0].specification.image)
+        var parent = submission(of: specification, by: jobs[0].submitter)
+        parent.time = jobs[0].time - .nanoseconds(1)
+        parent.flow?.steps = steps
+        parent.admission = AdmissionSummary(verdict: .bestEffort, reason: "A workflow of \(steps.count) jobs.")
+        var jobs = jobs
+        for position in jobs.indices { jobs[position].flow?.parent = parent.id }
+        return [parent] + jobs
+    }
+
+    /// Adds what the state cannot find out: the ends of archived jobs, and the first turn.
+    ///
+    /// `earlier` are submitted with it; `before` is what it awaited when it ran last.
+    func tied(
+        _ submission: Submission,
+        after earlier: [Submission],
+        before: [Awaited]? = nil
+    ) async throws -> Submission {
+        let job = submission.specification
+        var (result, awaited, sentences) = (submission, [Awaited](), [String]())
+        for (position, dependency) in (job.after ?? []).enumerated() {
+            let reference = before?[position].reference ?? dependency.job
+            let (name, index): (String, Int?) = splitIndex(reference).map { ($0, $1) } ?? (reference, nil)
+            if let other = earlier.last(where: { $0.specification.name == name }) {
+                awaited.append(Awaited(job: other.id, name: name, index: index, on: dependency.on))
+            } else if let known = before?[position], known.isMet {
+                awaited.append(known)
+            } else {
+                do { awaited.append(try await bound(reference, on: dependency.on)) } catch let refusal as Refusal {
+                    throw Refusal(refusal.code, "'\(job.name)' cannot run after '\(reference)'. \(refusal)")
+                }
+            }
+        }
+        if !awaited.isEmpty {
+            result.flow?.awaited = awaited
+            let names = awaited.prefix(5).map(\.reference).joined(separator: ", ")
+            sentences.append("It runs after \(names)\(awaited.count > 5 ? " and others" : "").")
+        }
+        if let schedule = job.schedule {
+            let (turns, sentence) = try ScheduleDuty.turns(of: schedule, at: submission.time)
+            result.flow?.turns = turns
+            sentences.append(sentence)
+        }
+        if let array = job.array {
+            sentences.append("It has \(array.indices.count) tasks\(array.atOnce.map { ", \($0) at once" } ?? "").")
+        }
+        if job.objective != nil { sentences.append("Its deadline is aimed at, not promised.") }
+        if !sentences.isEmpty {
+            result.admission = AdmissionSummary(verdict: .bestEffort, reason: sentences.joined(separator: " "))
+        }
+        return result
+    }
+
+    private func bound(_ reference: String, on condition: JobSpecification.Dependency.Condition) async throws -> Awaited
+    {
+        let found = try await replica.resolve(reference)
+        // A mistyped name such as `a` is the beginning of some identity.
+        let whole = String(reference.prefix { $0 != "[" })
+        guard found.specification.name.prefix(while: { $0 != "[" }) == whole || whole.count >= 12 else {
+            throw Refusal(.notFound, "There is no job of that name. Write a whole name or ID.")
+        }
+        let (record, index) = try await arrayOrItself(found)
+        var awaited = Awaited(job: record.id, name: record.specification.name, index: index, on: condition)
+        try awaited.look(at: record)
+        return awaited
+    }
+
+    /// Of a task its index and the array that has it now.
+    func arrayOrItself(_ record: JobRecord) async throws -> (record: JobRecord, index: Int?) {
+        guard record.isTask, let (name, index) = splitIndex(record.specification.name) else { return (record, nil) }
+        let newest = try await replica.resolve(name)
+        if let parent = record.parent, newest.tasks?.rounds.contains(parent) != true {
+            return (try await replica.resolve(parent.rawValue), index)
+        }
+        return (newest, index)
+    }
+
+    /// Why one of these cannot start however long it waits, as far as this node can tell.
+    private func obstacle(to submissions: [Submission], searches: Bool) async -> String? {
+        let state = await replica.state
+        for submission in submissions where submission.flow?.steps == nil {
+            let job = submission.specification
+            if state.nodes.isEmpty, let impossible = await controller.impossibility(job) {
+                return "'\(job.name)' can never run here: \(impossible)."
+            }
+            // What runs later may need what is made meanwhile; and the search is root's.
+            guard searches, state.nodes.count <= 1, submission.account == nil, job.after == nil else { continue }
+            if let missing = await controller.host.missing(of: job.pathsOnNode) {
+                return "There is no \(missing) on node \(node.node), and '\(job.name)' cannot start without it."
+            }
+        }
+        return nil
+    }
+}

@@ -1,0 +1,39 @@
+import Capabilities
+import ClusterModel
+import ClusterState
+import LinuxSystem
+
+/// Takes the turns of schedules; only here are the files of time zones read.
+struct ScheduleDuty: LeaderDuty {
+    let name = "job.schedule"
+
+    private static let folder = "/usr/share/zoneinfo"
+
+    func steps(_ view: LeaderView) -> [LeaderStep] {
+        view.state.dueTurns(at: view.now, zone: Self.zone).map { .propose($0) }
+    }
+
+    /// Where a new schedule stands, and a sentence with its first turns.
+    static func turns(of schedule: JobSpecification.Schedule, at now: Timestamp) throws -> (Turns, String) {
+        let rules = schedule.zone.flatMap(zone)
+        if let name = schedule.zone, rules == nil {
+            let remedy = FileSystem.exists(folder) ? "Write one such as Europe/Berlin" : "Install tzdata there"
+            throw Refusal(.invalid, "schedule.zone: the leader has no time zone '\(name)' in \(folder). \(remedy).")
+        }
+        let recurrence = try Recurrence(text: schedule.when)
+        guard let first = recurrence.first(at: now, in: rules) else {
+            throw Refusal(.invalid, "schedule: '\(schedule.when)' has no turn to come. Name days that lie ahead.")
+        }
+        let some = sequence(first: first) { recurrence.next(after: $0, submitted: now, in: rules) }.prefix(3)
+        let sentence = "Its first turns: \(some.map(\.secondsText).joined(separator: ", "))."
+        return (Turns(due: first, zone: rules), sentence)
+    }
+
+    private static func zone(_ name: String) -> ZoneRules? {
+        if name == "UTC" { return ZoneRules() }
+        // No way out of the folder, and no `localtime`, which differs from leader to leader.
+        guard name.first?.isUppercase == true, name.allSatisfy({ $0.isLetter || $0.isNumber || "/_+-".contains($0) })
+        else { return nil }
+        return (try? FileSystem.read("\(folder)/\(name)")).flatMap(ZoneRules.init(file:))
+    }
+}

@@ -1,0 +1,19 @@
+package import ControlMessages
+import TLS
+
+extension Method<WireJobRestartRequest, WireJobRestartReply> {
+    /// Runs again what has ended.
+    package static let jobRestart = Self(.jobRestart, place: .leader, right: .user(.submit), on: .ownJob, since: 9)
+}
+
+extension Method<WireJobGraphRequest, WireJobGraphReply> {
+    /// Says which jobs wait for which.
+    package static let jobGraph = Self(
+        .jobGraph,
+        place: .leaderElseHere,
+        right: .user(.read),
+        on: .anyJob,
+        since: 9,
+        repeated: { $0 }
+    )
+}

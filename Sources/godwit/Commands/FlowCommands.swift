@@ -1,0 +1,98 @@
+import ArgumentParser
+import ControlMessages
+import Methods
+import SwiftProtobuf
+
+/// `godwit job restart`.
+struct JobRestart: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "restart",
+        abstract: "Run again what has ended: a job, a task, an array or a workflow.",
+        discussion: """
+            What has ended as a whole gets a new id, and keeps its name and owner. Of an array or workflow that still \
+            runs, the parts that have ended run again. JSON: JobRestartReply.
+            """
+    )
+
+    @OptionGroup var job: JobArgument
+
+    @Flag(help: "Only the tasks or jobs that failed or were cancelled.")
+    var failed = false
+
+    @Option(
+        help: ArgumentHelp("Take `env` from this job file; the archive keeps no values.", valueName: "file"),
+        completion: .file()
+    )
+    var envFrom: String?
+
+    @Flag(help: "Follow the job and end with its fate.")
+    var wait = false
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+        let reply = try await options.ask(about: envFrom, outcome: "nothing was restarted", in: surroundings) { file in
+            let request = WireJobRestartRequest.with {
+                ($0.job, $0.onlyFailed) = (job.reference, failed)
+                if let file { $0.document = file }
+            }
+            return try await options.withConnection(in: surroundings) { try await $0.call(.jobRestart, request) }
+        }
+        try options.print(reply, in: surroundings) { _ in [printable("\(reply.name) was restarted. \(reply.message)")] }
+        guard wait else { return .success }
+        let note = "godwit: job \(reply.name) goes on; follow it again with 'godwit job watch \(reply.id)'\n"
+        return try await JobFollower(options: options, interruptNote: note).follow(reply.id, in: surroundings)
+    }
+}
+
+/// `godwit job graph`.
+struct JobGraph: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "graph",
+        abstract: "Draw which jobs wait for which.",
+        discussion: "Lines lead down from a job to those that run after it. JSON: JobGraphReply."
+    )
+
+    @Argument(help: "A workflow or a job.", completion: jobCompletion)
+    var job: String?
+
+    @Option(help: "Draw this job file instead, without submitting it.", completion: .file())
+    var file: String?
+
+    @Flag(help: "Write it for Graphviz: | dot -Tsvg.")
+    var dot = false
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func validate() throws {
+        if (job == nil) == (file == nil) { throw ValidationError("Name either a job, or a job file with --file") }
+    }
+
+    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+        let reply = try await options.ask(about: file, outcome: "there is nothing to draw", in: surroundings) { file in
+            let request = WireJobGraphRequest.with {
+                if let file { $0.document = file } else { $0.job.nameOrID = job ?? "" }
+            }
+            return try await options.withConnection(in: surroundings) { try await $0.call(.jobGraph, request) }
+        }
+        try options.print(reply, in: surroundings) { dot ? reply.dotLines : $0.graphLines(reply) }
+        if reply.isCut {
+            surroundings.diagnostics.write("godwit: only the nearest \(reply.jobs.count) jobs are drawn\n")
+        }
+        return .success
+    }
+}
+
+extension ClusterOptions {
+    /// Asks with a document, where one is named.
+    fileprivate func ask<Reply>(
+        about file: String?,
+        outcome: String,
+        in surroundings: Surroundings,
+        _ question: (WireDocument?) async throws -> Reply
+    ) async throws -> Reply {
+        guard let file else { return try await question(nil) }
+        return try await DocumentArgument.parse(["--", file])
+            .ask(outcome: outcome, options: outputOptions, in: surroundings) { try await question($0) }
+    }
+}

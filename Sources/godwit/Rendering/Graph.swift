@@ -1,0 +1,69 @@
+import ControlMessages
+import SwiftProtobuf
+
+extension Presentation {
+    /// One row for each job; a job's line runs down to the last one that waits for it.
+    func graphLines(_ graph: WireJobGraphReply) -> [String] {
+        var lastUse: [UInt32: Int] = [:]
+        for (row, job) in graph.jobs.enumerated() { for edge in job.after { lastUse[edge.from] = row } }
+        var table = Table(columns: [
+            .init(title: ""), .init(title: "JOB"), .init(title: "STATE", isOptional: true),
+            .init(title: "PARTS", dropOrder: 0, isOptional: true),
+            .init(title: "AFTER", minimumWidth: 12, isOptional: true),
+        ])
+        var lanes: [UInt32?] = []
+        for (row, job) in graph.jobs.enumerated() {
+            let drawing = draw(row, after: Set(job.after.map(\.from)), lanes: &lanes, lastUse: lastUse)
+            let after = job.after.map { $0.on == "success" ? $0.job : "\($0.on) of \($0.job)" }
+            let parts = "\(job.counts.done) done, \(job.counts.failed) failed, \(job.counts.left) left"
+            table.rows.append([
+                .init(drawing), .init(job.name, .strong),
+                .init(job.state, WireJobSummary.with { $0.state = job.state }.stateTone),
+                .init(job.hasCounts ? parts : ""), .init(after.joined(separator: ", "), .faint),
+            ])
+        }
+        return table.lines(self)
+    }
+
+    private func draw(_ row: Int, after: Set<UInt32>, lanes: inout [UInt32?], lastUse: [UInt32: Int]) -> String {
+        let joined = lanes.indices.filter { lanes[$0].map(after.contains) ?? false }
+        let ending = joined.filter { lanes[$0].flatMap { lastUse[$0] } == row }
+        // Not right below a line that has just ended, or it would seem to go on.
+        let own = ending.first ?? lanes.firstIndex(of: nil) ?? lanes.count
+        if own == lanes.count { lanes.append(nil) }
+        let (left, right) = (min(own, joined.first ?? own), max(own, joined.last ?? own))
+        var text = ""
+        for lane in lanes.indices {
+            let isOpen = lanes[lane].flatMap { lastUse[$0] } ?? -1 >= row
+            let marks = Array(ending.contains(lane) ? "└┴┘" : "├┼┤")
+            if lane == own {
+                text += "●"
+            } else if joined.contains(lane) {
+                text.append(marks[lane == left ? 0 : lane == right ? 2 : 1])
+            } else {
+                text += isOpen ? "│" : (left...right).contains(lane) ? "─" : " "
+            }
+            if lane < lanes.count - 1 { text += (left..<right).contains(lane) ? "─" : " " }
+            if !isOpen || ending.contains(lane) { lanes[lane] = nil }
+        }
+        lanes[own] = UInt32(row)
+        let plain: [Character: Character] = ["●": "*", "│": "|", "─": "-", " ": " "]
+        return usesUnicode ? text : String(text.map { plain[$0] ?? "+" })
+    }
+}
+
+extension WireJobGraphReply {
+    /// In the language of Graphviz.
+    var dotLines: [String] {
+        var lines = ["digraph jobs {", "  rankdir=LR; node [shape=box];"]
+        for (number, job) in jobs.enumerated() {
+            let label = job.state.isEmpty ? job.name : "\(job.name)\n\(job.state)"
+            lines.append("  \(number) [label=\(label.debugDescription)];")
+            for edge in job.after {
+                let label = "\(edge.job.drop { $0 != "[" })\(edge.on == "success" ? "" : " \(edge.on)")"
+                lines.append("  \(edge.from) -> \(number) [label=\(label.debugDescription)];")
+            }
+        }
+        return lines + ["}"]
+    }
+}

@@ -1,0 +1,27 @@
+import ClusterSim
+import Testing
+
+/// Across changes of leader no task or turn is lost, skipped or started twice.
+struct FlowSimulationTests {
+    private func run(_ seed: UInt64, _ profile: ClusterProfile.Name, _ bugs: ClusterBugs = []) -> ClusterRunReport {
+        var options = ClusterSimulation.Options()
+        (options.hasFlows, options.jobs, options.agents, options.faultTime) = (true, 1, 3, .seconds(8))
+        (options.profile, options.bugs) = (profile, bugs)
+        return ClusterSimulation(seed: seed, options: options, origin: ContinuousClock().systemEpoch).run()
+    }
+
+    @Test(arguments: [ClusterProfile.Name.crashes, .elections])
+    func `All work is done once`(profile: ClusterProfile.Name) {
+        let reports = (0..<3).map { run($0, profile) }
+        #expect(reports.flatMap(\.violations) == [])
+        #expect(reports.contains { $0.statistics.reigns > 1 && $0.statistics.containers >= 15 })
+    }
+
+    @Test(arguments: [
+        (ClusterBugs.countsTurnsFromReign, "skipped"), (.beginsArraysAnew, "started twice"),
+        (.takesBegunTasksForDone, "lost"),
+    ])
+    func `Each planted mistake is found`(bug: ClusterBugs, finding: String) {
+        #expect((0..<100).contains { run($0, .crashes, bug).violations.first?.hasPrefix(finding) == true })
+    }
+}

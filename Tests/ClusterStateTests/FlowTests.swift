@@ -1,0 +1,175 @@
+import ClusterModel
+import ClusterState
+import Foundation
+import Testing
+
+struct FlowTests {
+    private var bench = Bench()
+    private var count = 0
+    private let time = Bench.start
+
+    private mutating func submission(
+        _ name: String,
+        after: [(String, JobSpecification.Dependency.Condition)] = [],
+        _ change: (inout JobSpecification) -> Void = { _ in }
+    ) throws -> Submission {
+        count += 1
+        var job = Submission(
+            id: Bench.id(count),
+            specification: Bench.specification(name, change),
+            submitter: Bench.user,
+            time: time
+        )
+        job.flow = Flow()
+        if job.specification.schedule != nil { job.flow?.turns = Turns(due: time, zone: nil) }
+        guard !after.isEmpty else { return job }
+        job.specification.after = after.map { .init(job: $0, on: $1) }
+        job.flow?.awaited = try after.map { reference, condition in
+            let other = try self[splitIndex(reference)?.parent ?? reference]
+            return Awaited(
+                job: other.id,
+                name: other.specification.name,
+                index: splitIndex(reference)?.index,
+                on: condition
+            )
+        }
+        return job
+    }
+
+    private subscript(name: String) -> JobRecord { get throws { try bench.state.resolve(name) } }
+
+    private mutating func submit(_ job: Submission) { bench.apply(.flow(.submitTogether(first: job, others: []))) }
+
+    /// Begins a job unless it runs, and ends it unless the code is nil.
+    private mutating func run(_ name: String, code: Int32? = 0) throws {
+        let id = try self[name].id
+        if try self[name].state == .queued { bench.apply(.job(.begin(job: id, node: Bench.node, time: time))) }
+        guard let code else { return }
+        let incarnation = try self[name].incarnation
+        bench.apply(
+            .job(.exited(job: id, incarnation: incarnation, exit: .exited(code: code), consumed: nil, time: time))
+        )
+    }
+
+    private mutating func cancel(_ name: String) throws {
+        bench.apply(.job(.requestCancel(job: try self[name].id, grace: .zero, by: Bench.user, time: time)))
+    }
+
+    /// Which jobs may begin, what one says, and that a snapshot holds it all.
+    private func expect(
+        ready: String,
+        _ name: String,
+        says words: String,
+        at place: SourceLocation = #_sourceLocation
+    ) throws {
+        let names = bench.state.liveJobs.filter { $0.state == .queued && !$0.isGated }.map(\.specification.name)
+        let said = try "\(self[name].state): \(self[name].message)"
+        #expect(
+            names.joined(separator: " ") == ready && said.contains(words),
+            "\(names) \(said)",
+            sourceLocation: place
+        )
+        let isKept = try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(bench.state)) == bench.state
+        #expect(isKept, sourceLocation: place)
+    }
+
+    @Test mutating func aLargeArrayIsSmall() throws {
+        submit(try submission("a") { $0.array = .init(indices: .init(count: 100_000)) })
+        try run("a[0]")
+        try cancel("a[99999]")
+        try expect(ready: "a[1] a[2] a[3] a[4]", "a", says: "1 done, 1 failed, 99998 left")
+        #expect(try JSONEncoder().encode(bench.state).count < 20_000)
+        #expect(try bench.state.upcomingTasks(of: Bench.id(1), limit: 2) == [self["a[5]"].id, self["a[6]"].id])
+    }
+
+    @Test mutating func failedTasksAloneRunAgain() throws {
+        submit(
+            try submission("a") {
+                $0.array = .init(indices: .init(count: 4), atOnce: 2)
+                ($0.retries.limit, $0.retries.backoff, $0.retries.finalExitCodes) = (5, .zero, [3])
+            }
+        )
+        submit(try submission("b", after: [("a[1]", .success)]) { $0.ifNever = .wait })
+        _ = bench.refusal(.job(.begin(job: try self["a[2]"].id, node: Bench.node, time: time)))
+        try run("a[1]", code: 1)
+        try expect(ready: "a[0] a[1]", "a[1]", says: "Retry 1")
+        try run("a[1]", code: 3)
+        try run("a[0]")
+        try expect(ready: "a[2] a[3]", "b", says: "waits for `godwit job restart 'a[1]' --failed`")
+        bench.apply(.flow(.restartTasks(job: Bench.id(1), index: nil, onlyFailed: true, by: Bench.user, time: time)))
+        try run("a[2]")
+        try expect(ready: "a[1] a[3]", "b", says: "Waits for the success of 'a[1]'")
+        for task in ["a[1]", "a[3]"] { try run(task) }
+        try expect(ready: "b", "a", says: "completed: Tasks: 4 done")
+    }
+
+    @Test mutating func aCancelledArrayEndsAfterItsContainers() throws {
+        submit(try submission("a") { $0.array = .init(indices: .init(count: 300)) })
+        submit(try submission("b", after: [("a[299]", .failure)]))
+        try run("a[0]", code: nil)
+        try cancel("a")
+        try expect(ready: "", "a", says: "Is being stopped")
+        try run("a[0]")
+        try expect(ready: "b", "a", says: "cancelled: Cancelled by ada. Tasks: 0 done, 300 failed")
+    }
+
+    @Test(arguments: [(0, "success end", "queued"), (1, "failure end", "cancelled")])
+    mutating func dependentsFollowTheEnd(code: Int, ready: String, last: String) throws {
+        submit(try submission("a"))
+        for on in JobSpecification.Dependency.Condition.allCases { submit(try submission("\(on)", after: [("a", on)])) }
+        submit(try submission("last", after: [("success", .success), ("a", .end)]))
+        try expect(ready: "a", "last", says: "and 1 more")
+        try run("a", code: Int32(code))
+        try expect(ready: ready, "last", says: last + ":")
+    }
+
+    @Test mutating func aSuccessorOfTheSameOwnerCountsUnlessItMakesACycle() throws {
+        submit(try submission("a"))
+        submit(try submission("b", after: [("a", .success)]) { $0.ifNever = .wait })
+        try run("a", code: 1)
+        let (first, cyclic) = (try submission("fine"), try submission("a", after: [("b", .end)]))
+        let refusal = bench.refusal(.flow(.submitTogether(first: first, others: [cyclic])))
+        #expect(refusal?.message.contains("cycle") == true)
+        for (owner, ready, words) in [("eve", "", "which has failed"), ("ada", "b", "has happened")] {
+            var again = try submission("a")
+            again.submitter = UserID(rawValue: owner)
+            submit(again)
+            try run("a")
+            try expect(ready: ready, "b", says: words)
+        }
+    }
+
+    /// Every ten minutes; the first turn still waits when a leader looks again after so many seconds.
+    @Test(arguments: [
+        "once skip 600|s[1]|1 skipped, 1 left", "once wait 600|s[1]|failed, 2 left", "once allow 600|s[1] s[2]|2 left",
+        "once replace 600|s[2]|1 failed, 1 left", "skip allow 2000|s[1]|1 skipped", "once allow 2000|s[1] s[2]|2 left",
+        "all allow 2000|s[1] s[2] s[3] s[4]|4 left", "all skip 2000|s[1]|failed, 2 left",
+        "skip allow 1810|s[1] s[2]|1 skipped",
+    ])
+    mutating func lateAndOverlappingTurnsDoAsChosen(line: String) throws {
+        let parts = line.components(separatedBy: "|")
+        let words = parts[0].components(separatedBy: " ")
+        var schedule = JobSpecification.Schedule(when: "R//PT10M")
+        (schedule.missed, schedule.overlap) = (.init(rawValue: words[0]) ?? .once, .init(rawValue: words[1]) ?? .skip)
+        submit(try submission("s") { $0.schedule = schedule })
+        for seconds in [0] + [Double](repeating: Double(words[2]) ?? 0, count: 5) {
+            for turn in bench.state.dueTurns(at: Bench.at(seconds)) {
+                bench.apply(turn)
+                // The same from the next leader.
+                _ = bench.refusal(turn)
+            }
+        }
+        try expect(ready: parts[1], "s", says: parts[2])
+    }
+
+    @Test mutating func aTurnMayBeAnArray() throws {
+        submit(
+            try submission("s") { ($0.schedule, $0.array) = (.init(when: "R1//P1D"), .init(indices: .init(count: 2))) }
+        )
+        for turn in bench.state.dueTurns(at: time) { bench.apply(turn) }
+        try run("s[1][0]")
+        try expect(ready: "s[1][1]", "s[1]", says: "1 done")
+        try run("s[1][1]")
+        try expect(ready: "", "s", says: "completed: Turns: 1 done")
+    }
+}
