@@ -225,7 +225,8 @@ let package = Package(
         .executableTarget(
             name: "godwit",
             dependencies: [
-                "ControlAPI", "ControlMessages", "Methods", "ClusterModel", "TLS", "Transport", nio, protobuf,
+                "ControlAPI", "ControlMessages", "Methods", "ClusterModel", "LinuxSystem", "TLS", "Transport", nio,
+                protobuf,
                 argumentParser,
             ]
         ),

@@ -16,7 +16,7 @@ let scenarios: [any Scenario.Type] = [
     TrustAtStart.self, Workflows.self, SecretsAreSealed.self, ManyJobs.self,
     CheckpointOutlivesNode.self, Migration.self, NetworkedContainers.self, DeadlinesAreSaved.self,
     MigrationUnderFaults.self, KillNine.self, Partitions.self,
-    EverythingAtOnce.self, LeastRights.self,
+    EverythingAtOnce.self, LeastRights.self, RulesNamesGuests.self,
 ]
 
 let usage = """

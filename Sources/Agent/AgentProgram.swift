@@ -5,6 +5,7 @@ import Control
 import GPU
 import Glibc
 import LinuxSystem
+import Tunnels
 
 /// The commands of `godwitd`.
 package enum AgentProgram {
@@ -50,7 +51,7 @@ package enum AgentProgram {
         let configuration =
             try configurationPath.map { try readConfiguration(path: $0, role: .worker) }
             ?? AgentConfiguration(role: .worker)
-        let reports = await probe(configuration).capabilities
+        let reports = await probe(configuration).capabilities + NetworkPrograms.capabilities()
         write(asJSON ? DoctorReport.json(reports) : DoctorReport.table(reports))
         if reports.contains(where: { $0.isRequired && !$0.isPresent }) {
             throw Failure("containers cannot run here; the table names what is missing and the remedy")

@@ -3,6 +3,7 @@ import Capabilities
 import Certificates
 import Cluster
 import ClusterModel
+import Containers
 import Control
 import Copies
 import Jobs
@@ -73,6 +74,8 @@ struct SystemAgent: Sendable {
             monitor: monitor,
             group: group,
             network: (SystemNetwork(), configuration),
+            filter: Nftables(),
+            nameServer: Dnsmasq(addressFile: SystemContainerHost.containersConfiguration(configuration).nameServerFile),
             hasCheckpointDisk: { images.disk.absence() == nil },
             migrationFacts: { host.migrationFacts(of: $0) },
             processes: { host.processes(of: $0) },

@@ -25,7 +25,14 @@ extension ClusterState {
 
     /// What a node's interfaces and routes follow from; nil while it has no part in the network.
     package func networkPlan(of node: NodeID) -> NetworkPlan? {
-        NetworkPlan(of: node, network, members: networkMembers, containers: liveJobs.compactMap(\.placedAddress))
+        var plan = NetworkPlan(
+            of: node,
+            network,
+            members: networkMembers,
+            containers: liveJobs.compactMap(\.placedAddress)
+        )
+        plan?.guests = perimeter.guests
+        return plan
     }
 
     mutating func accept(_ command: NetworkCommand) throws(Refusal) -> Acceptance {
@@ -37,6 +44,7 @@ extension ClusterState {
             concerned = [record]
         }
         try network.apply(command, in: { [self] in networkSurroundings }, audit: &auditLog)
+        if network.settings == nil { perimeter.removeGuests() }
         var acceptance = Acceptance()
         acceptance.changedNodes = concerned.map(\.node).filter { nodeTable.offer(network.offer(of: $0), on: $0) }
         return acceptance

@@ -24,6 +24,8 @@ package struct ClusterState: Sendable, Equatable {
     package internal(set) var sites = SiteTable()
     /// Who has which addresses in the cluster's network.
     package internal(set) var network = NetworkTable()
+    /// Its rules and guests.
+    package internal(set) var perimeter = Perimeter()
     var trustRecords = TrustRecords()
     /// What administrators allow.
     package internal(set) var access = AccessPolicy()
@@ -68,6 +70,7 @@ package struct ClusterState: Sendable, Equatable {
         case .migration(let command): try jobTable.apply(command, in: surroundings)
         case .site(let command): try accept(command)
         case .network(let command): try accept(command)
+        case .perimeter(let command): try accept(command)
         case .sealing(let command): try accept(command)
         case .node(let command): try accept(command)
         case .access(let command): try access.apply(command, audit: &auditLog)
@@ -109,6 +112,7 @@ extension ClusterState: Codable {
         // From version 9.
         case shares, usage
         case network
+        case perimeter
         // Only after a recovery; a program that does not know it is not heard by the others then.
         case recovery
         // Once a job was archived.
@@ -140,6 +144,7 @@ extension ClusterState: Codable {
         )
         sites = try container.decodeIfPresent(SiteTable.self, forKey: .sites) ?? SiteTable()
         network = try container.decodeIfPresent(NetworkTable.self, forKey: .network) ?? NetworkTable()
+        perimeter = try container.decodeIfPresent(Perimeter.self, forKey: .perimeter) ?? Perimeter()
         spentStamps = try container.decodeIfPresent(SpentStamps.self, forKey: .spentStamps) ?? SpentStamps()
         trustRecords = try container.decodeIfPresent(TrustRecords.self, forKey: .trust) ?? TrustRecords()
         access = try container.decodeIfPresent(AccessPolicy.self, forKey: .access) ?? AccessPolicy()
@@ -162,6 +167,7 @@ extension ClusterState: Codable {
         try container.encode(nodes, forKey: .nodes)
         if sites != SiteTable() { try container.encode(sites, forKey: .sites) }
         if network != NetworkTable() { try container.encode(network, forKey: .network) }
+        if perimeter != Perimeter() { try container.encode(perimeter, forKey: .perimeter) }
         try container.encode(nodeTable.lastMember, forKey: .lastMember)
         if spentStamps != SpentStamps() { try container.encode(spentStamps, forKey: .spentStamps) }
         try container.encode(trustRecords, forKey: .trust)

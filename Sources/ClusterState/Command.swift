@@ -17,6 +17,7 @@ package enum Command: Sendable, Equatable {
     case node(NodeCommand)
     case site(SiteCommand)
     case network(NetworkCommand)
+    case perimeter(PerimeterCommand)
     case trust(TrustCommand)
     case access(AccessCommand)
     case sealing(SealingCommand)
@@ -35,6 +36,7 @@ package enum Command: Sendable, Equatable {
         case .node(let command): command
         case .site(let command): command
         case .network(let command): command
+        case .perimeter(let command): command
         case .trust(let command): command
         case .access(let command): command
         case .sealing(let command): command
@@ -47,6 +49,7 @@ package enum Command: Sendable, Equatable {
             reading(Self.attributed), reading(Self.site),
             reading(Self.steer), reading(Self.share),
             reading(Self.network),
+            reading(Self.perimeter),
             reading(Self.job), reading(Self.flow), reading(Self.checkpoint), reading(Self.copy),
             reading(Self.migration),
             reading(Self.node), reading(Self.trust), reading(Self.access), reading(Self.sealing),

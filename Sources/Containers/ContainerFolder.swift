@@ -58,7 +58,12 @@ struct ContainerFolder: Sendable, Equatable {
     // MARK: Making
 
     /// Makes the folder and mounts the root file system; on failure nothing is left.
-    func create(image: PreparedImage, hostname: String, network: ContainerNetwork? = nil) throws {
+    func create(
+        image: PreparedImage,
+        hostname: String,
+        network: ContainerNetwork? = nil,
+        nameServerFile: String? = nil
+    ) throws {
         guard !FileSystem.exists(path) else {
             throw ContainerError(
                 .containerExists,
@@ -76,8 +81,9 @@ struct ContainerFolder: Sendable, Equatable {
             for folder in ["", "/proc", "/sys", "/dev", "/etc"] {
                 try FileSystem.createReadableFolder(skeleton + folder)
             }
+            let server = nameServerFile.flatMap { try? FileSystem.readLine($0) }
             for file in ["hosts", "resolv.conf", "hostname"] {
-                let content = NameFiles.content(of: file, hostname: hostname, network: network)
+                let content = NameFiles.content(of: file, hostname: hostname, network: network, server: server)
                 try FileSystem.writeReadable(Array(content.utf8), to: self.network(file))
                 try FileSystem.writeReadable([], to: "\(skeleton)/etc/\(file)")
             }

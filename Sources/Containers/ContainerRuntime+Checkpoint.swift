@@ -335,7 +335,12 @@ extension ContainerRuntime {
         }
         let paths = try HeldPaths(image: request.image, mounts: mounts, by: pathGuard(request.confinement))
         return try await undoing(request.id) {
-            try folder.create(image: request.image, hostname: specification.hostname, network: request.network)
+            try folder.create(
+                image: request.image,
+                hostname: specification.hostname,
+                network: request.network,
+                nameServerFile: configuration.nameServerFile
+            )
             // What arrives before its sockets are there would be answered with a reset.
             try await makeNetwork(request.network, of: request.id, isHeld: true)
             if FileSystem.exists("\(request.folder)/layer.tar") {

@@ -73,7 +73,12 @@ package final class ContainerRuntime: Sendable {
         bundle.account = paths.account
         let specification = try bundle.specification(for: request)
         return try await undoing(request.id) {
-            try folder.create(image: request.image, hostname: request.hostname, network: request.network)
+            try folder.create(
+                image: request.image,
+                hostname: request.hostname,
+                network: request.network,
+                nameServerFile: configuration.nameServerFile
+            )
             if let initProgram, specification.process.args.first == InitProcess.path {
                 try InitProcess.install(initProgram, in: folder.upper)
             }

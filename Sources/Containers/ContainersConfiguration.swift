@@ -58,6 +58,9 @@ package struct ContainersConfiguration: Sendable, Equatable {
     /// when what it knows has ended; it keeps what it knows while there is no such file.
     package var leaseFile: String { "\(runtimeFolder)/lease" }
 
+    /// Holds the address of the server that knows the cluster's names, while this node has one.
+    package var nameServerFile: String { "\(runtimeFolder)/name-server" }
+
     var containersFolder: String { "\(stateFolder)/containers" }
     var imagesFolder: String { "\(stateFolder)/images" }
     var runcRoot: String { "\(runtimeFolder)/runc" }

@@ -41,9 +41,25 @@ enum NameFiles {
         return (node.isEmpty ? "" : reason) + files[0].joined(separator: "\n")
     }
 
+    /// `/etc/resolv.conf` in the cluster's network, whose server asks the node's for all other names.
+    ///
+    /// A container on the node's network keeps those as the next: it runs on when the cluster's is switched off.
+    static func resolver(node: String, server own: String, keepsServers: Bool) -> String {
+        let lines = node.split(whereSeparator: \.isNewline).filter { keepsServers || server($0) == nil }.map { line in
+            line.hasPrefix("options")
+                ? line.split(whereSeparator: \.isWhitespace).filter { $0 != "rotate" }.joined(separator: " ")
+                : String(line)
+        }
+        return (["nameserver \(own)"] + lines).joined(separator: "\n") + "\n"
+    }
+
     /// What the node has, as a container is to see it.
-    static func content(of file: String, hostname: String, network: ContainerNetwork?) -> String {
+    static func content(of file: String, hostname: String, network: ContainerNetwork?, server: String? = nil) -> String
+    {
         let node = (try? FileSystem.readText("/etc/\(file)")) ?? ""
+        if file == "resolv.conf", let server, network == nil || network?.routed != nil {
+            return resolver(node: node, server: server, keepsServers: network == nil)
+        }
         return switch (file, network) {
         case ("hostname", _): "\(hostname)\n"
         case ("hosts", let network?): hosts(hostname, network)

@@ -196,6 +196,24 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
   /// SiteTraceRequest -> SiteTraceReply
   case packetTrace // = 152
 
+  /// SiteRule -> SiteRule
+  case siteRuleAdd // = 160
+
+  /// SiteListRequest -> SiteRuleListReply
+  case siteRuleList // = 161
+
+  /// SiteRule -> SiteRuleListReply
+  case siteRuleRemove // = 162
+
+  /// Guest -> GuestAddReply
+  case guestAdd // = 163
+
+  /// SiteListRequest -> GuestListReply
+  case guestList // = 164
+
+  /// Guest -> GuestListReply
+  case guestRemove // = 165
+
   /// PortOpenRequest -> PortOpenReply
   case portOpen // = 78
 
@@ -361,6 +379,12 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case 150: self = .siteRoutes
     case 151: self = .siteLinks
     case 152: self = .packetTrace
+    case 160: self = .siteRuleAdd
+    case 161: self = .siteRuleList
+    case 162: self = .siteRuleRemove
+    case 163: self = .guestAdd
+    case 164: self = .guestList
+    case 165: self = .guestRemove
     case 175: self = .sharesShow
     case 176: self = .accountSet
     case 177: self = .queueSet
@@ -450,6 +474,12 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case .siteRoutes: return 150
     case .siteLinks: return 151
     case .packetTrace: return 152
+    case .siteRuleAdd: return 160
+    case .siteRuleList: return 161
+    case .siteRuleRemove: return 162
+    case .guestAdd: return 163
+    case .guestList: return 164
+    case .guestRemove: return 165
     case .sharesShow: return 175
     case .accountSet: return 176
     case .queueSet: return 177
@@ -520,6 +550,12 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     .siteRoutes,
     .siteLinks,
     .packetTrace,
+    .siteRuleAdd,
+    .siteRuleList,
+    .siteRuleRemove,
+    .guestAdd,
+    .guestList,
+    .guestRemove,
     .portOpen,
     .portConnect,
     .accessAddress,
@@ -4064,7 +4100,7 @@ package nonisolated struct WireJobMigration: Sendable {
 fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireMethod: SwiftProtobuf._ProtoNameProviding {
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0METHOD_UNSPECIFIED\0\u{1}METHOD_STATUS\0\u{1}METHOD_NODE_LIST\0\u{1}METHOD_NODE_SHOW\0\u{1}METHOD_NODE_CORDON\0\u{1}METHOD_NODE_DRAIN\0\u{1}METHOD_NODE_UNDRAIN\0\u{1}METHOD_NODE_REMOVE\0\u{1}METHOD_NODE_LEAVE\0\u{1}METHOD_NODE_LOGS\0\u{2}\u{7}METHOD_JOB_SUBMIT\0\u{1}METHOD_JOB_PLAN\0\u{1}METHOD_JOB_LIST\0\u{1}METHOD_JOB_SHOW\0\u{1}METHOD_JOB_WATCH\0\u{1}METHOD_JOB_EXPLAIN\0\u{1}METHOD_JOB_LOGS\0\u{1}METHOD_JOB_CHECKPOINT\0\u{1}METHOD_JOB_RESTORE\0\u{1}METHOD_JOB_RESIZE\0\u{1}METHOD_JOB_CANCEL\0\u{1}METHOD_JOB_MIGRATE\0\u{2}\u{5}METHOD_CLUSTER_MEMBERS\0\u{1}METHOD_CLUSTER_VOTERS\0\u{1}METHOD_CLUSTER_EVENTS\0\u{1}METHOD_KEYRING_LIST\0\u{1}METHOD_KEYRING_ROTATE\0\u{1}METHOD_CERTIFICATE_REVOKE\0\u{1}METHOD_REVOCATION_LIST\0\u{1}METHOD_AUTHORITY_ADD\0\u{1}METHOD_AUTHORITY_REMOVE\0\u{1}METHOD_AUTHORITY_LIST\0\u{1}METHOD_ACCESS_SHOW\0\u{1}METHOD_ACCESS_GATES\0\u{1}METHOD_ACCESS_PATH\0\u{1}METHOD_ACCESS_ACCOUNT\0\u{1}METHOD_ACCESS_VOTERS\0\u{2}\u{2}METHOD_CHECKPOINT_LIST\0\u{1}METHOD_CHECKPOINT_SHOW\0\u{1}METHOD_CHECKPOINT_VERIFY\0\u{1}METHOD_CHECKPOINT_EXPORT\0\u{1}METHOD_CHECKPOINT_IMPORT\0\u{1}METHOD_CHECKPOINT_REMOVE\0\u{2}\u{b}METHOD_ECHO\0\u{2}\u{6}METHOD_SITE_LIST\0\u{1}METHOD_SITE_SHOW\0\u{1}METHOD_SITE_TRACE\0\u{2}\u{3}METHOD_SITE_SET\0\u{2}\u{3}METHOD_PORT_OPEN\0\u{1}METHOD_PORT_CONNECT\0\u{1}METHOD_ACCESS_ADDRESS\0\u{2}\u{14}METHOD_RAFT\0\u{1}METHOD_PROPOSE\0\u{1}METHOD_JOIN\0\u{2}\u{2}METHOD_GOSSIP_EXCHANGE\0\u{1}METHOD_PEER_PING\0\u{1}METHOD_FORWARD\0\u{1}METHOD_RENEW\0\u{1}METHOD_COPY_FETCH\0\u{1}METHOD_COPY_CHECK\0\u{1}METHOD_MIGRATION_FETCH\0\u{1}METHOD_MIGRATION_PAGES\0\u{1}METHOD_MIGRATION_FRAMES\0\u{1}METHOD_COPY_OFFER\0\u{1}METHOD_SEALING_KEY\0\u{1}METHOD_JOB_ENVIRONMENT\0\u{1}METHOD_CHECKPOINT_KEY\0\u{2}\u{4}METHOD_TRUST_FETCH\0\u{2}\u{f}METHOD_PORT_PASS\0\u{2}\u{5}METHOD_NETWORK_SHOW\0\u{1}METHOD_NETWORK_SET\0\u{2}\u{9}METHOD_SITE_ROUTES\0\u{1}METHOD_SITE_LINKS\0\u{1}METHOD_PACKET_TRACE\0\u{2}\u{17}METHOD_SHARES_SHOW\0\u{1}METHOD_ACCOUNT_SET\0\u{1}METHOD_QUEUE_SET\0\u{1}METHOD_QUEUE_RESERVE\0\u{1}METHOD_NODE_LABEL\0\u{1}METHOD_JOB_STEER\0\u{2}\u{a}METHOD_JOB_RESTART\0\u{1}METHOD_JOB_GRAPH\0\u{2}\u{9}METHOD_ARCHIVE_FETCH\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0METHOD_UNSPECIFIED\0\u{1}METHOD_STATUS\0\u{1}METHOD_NODE_LIST\0\u{1}METHOD_NODE_SHOW\0\u{1}METHOD_NODE_CORDON\0\u{1}METHOD_NODE_DRAIN\0\u{1}METHOD_NODE_UNDRAIN\0\u{1}METHOD_NODE_REMOVE\0\u{1}METHOD_NODE_LEAVE\0\u{1}METHOD_NODE_LOGS\0\u{2}\u{7}METHOD_JOB_SUBMIT\0\u{1}METHOD_JOB_PLAN\0\u{1}METHOD_JOB_LIST\0\u{1}METHOD_JOB_SHOW\0\u{1}METHOD_JOB_WATCH\0\u{1}METHOD_JOB_EXPLAIN\0\u{1}METHOD_JOB_LOGS\0\u{1}METHOD_JOB_CHECKPOINT\0\u{1}METHOD_JOB_RESTORE\0\u{1}METHOD_JOB_RESIZE\0\u{1}METHOD_JOB_CANCEL\0\u{1}METHOD_JOB_MIGRATE\0\u{2}\u{5}METHOD_CLUSTER_MEMBERS\0\u{1}METHOD_CLUSTER_VOTERS\0\u{1}METHOD_CLUSTER_EVENTS\0\u{1}METHOD_KEYRING_LIST\0\u{1}METHOD_KEYRING_ROTATE\0\u{1}METHOD_CERTIFICATE_REVOKE\0\u{1}METHOD_REVOCATION_LIST\0\u{1}METHOD_AUTHORITY_ADD\0\u{1}METHOD_AUTHORITY_REMOVE\0\u{1}METHOD_AUTHORITY_LIST\0\u{1}METHOD_ACCESS_SHOW\0\u{1}METHOD_ACCESS_GATES\0\u{1}METHOD_ACCESS_PATH\0\u{1}METHOD_ACCESS_ACCOUNT\0\u{1}METHOD_ACCESS_VOTERS\0\u{2}\u{2}METHOD_CHECKPOINT_LIST\0\u{1}METHOD_CHECKPOINT_SHOW\0\u{1}METHOD_CHECKPOINT_VERIFY\0\u{1}METHOD_CHECKPOINT_EXPORT\0\u{1}METHOD_CHECKPOINT_IMPORT\0\u{1}METHOD_CHECKPOINT_REMOVE\0\u{2}\u{b}METHOD_ECHO\0\u{2}\u{6}METHOD_SITE_LIST\0\u{1}METHOD_SITE_SHOW\0\u{1}METHOD_SITE_TRACE\0\u{2}\u{3}METHOD_SITE_SET\0\u{2}\u{3}METHOD_PORT_OPEN\0\u{1}METHOD_PORT_CONNECT\0\u{1}METHOD_ACCESS_ADDRESS\0\u{2}\u{14}METHOD_RAFT\0\u{1}METHOD_PROPOSE\0\u{1}METHOD_JOIN\0\u{2}\u{2}METHOD_GOSSIP_EXCHANGE\0\u{1}METHOD_PEER_PING\0\u{1}METHOD_FORWARD\0\u{1}METHOD_RENEW\0\u{1}METHOD_COPY_FETCH\0\u{1}METHOD_COPY_CHECK\0\u{1}METHOD_MIGRATION_FETCH\0\u{1}METHOD_MIGRATION_PAGES\0\u{1}METHOD_MIGRATION_FRAMES\0\u{1}METHOD_COPY_OFFER\0\u{1}METHOD_SEALING_KEY\0\u{1}METHOD_JOB_ENVIRONMENT\0\u{1}METHOD_CHECKPOINT_KEY\0\u{2}\u{4}METHOD_TRUST_FETCH\0\u{2}\u{f}METHOD_PORT_PASS\0\u{2}\u{5}METHOD_NETWORK_SHOW\0\u{1}METHOD_NETWORK_SET\0\u{2}\u{9}METHOD_SITE_ROUTES\0\u{1}METHOD_SITE_LINKS\0\u{1}METHOD_PACKET_TRACE\0\u{2}\u{8}METHOD_SITE_RULE_ADD\0\u{1}METHOD_SITE_RULE_LIST\0\u{1}METHOD_SITE_RULE_REMOVE\0\u{1}METHOD_GUEST_ADD\0\u{1}METHOD_GUEST_LIST\0\u{1}METHOD_GUEST_REMOVE\0\u{2}\u{a}METHOD_SHARES_SHOW\0\u{1}METHOD_ACCOUNT_SET\0\u{1}METHOD_QUEUE_SET\0\u{1}METHOD_QUEUE_RESERVE\0\u{1}METHOD_NODE_LABEL\0\u{1}METHOD_JOB_STEER\0\u{2}\u{a}METHOD_JOB_RESTART\0\u{1}METHOD_JOB_GRAPH\0\u{2}\u{9}METHOD_ARCHIVE_FETCH\0")
 }
 
 nonisolated extension WireFailure: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {

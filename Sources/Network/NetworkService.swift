@@ -82,6 +82,7 @@ package actor NetworkService: Service {
             return false
         }
         replan(state, changed: changed)
+        plan?.guests = state.perimeter.guests
         var (isReady, problems) = (false, [String]())
         if let plan {
             problems = await make(plan, state)

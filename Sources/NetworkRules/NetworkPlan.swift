@@ -47,6 +47,8 @@ package struct NetworkPlan: Sendable, Equatable {
     package var own: NetworkMember
     /// Of all sites, by address.
     package var containers: [PlacedAddress]
+    /// Of all gateways, by name.
+    package var guests: [Guest] = []
 
     /// Nil while the network is off, or the node has no address in it.
     package init?(of node: NodeID, _ table: NetworkTable, members: [NetworkMember], containers: [PlacedAddress]) {
@@ -64,12 +66,13 @@ package struct NetworkPlan: Sendable, Equatable {
     /// Those of them that carry its packets.
     package func gateways(of site: SiteID) -> [NetworkMember] { members(of: site).filter(\.isGateway) }
 
-    /// What is reached through a site's gateways: its subnet, its LANs, and containers that have moved there.
+    /// What is reached through a site's gateways: its subnet, its LANs, its guests, and containers that have moved there.
     package func prefixes(of name: SiteID) -> [IPPrefix] {
         guard let site = site(name) else { return [] }
         let nodes = Set(members(of: name).map(\.node))
         let moved = containers.filter { !site.subnet.contains($0.address) && nodes.contains($0.node) }
         return settings.both(site.subnet) + site.lans + moved.flatMap { settings.both($0.address) }
+            + guests.filter { nodes.contains($0.entrance.node) }.flatMap { settings.both($0.address) }
     }
 
     /// The ranges, and the subnets outside them: all that containers, nodes and guests have.

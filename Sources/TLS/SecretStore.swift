@@ -33,6 +33,11 @@ package enum SecretStore {
         close(descriptor)
     }
 
+    /// Makes an empty file with mode 0600, where there is none yet.
+    package static func reserve(_ path: String) throws {
+        try SecretFile.create(path, mode: 0o600, [], replaceHint: "remove it, or choose another name")
+    }
+
     /// Reads the file; one that others could read is refused.
     /// - Throws: `TLSError` with code `file`, which says what to do; `missingHint` is its remedy for a file that is not
     ///   there.

@@ -38,6 +38,7 @@ struct MethodsTests {
 
     /// Whatever is not named here is refused to them, so a new method is closed until somebody decides otherwise.
     private static let forReaders: Set<WireMethod> = [
+        .siteRuleList, .guestList,
         .echo, .status, .nodeList, .nodeShow, .jobPlan, .jobList, .jobShow, .jobWatch, .jobExplain, .jobLogs, .jobGraph,
         .clusterMembers, .clusterVoters, .sharesShow, .clusterEvents, .revocationList, .authorityList, .checkpointList,
         .checkpointShow, .accessShow, .siteList, .siteShow, .siteTrace, .networkShow,

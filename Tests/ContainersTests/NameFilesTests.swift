@@ -18,6 +18,10 @@ import Testing
         let stub = "nameserver 127.0.0.53\noptions edns0\nsearch example\n"
         let real = "nameserver 10.0.0.1\nsearch example\n"
         #expect(NameFiles.resolver(node: stub, upstream: [real]) == real)
+        let own = [false, true].map {
+            NameFiles.resolver(node: real + "options rotate edns0", server: "S", keepsServers: $0)
+        }
+        #expect(own == ["search example\n", real].map { "nameserver S\n\($0)options edns0\n" })
         #expect(NameFiles.resolver(node: real, upstream: ["nameserver 10.0.0.2\n"]) == real)
         #expect(NameFiles.resolver(node: "nameserver ::1\n" + real, upstream: ["# none\n"]) == real)
         #expect(

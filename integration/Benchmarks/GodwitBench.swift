@@ -13,7 +13,7 @@ struct GodwitBench: AsyncParsableCommand {
         RestingAgentBenchmark.self, RPCBenchmark.self, ImageStoreBenchmark.self, CheckpointBenchmark.self,
         CopiesBenchmark.self, MigrationBenchmark.self, PolicyBenchmark.self, DeadlineBenchmark.self,
         GossipBenchmark.self, QueueBenchmark.self,
-        ConsensusBenchmark.self, SitesBenchmark.self,
+        ConsensusBenchmark.self, SitesBenchmark.self, NetworkBenchmark.self, SteadyPathsBenchmark.self,
     ]
 
     static let configuration = CommandConfiguration(
@@ -24,7 +24,8 @@ struct GodwitBench: AsyncParsableCommand {
             peer      the same work by the tool that the row names
             verdict   whether the goal was reached; a row without a goal is for information
 
-            Needs root, runc, CRIU and cc, for gossip also serf, for consensus also etcd, for queue also Slurm, and the programs as
+            Needs root, runc, CRIU and cc, for gossip also serf, for consensus also etcd, for queue also Slurm, for network
+            also iperf3, openvpn, babeld and wireguard-tools, and the programs as
             `agents/packaging/build` makes them. Run it from the project's folder on a machine that does nothing else. What it makes carries
             its own name and is removed at the end.
 
@@ -86,7 +87,8 @@ struct GodwitBench: AsyncParsableCommand {
             return
         }
         guard geteuid() == 0 else { throw BenchmarkFailure("containers and cgroups need root") }
-        if only.isEmpty || only.contains(SitesBenchmark.name) { try leaveNetworkOfMachine() }
+        let inSites = [SitesBenchmark.name, NetworkBenchmark.name, SteadyPathsBenchmark.name]
+        if only.isEmpty || only.contains(where: inSites.contains) { try leaveNetworkOfMachine() }
         let load = try Machine.load().oneMinute
         say("load \(load.text(decimals: 2)) on \(Machine.processorCount) processors, \(runs) rounds\n")
         let criu = await NodeProbe().run().facts.criu

@@ -1,11 +1,13 @@
 /* talk serve: sends back what comes to the ports 7000 and 7001, by TCP and UDP, IPv4 and IPv6.
  * talk tcp|udp HOST PORT BYTES OWN-PORT: ends with 0 when so many bytes come back within a second, else with 1.
+ * talk beat HOST PORT BYTES OWN-PORT: the same by TCP every 10 ms, with a line for each answer as `ping -D` prints.
  * talk find NAME: prints its addresses. */
 #include <netdb.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 static char bytes[65536];
@@ -58,6 +60,14 @@ int main(int count, char **words)
     }
     int size = atoi(words[4]), own = bound(found->ai_family, wish.ai_socktype, atoi(words[5]));
     signal(SIGALRM, give_up);
-    alarm(1);
-    return connect(own, found->ai_addr, found->ai_addrlen) || write(own, bytes, size) != size || recv(own, bytes, size, MSG_WAITALL) != size;
+    int beats = !strcmp(words[1], "beat");
+    alarm(beats ? 300 : 1);
+    if (connect(own, found->ai_addr, found->ai_addrlen)) return 1;
+    for (int number = 1; write(own, bytes, size) == size && recv(own, bytes, size, MSG_WAITALL) == size; usleep(10000)) {
+        if (!beats) return 0;
+        struct timespec now;
+        clock_gettime(CLOCK_REALTIME, &now);
+        dprintf(1, "[%ld.%09ld] %d bytes from %s: number=%d .\n", now.tv_sec, now.tv_nsec, size, words[2], number++);
+    }
+    return 1;
 }

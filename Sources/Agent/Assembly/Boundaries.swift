@@ -23,6 +23,10 @@ struct Boundaries: Sendable {
     var group: any EventLoopGroup
     /// The machine's interfaces and routes, with the folders and ports that go with them.
     var network: (kernel: any KernelNetwork, configuration: AgentConfiguration)
+    /// The machine's packet filter.
+    var filter: any PacketFilter = InMemoryFilter()
+    /// Answers for the cluster's names.
+    var nameServer: any NameServer = InMemoryNameServer()
     /// Whether the disk of the checkpoints is mounted.
     var hasCheckpointDisk: @Sendable () -> Bool = { true }
     /// What is known of a job's container before it is dumped.

@@ -18,16 +18,24 @@ extension Parts {
             now: base.now
         )
         let paths = Paths(context, boundaries.network.configuration, relay: boundaries.relay, peers: boundaries.link)
+        let configuration = boundaries.network.configuration
+        let (port, outside) = (configuration.listen.tunnelPort, configuration.cluster.tunnelAddress)
+        let guests = GuestPart(
+            context,
+            wireGuard: boundaries.relay == nil ? InMemoryWireGuard(context.kernel) : SystemWireGuard(context.kernel),
+            keyFile: configuration.folders.state + "/guests.key",
+            outside: (outside.flatMap { IPAddress($0.host) }, UInt16(outside?.port ?? port))
+        )
         let service = NetworkService(
             context,
             hub: base.hub,
-            guards: [],
-            parts: [paths]
+            guards: [FirewallPart(context, filter: boundaries.filter, tunnelPort: port)],
+            parts: [paths, guests, NamePart(boundaries.nameServer)]
         ) {
             guard let host = cluster.advertised?.host else { return nil }
             return try SocketAddress.makeAddressResolvingHost(host, port: 0).ipAddress.flatMap { IPAddress($0) }
         }
         // The tunnels stop last: until then this gateway may hold the address of its site.
-        return (service, [.paths(paths), .network(service)])
+        return (service, [.paths(paths), .network(service), .perimeter(replica: base.replica, now: base.now)])
     }
 }

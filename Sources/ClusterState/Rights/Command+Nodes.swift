@@ -35,6 +35,7 @@ extension Command {
         case .steer(.frozen(let job, _, _, _)): .job(job)
         case .migration(let command): command.claim
         case .network(.reportNetwork(let report)): .itself(report.node)
+        case .perimeter(.reportEntrance(let entrance)): .itself(entrance.node)
         case .node(.registerNode(let registration)): .itself(registration.node)
         case .node(.nodeLeft(let departure)) where departure.by == nil: .itself(departure.node)
         case .trust(.auditEntry(let author, _, _)) where author.hasPrefix("node:"):

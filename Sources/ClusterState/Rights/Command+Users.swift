@@ -34,7 +34,8 @@ extension Command {
         case .share: .onCluster
         case .site(.setSite): .onCluster
         case .site, .network(.reportNetwork): nil
-        case .network: .onCluster
+        case .perimeter(.reportEntrance), .perimeter(.expireGuests): nil
+        case .network, .perimeter: .onCluster
         case .node(.cordon(let node, _, _)), .node(.drain(let node, _, _, _)), .node(.undrain(let node, _, _)):
             .onNode(node)
         case .node(.nodeLeft(let departure)): .onNode(departure.node)

@@ -8,7 +8,10 @@ struct SiteGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "site",
         abstract: "Look at sites and the ways between them, and set their limits.",
-        subcommands: [SiteList.self, SiteShow.self, SiteRoutes.self, SiteLinks.self, SiteTrace.self, SiteSet.self]
+        subcommands: [
+            SiteList.self, SiteShow.self, SiteRoutes.self, SiteLinks.self, SiteTrace.self, SiteSet.self,
+            SiteRuleGroup.self, GuestGroup.self,
+        ]
     )
 }
 

@@ -23,6 +23,7 @@ final class BenchmarkSites {
         _ context: BenchmarkContext,
         isRelayed: Bool,
         lines: [String],
+        further: [String] = [],
         _ body: (BenchmarkSites) async throws -> Void
     ) async throws {
         let sites = try BenchmarkSites(context, isRelayed: isRelayed)
@@ -30,7 +31,7 @@ final class BenchmarkSites {
             sites.processes.endAll()
             try? sites.network("down", [])
         }
-        try sites.network("up", lines + names.map { $0 + (isRelayed ? ":public" : ":open") })
+        try sites.network("up", lines + (names + further).map { $0 + (isRelayed ? ":public" : ":open") })
         try sites.start("north3", "north1")
         _ = try await sites.agent("north1")
         try await body(sites)
@@ -117,6 +118,27 @@ final class BenchmarkSites {
         let connection = AgentConnection(context: context, client: client)
         connections[node] = connection
         return connection
+    }
+
+    /// Runs `godwit` as an administrator.
+    func godwit(_ line: String) async throws {
+        let identity = context.folder + "/state/bench.pem"
+        if !FileSystem.exists(identity) {
+            try authority.issueUser(UserID(rawValue: "bench"), right: .admin, now: WallClock.now()).save(to: identity)
+        }
+        try await run(
+            "\(context.program("godwit")) \(line) --identity \(identity) --agent \(address("north3"))",
+            on: "north3"
+        )
+    }
+
+    /// Runs a line of sh(1) on a machine, and returns its output.
+    @discardableResult
+    func run(_ line: String, on machine: String) async throws -> String {
+        let command = ProgramCommand("nsenter", ["--net=/run/netns/\(context.label)-\(machine)", "sh", "-ec", line])
+        let result = try await ProcessRunner.run(command, timeout: .seconds(120))
+        guard result.isSuccess else { throw BenchmarkFailure("`\(line)` on \(machine): \(result.complaint)") }
+        return result.outputText
     }
 
     /// The gateways between south3 and north3; waits until they are two, or none where the way is to be direct.

@@ -1,0 +1,35 @@
+import ClusterModel
+package import ClusterState
+package import Tunnels
+
+/// Keeps this node's packet filter as the rules say.
+package actor FirewallPart: NetworkPart {
+    private static let name = "rules"
+    private let filter: any PacketFilter
+    private let context: NetworkContext
+    private let tunnelPort: Int
+    private var last: (firewall: Firewall, text: String)?
+
+    /// Writes nothing yet.
+    package init(_ context: NetworkContext, filter: any PacketFilter, tunnelPort: Int) {
+        (self.context, self.filter, self.tunnelPort) = (context, filter, tunnelPort)
+    }
+
+    package func follow(_ plan: NetworkPlan, _ state: ClusterState) async throws {
+        let machine = Firewall.Machine(
+            interfaces: [
+                WireGuardNames.tunnelPrefix + "*", NetworkNames.site, NetworkNames.bridge, GuestPart.prefix + "*",
+            ],
+            sitePort: Int(NetworkNames.port),
+            tunnelPort: tunnelPort,
+            wasForwarding: context.wasForwarding
+        )
+        let expected = state.activeJobs(on: plan.own.node).compactMap(\.routedAddress)
+        let firewall = Firewall(plan, rules: state.perimeter.rules, expected: expected, on: machine)
+        let text = last.flatMap { $0.firewall == firewall ? $0.text : nil } ?? firewall.text
+        last = (firewall, text)
+        try await filter.replace(FilterTable(Self.name, text))
+    }
+
+    package func remove() async { try? await filter.remove(Self.name) }
+}

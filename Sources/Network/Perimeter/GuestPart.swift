@@ -1,0 +1,115 @@
+package import ClusterModel
+package import ClusterState
+import LinuxSystem
+import Replication
+import TLS
+package import Tunnels
+
+/// Lets a gateway's guests in, on an interface that exists only while it has some.
+package actor GuestPart: NetworkPart {
+    static let prefix = "gwg"
+
+    private struct Layout: Equatable {
+        var peers: [WireGuardPeer] = []
+        var routes: [KernelRoute] = []
+    }
+
+    private let context: NetworkContext
+    private let wireGuard: any WireGuard
+    private let keyFile: String
+    private let outside: (address: IPAddress?, port: UInt16)
+    private var keys: (secret: [UInt8], open: [UInt8])?
+    private var made: (layout: Layout, at: ContinuousClock.Instant)?
+    private var isReporting = false
+
+    /// `outside` is where guests dial; without an address, at the node's in its site.
+    package init(
+        _ context: NetworkContext,
+        wireGuard: any WireGuard,
+        keyFile: String,
+        outside: (address: IPAddress?, port: UInt16)
+    ) {
+        (self.context, self.wireGuard, self.keyFile, self.outside) = (context, wireGuard, keyFile, outside)
+    }
+
+    package func follow(_ plan: NetworkPlan, _ state: ClusterState) throws {
+        guard plan.own.isGateway else {
+            if made?.layout != Layout() { remove() }
+            return made = (Layout(), .now)
+        }
+        let keys = try keys ?? readKeys()
+        self.keys = keys
+        let entrance = Entrance(
+            node: plan.own.node,
+            key: keys.open,
+            address: outside.address ?? plan.own.underlay,
+            port: outside.port
+        )
+        if state.perimeter.entrance(at: entrance.node) != entrance { report(entrance) }
+
+        let name = Self.prefix + keys.open.prefix(5).map { String($0, radix: 16) }.joined()
+        let layout = layout(plan, on: name)
+        // Now and then nevertheless: wireguard-go may have been killed.
+        if let made, made.layout == layout, layout == Layout() || made.at.duration(to: .now) < .seconds(5) { return }
+        try stop(but: layout.peers.isEmpty ? nil : name)
+        if !layout.peers.isEmpty {
+            try wireGuard.start(name, secret: keys.secret, port: WireGuardNames.guestPort, mtu: plan.settings.mtu)
+            try wireGuard.setPeers(layout.peers, on: name)
+            try context.kernel.setAddresses([IPAddress(plan.own.address)], on: name)
+        }
+        try context.kernel.setRoutes(layout.routes, of: .guests)
+        made = (layout, .now)
+    }
+
+    package func remove() {
+        try? stop(but: nil)
+        try? context.kernel.setRoutes([], of: .guests)
+        made = nil
+    }
+
+    /// Dates count by this machine's clock, so they hold in a site that is cut off.
+    private func layout(_ plan: NetworkPlan, on name: String) -> Layout {
+        let (gateways, now) = (plan.gateways(of: plan.own.site), context.now())
+        var layout = Layout()
+        for guest in plan.guests where !guest.hasEnded(at: now) {
+            let prefixes = plan.settings.both(guest.address)
+            if guest.entrance.node == plan.own.node {
+                layout.peers.append(WireGuardPeer(key: guest.key, allowed: prefixes))
+                layout.routes += zip(prefixes, plan.settings.both(plan.own.address)).map {
+                    KernelRoute($0, device: name, source: $1.address)
+                }
+            } else if let sibling = gateways.first(where: { $0.node == guest.entrance.node }) {
+                layout.routes += prefixes.map { plan.route($0, via: sibling) }
+            }
+        }
+        return layout
+    }
+
+    private func stop(but kept: String?) throws {
+        for link in try context.kernel.links()
+        where link.isOurs && link.name.hasPrefix(Self.prefix) && link.name != kept {
+            try wireGuard.stop(link.name)
+        }
+    }
+
+    private func readKeys() throws -> (secret: [UInt8], open: [UInt8]) {
+        if !FileSystem.exists(keyFile) {
+            try SecretStore.replace(keyFile, with: SecureRandom.bytes(SealingKey.byteCount))
+        }
+        let secret = try SecretStore.read(keyFile, missingHint: "start the agent again")
+        guard let pair = try? SealingKey(secret: secret) else {
+            throw NetworkProblem("\(keyFile) is damaged. Delete it, then remove and add this gateway's guests.")
+        }
+        return (secret, pair.publicKey)
+    }
+
+    /// Beside the looks, which must not wait for a leader.
+    private func report(_ entrance: Entrance) {
+        guard !exchange(&isReporting, with: true) else { return }
+        Task(name: "network.entrance") {
+            _ = try? await context.replica.propose(.perimeter(.reportEntrance(entrance)))
+            try? await Task.sleep(for: .seconds(1))
+            isReporting = false
+        }
+    }
+}

@@ -1,0 +1,197 @@
+package import ClusterModel
+
+/// One node's packet filter, in the language of nft(8).
+///
+/// A packet passes when its sender may talk to its receiver, or when it looks like an answer and its receiver may talk
+/// to its sender. Nothing is remembered of a connection: its two directions pass different gateways, and gateways and
+/// containers change while it lasts.
+package struct Firewall: Sendable, Equatable {
+    /// What the filter must know of the machine.
+    package struct Machine: Sendable, Equatable {
+        let interfaces: [String]
+        let sitePort: Int
+        let tunnelPort: Int
+        let wasForwarding: Bool
+
+        /// `interfaces` lead into the cluster's network, and may end with `*`.
+        ///
+        /// A machine that forwarded nothing before goes on so for all others.
+        package init(interfaces: [String], sitePort: Int, tunnelPort: Int, wasForwarding: Bool) {
+            (self.interfaces, self.sitePort) = (interfaces, sitePort)
+            (self.tunnelPort, self.wasForwarding) = (tunnelPort, wasForwarding)
+        }
+    }
+
+    /// Where a site's machines are, also when nobody has named its LANs: RFC 1918, 6598, 3927, 4193 and 4291.
+    static let privateNetworks = [
+        "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "169.254.0.0/16", "fc00::/7", "fe80::/10",
+    ].compactMap { IPPrefix($0) }
+
+    private let plan: NetworkPlan
+    private let rules: [SiteRule]
+    private let expected: [IPv4Address]
+    private let machine: Machine
+
+    /// `expected` are containers that are about to move here.
+    package init(_ plan: NetworkPlan, rules: [SiteRule], expected: [IPv4Address], on machine: Machine) {
+        (self.plan, self.rules, self.expected, self.machine) = (plan, rules, expected, machine)
+    }
+
+    /// The sets and chains of its table.
+    package var text: String { (sets + hooks + judgement).joined() }
+
+    private var sets: [String] {
+        let (settings, lans) = (plan.settings, plan.sites.flatMap(\.lans))
+        let here = Set(plan.containers.filter { $0.node == plan.own.node }.map(\.address) + expected).sorted()
+        return [
+            set("containers", plan.sites.flatMap { settings.both($0.subnet) }),
+            set("here", here.flatMap { settings.both($0) }),
+            set("cluster", plan.containerNetworks),
+            set("routed", plan.containerNetworks + lans),
+            set("guarded", plan.containerNetworks + lans + Self.privateNetworks),
+            set("tunnelled", plan.containerNetworks + plan.sites.filter { $0.site != plan.own.site }.flatMap(\.lans)),
+            set("neighbours", plan.members(of: plan.own.site).map { IPPrefix($0.underlay) }),
+        ]
+    }
+
+    /// Which packets are judged, and who cannot have sent them.
+    private var hooks: [String] {
+        func ours(_ side: String, _ rest: String) -> [String] { machine.interfaces.map { "\(side) \"\($0)\" \(rest)" } }
+        let sitePort = "udp dport \(machine.sitePort)"
+        let link = "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert, mld2-listener-report } accept"
+        let probes = "ip6 saddr fe80::/64 ip6 daddr fe80::/64 icmpv6 type { echo-request, echo-reply } accept"
+        // What a relay passes on; and frames within a bridge, which come here when br_netfilter is loaded.
+        let others = [
+            "udp sport \(machine.tunnelPort) ct state untracked accept",
+            #"meta iifkind "bridge" meta oifkind "bridge" accept"#, "drop",
+        ]
+        return [
+            chain(
+                "forward",
+                ["type filter hook forward priority filter"],
+                ours("iifname", "goto inner"),
+                ours("oifname", "goto outer"),
+                machine.wasForwarding ? [] : others
+            ),
+            chain(
+                "input",
+                ["type filter hook input priority filter", "iif lo accept", link, probes],
+                both { "\(sitePort) \($0) saddr != @neighbours_\($0) drop" },
+                ours("iifname", "goto inner"),
+                both { "\($0) daddr @cluster_\($0) goto outer" }
+            ),
+            chain("output", ["type filter hook output priority filter", link, probes], ours("oifname", "goto judge")),
+            chain(
+                "leaving",
+                ["type nat hook postrouting priority srcnat"],
+                both { "\($0) saddr @cluster_\($0) \($0) daddr != @routed_\($0) masquerade" }
+            ),
+            chain(
+                "inner",
+                both { "iifname \"\(RoutedNetwork.bridge)\" \($0) saddr != @here_\($0) counter drop" },
+                // Under its node's address, a container could write any packet into the site.
+                both { "\(sitePort) \($0) daddr != @cluster_\($0) drop" },
+                ["goto judge"]
+            ),
+            chain(
+                "outer",
+                ["ct status snat ct direction reply accept"],
+                both { "\($0) saddr @tunnelled_\($0) counter drop" },
+                ["goto judge"]
+            ),
+        ]
+    }
+
+    private var judgement: [String] {
+        let defaults = [
+            SiteRule(from: .containers, to: .containers), SiteRule(from: .containers, to: .names),
+            SiteRule(from: .guests, to: .names),
+        ]
+        // Where nothing is denied the order does not matter, and most packets are done with the first line.
+        let all = rules.contains(where: \.denies) ? rules + defaults : defaults + rules
+        // For plain hosts that ignore ICMP; the kernel only ever lowers it.
+        let clamp = "tcp flags & syn == syn tcp option maxseg size set"
+        let errors = "destination-unreachable, time-exceeded, parameter-problem"
+        return [
+            chain(
+                "judge",
+                [
+                    "meta nfproto ipv4 \(clamp) \(plan.settings.mtu - 40)",
+                    "meta nfproto ipv6 \(clamp) \(plan.settings.mtu - 60)", "jump asks", "jump answers",
+                    "icmp type { \(errors) } accept", "icmpv6 type { \(errors), packet-too-big } accept",
+                    "counter drop",
+                ]
+            ),
+            chain(
+                "asks",
+                all.flatMap { lines(of: $0, isAnswer: false) },
+                both { "\($0) saddr @containers_\($0) \($0) daddr != @guarded_\($0) accept" }
+            ),
+            chain("answers", all.flatMap { lines(of: $0, isAnswer: true) }),
+        ]
+    }
+
+    private func lines(of rule: SiteRule, isAnswer: Bool) -> [String] {
+        let ports = rule.to == .names ? [.udp(53...53), .tcp(53...53), .ping] : rule.ports
+        // Who may not begin may still answer, but not at a port that is denied by its number.
+        let verdict = !rule.denies ? "accept" : ports.isEmpty ? "return" : "drop"
+        return ["ip", "ip6"].flatMap { family -> [String] in
+            guard let from = addresses(of: rule.from, family), let to = addresses(of: rule.to, family) else {
+                return []
+            }
+            let ends = "\(family) saddr \(isAnswer ? to : from) \(family) daddr \(isAnswer ? from : to)"
+            guard isAnswer || !ports.isEmpty else { return ["\(ends) \(verdict)"] }
+            return (ports.isEmpty ? [.tcp(1 ... .max), .udp(1 ... .max), .ping] : ports).map {
+                "\(ends) \(Self.match($0, family, isAnswer: isAnswer)) \(verdict)"
+            }
+        }
+    }
+
+    private static func match(_ port: SiteRule.Port, _ family: String, isAnswer: Bool) -> String {
+        switch (port, isAnswer) {
+        case (.tcp(let range), false): "tcp dport \(range.text)"
+        case (.udp(let range), false): "udp dport \(range.text)"
+        case (.tcp(let range), true): "tcp sport \(range.text) tcp flags & (syn | ack) != syn"
+        // To the ports that systems give to clients; resolvers draw theirs from more (RFC 5452).
+        case (.udp(let range), true): "udp sport \(range.text) udp dport >= \(range == 53...53 ? 1024 : 32768)"
+        case (.ping, _): "\(family == "ip" ? "icmp" : "icmpv6") type echo-\(isAnswer ? "reply" : "request")"
+        }
+    }
+
+    /// Nil when the party has no address of this family.
+    private func addresses(of party: SiteRule.Party, _ family: String) -> String? {
+        let settings = plan.settings
+        let prefixes: [IPPrefix]
+        switch party {
+        case .containers: return "@containers_\(family)"
+        case .guests: prefixes = settings.both(settings.guests)
+        case .names: prefixes = settings.both(settings.gateway)
+        case .site(let name): prefixes = plan.site(name).map { settings.both($0.subnet) + $0.lans } ?? []
+        case .guest(let name): prefixes = plan.guests.filter { $0.name == name }.flatMap { settings.both($0.address) }
+        case .job(let name): prefixes = plan.containers.filter { $0.name == name }.flatMap { settings.both($0.address) }
+        // Else IPv6 would be a way around what is denied.
+        case .network(let prefix):
+            prefixes = prefix.address.ipv4.map { settings.both(IPv4Prefix($0, length: prefix.length)) } ?? [prefix]
+        }
+        return Self.list(prefixes, family)
+    }
+
+    private static func list(_ prefixes: [IPPrefix], _ family: String) -> String? {
+        let words = prefixes.filter { $0.address.isIPv6 == (family == "ip6") }.map(\.description)
+        return words.isEmpty ? nil : "{ \(words.joined(separator: ", ")) }"
+    }
+
+    private func both(_ line: (String) -> String) -> [String] { ["ip", "ip6"].map(line) }
+
+    private func set(_ name: String, _ prefixes: [IPPrefix]) -> String {
+        both { family in
+            let elements = Self.list(prefixes, family).map { "elements = \($0)\n" } ?? ""
+            return
+                "set \(name)_\(family) {\ntype ipv\(family == "ip" ? 4 : 6)_addr; flags interval; auto-merge\n\(elements)}\n"
+        }.joined()
+    }
+
+    private func chain(_ name: String, _ lines: [String]...) -> String {
+        "chain \(name) {\n\(lines.joined().joined(separator: "\n"))\n}\n"
+    }
+}

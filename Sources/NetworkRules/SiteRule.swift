@@ -1,0 +1,92 @@
+package import ClusterModel
+
+/// Who may, or may not, begin to talk to whom.
+package struct SiteRule: Sendable, Codable, Equatable {
+    /// One end of a rule.
+    package enum Party: Sendable, Equatable, CodedAsText {
+        /// The subnets of all sites; a job without an address of its own has that of its node there.
+        case containers
+        case guests
+        /// The server that knows the cluster's names.
+        case names
+        /// Its subnet and its LANs.
+        case site(SiteID)
+        case guest(String)
+        /// The job that has this name, while it has an address of its own.
+        case job(String)
+        case network(IPPrefix)
+
+        /// Reads what `description` writes, and a bare address.
+        package init?(_ text: String) {
+            let name = String(text.drop { $0 != ":" }.dropFirst())
+            let named: [Party] = isLabel(name) ? [.site(SiteID(rawValue: name)), .guest(name), .job(name)] : []
+            let known = ([.containers, .guests, .names] + named).first { $0.description == text }
+            guard let party = known ?? IPPrefix(text).map(Party.network) else { return nil }
+            self = party
+        }
+
+        package var description: String {
+            switch self {
+            case .containers: "containers"
+            case .guests: "guests"
+            case .names: "names"
+            case .site(let name): "site:\(name)"
+            case .guest(let name): "guest:\(name)"
+            case .job(let name): "job:\(name)"
+            case .network(let prefix): prefix == IPPrefix(prefix.address) ? "\(prefix.address)" : "\(prefix)"
+            }
+        }
+    }
+
+    /// What is talked to.
+    package enum Port: Sendable, Equatable, CodedAsText {
+        case tcp(ClosedRange<UInt16>)
+        case udp(ClosedRange<UInt16>)
+        case ping
+
+        /// Reads `443`, `8000-8099/tcp`, `53/udp` and `ping`.
+        package init?(_ text: String) {
+            guard text != "ping" else {
+                self = .ping
+                return
+            }
+            let numbers = text.prefix { $0 != "/" }
+            let kind = text[numbers.endIndex...]
+            let ends = numbers.split(separator: "-", maxSplits: 1, omittingEmptySubsequences: false)
+            guard ["", "/tcp", "/udp"].contains(kind), let low = UInt16(ends[0]),
+                let high = UInt16(ends[ends.count - 1]), low > 0, low <= high
+            else { return nil }
+            self = kind == "/udp" ? .udp(low...high) : .tcp(low...high)
+        }
+
+        package var description: String {
+            switch self {
+            case .tcp(let range): "\(range.text)/tcp"
+            case .udp(let range): "\(range.text)/udp"
+            case .ping: "ping"
+            }
+        }
+    }
+
+    /// Given when it is added, and never again.
+    package internal(set) var number = 0
+    package let from: Party
+    package let to: Party
+    /// Empty means all.
+    package let ports: [Port]
+    package let denies: Bool
+
+    /// Takes the values as they are; they are checked when the rule is added.
+    package init(from: Party, to: Party, ports: [Port] = [], denies: Bool = false) {
+        (self.from, self.to, self.ports, self.denies) = (from, to, ports, denies)
+    }
+
+    /// All but its number, for people.
+    package var sentence: String {
+        "\(from) may \(denies ? "not " : "")talk to \(to)" + ports.map { ", \($0)" }.joined()
+    }
+}
+
+extension ClosedRange<UInt16> {
+    var text: String { lowerBound == upperBound ? "\(lowerBound)" : "\(lowerBound)-\(upperBound)" }
+}

@@ -1,0 +1,102 @@
+import ArgumentParser
+import ControlMessages
+import Methods
+import SwiftProtobuf
+
+/// `godwit site rule`.
+struct SiteRuleGroup: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "rule",
+        abstract: "Say who may talk to whom in the cluster's network.",
+        discussion: """
+            Without a rule, containers reach each other and the internet; a site's other machines and guests neither \
+            reach them nor are reached. The newest rule that fits decides.
+            """,
+        subcommands: [SiteRuleAdd.self, SiteRuleList.self, SiteRuleRemove.self]
+    )
+}
+
+/// `godwit site rule add`.
+struct SiteRuleAdd: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "add",
+        abstract: "Let somebody begin to talk to another; answers need no rule.",
+        discussion: """
+            Either end is containers, guests, site:NAME, guest:NAME, job:NAME, a network or an address. `--to names` \
+            lets a site's resolver ask for the names below godwit. JSON: SiteRule.
+            """
+    )
+
+    @Option(help: ArgumentHelp("Who begins.", valueName: "who"))
+    var from: String
+    @Option(help: ArgumentHelp("Who answers.", valueName: "who"))
+    var to: String
+    @Option(help: "443 (TCP), 5000-5009/udp or ping; may be repeated (default: all).")
+    var port: [String] = []
+    @Flag(help: "Forbid it instead.")
+    var deny = false
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+        let request = WireSiteRule.with { ($0.from, $0.to, $0.ports, $0.denies) = (from, to, port, deny) }
+        let rule = try await options.withConnection(in: surroundings) { try await $0.call(.siteRuleAdd, request) }
+        try options.print(rule, in: surroundings) { $0.ruleTable([rule]) }
+        return .success
+    }
+}
+
+/// `godwit site rule list`.
+struct SiteRuleList: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "list",
+        abstract: "List the rules; the first that fits decides.",
+        discussion: "JSON: SiteRuleListReply."
+    )
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.siteRuleList) }
+        try options.print(reply, in: surroundings) {
+            (reply.rules.isEmpty ? [] : $0.ruleTable(reply.rules)) + [
+                "without a rule, only containers talk: to each other and to the internet"
+            ]
+        }
+        return .success
+    }
+}
+
+/// `godwit site rule remove`.
+struct SiteRuleRemove: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "remove",
+        abstract: "Remove a rule; connections that needed it stand still.",
+        discussion: "JSON: SiteRuleListReply, with the rules that are left."
+    )
+
+    @Argument(help: "Its number in `godwit site rule list`.")
+    var number: UInt32
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+        let reply = try await options.withConnection(in: surroundings) {
+            try await $0.call(.siteRuleRemove, .with { $0.number = number })
+        }
+        try options.print(reply, in: surroundings) { _ in ["rule \(number) is removed"] }
+        return .success
+    }
+}
+
+extension Presentation {
+    fileprivate func ruleTable(_ rules: [WireSiteRule]) -> [String] {
+        var table = Table(columns: ["RULE", "ACTION", "FROM", "TO", "PORTS"].map { .init(title: $0) })
+        table.rows = rules.map { rule in
+            [
+                .init("\(rule.number)", .strong), rule.denies ? .init("deny", .bad) : .init("allow", .good),
+                .init(rule.from), .init(rule.to),
+                .init(rule.ports.isEmpty ? "all" : rule.ports.joined(separator: ", ")),
+            ]
+        }
+        return table.lines(self)
+    }
+}

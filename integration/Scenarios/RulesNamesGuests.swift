@@ -1,0 +1,163 @@
+import ClusterModel
+import Glibc
+import LinuxSystem
+
+/// Who reaches whom in the cluster's network, and by which name.
+struct RulesNamesGuests: NetworkScenario {
+    static let name = "RulesNamesGuests"
+    static let promise =
+        "containers find each other by name; machines and guests reach what a rule allows, through any gateway"
+    static let nodes = ["north1", "north2", "north3", "south1", "south2"]
+    static let layout = ["north:public", "south:nat"]
+
+    func tell(_ sites: ThreeSites) async throws {
+        try await sites.start()
+        try await say("network enable", sites)
+        try await say("network set south --lan 10.2.0.0/24 --gateway-address 10.2.0.200", sites)
+        let (web, desk) = (try await sites.container("web", on: "north3"), sites.machine("south4"))
+        try await desk.run("ip route add 10.208.0.0/12 via 10.2.0.200")
+        for machine in ["south2", "south4", "north4", "laptop"] { try await sites.machine(machine).serve() }
+        try await defaults(web, desk, sites)
+        try await guests(web, desk, sites)
+        try await rules(web, desk, sites)
+    }
+
+    private func defaults(_ web: Host, _ desk: Host, _ sites: ThreeSites) async throws {
+        let plain = try await sites.container("plain", on: "north3", lines: "")
+        // Both come back by themselves.
+        try await sites.machine("north3").run(
+            "nft flush ruleset; kill -KILL $(cat \(sites["north3"].folder)/run/name-server.pid)"
+        )
+        for container in [web, plain] {
+            let found = try await find("web", in: container)
+            try expect(found == [web.address, web.address6], "\(container.name) finds web at \(found)")
+        }
+        for name in ["plain", "south2.south"] {
+            for address in try await find(name, in: web) { try await sites.expectWay(from: web, to: address) }
+        }
+        // The laptop stands for the internet, and has no way back but to the node.
+        try await sites.machine("north").run("iptables -I FORWARD -s 10.1.0.3 -d 198.18.0.100 -j ACCEPT")
+        try await sites.machine("laptop").run("ip route add 10.1.0.3 via 198.18.0.1")
+        try await sites.expectWay(from: web, to: "198.18.0.100")
+        try await expectClosed((desk, web.address, 7000), (web, desk.address, 7000), (web, "10.1.0.4", 7000))
+        try await say("site rule add --from job:web --to 10.1.0.4", sites)
+        try await sites.expectWay(from: web, to: "10.1.0.4")
+        try await say("site rule add --from containers --to job:web --port 7001 --deny", sites)
+        try await awaitClosed(plain, web.address6, port: 7001)
+        try await sites.expectWay(from: plain, to: web.address6)
+        sites.chapter("containers find and reach each other, and a site's machines only by a rule")
+    }
+
+    private func guests(_ web: Host, _ desk: Host, _ sites: ThreeSites) async throws {
+        let (laptop, file) = (sites.machine("laptop"), "\(sites.run.folder)/ada\(getpid()).conf")
+        let said = try await say(
+            "site guest add ada --gateway north2 --endpoint 198.19.1.2:7421 --qr --out \(file)",
+            sites
+        )
+        try expect(said.contains("█") && !said.contains("PrivateKey"), "the command said: \(said)")
+        // A client that comes too early tries again only after five seconds.
+        try await sites.machine("north2").run("until ip route show table 7420 | grep -q gwg; do sleep 0.05; done")
+        let quick = "WG_QUICK_USERSPACE_IMPLEMENTATION=\(WireGuardProgram.path ?? "") wg-quick"
+        try await laptop.run("[ $(stat -c %a \(file)) = 600 ]; \(quick) up \(file) >\(file).log 2>&1")
+        let gateway = try await ask("south2.south", from: laptop)[0]
+        try await laptop.run("ping -c1 -w20 10.208.0.1")
+        try await expectClosed((laptop, web.address, 7000), (laptop, gateway, 7000))
+        for site in ["north", "south"] {
+            try await say("site rule add --from guest:ada --to site:\(site) --port 7000", sites)
+        }
+        for address in [web.address, web.address6, gateway, desk.address] {
+            try await sites.expectWay(from: laptop, to: address, bytes: 20_000)
+        }
+        try await say("site guest add bob --gateway north2 --until 5s", sites)
+        try await say("site guest remove ada", sites)
+        try await awaitClosed(laptop, "10.208.0.1", port: nil)
+        try await laptop.run("\(quick) down \(file)")
+        sites.chapter("a guest reached what it was allowed, until it was removed")
+    }
+
+    private func rules(_ web: Host, _ desk: Host, _ sites: ThreeSites) async throws {
+        try await say("site rule add --from 10.2.0.4 --to names", sites)
+        try await expect(ask("web", from: desk).contains(web.address), "the site's resolver is told another address")
+        try await say("site rule add --from 10.2.0.0/24 --to job:web --port 7000 --port 7000/udp", sites)
+        try await sites.expectWay(from: desk, to: web.address, by: "udp", bytes: 4000)
+        try await expectClosed((desk, web.address, 7001), (web, desk.address, 7000))
+        let stream = try await desk.stream(to: web.address)
+        for gateway in ["south1", "south2"] {
+            try await sites.unplug(gateway)
+            _ = try await stream.flow(sites.run)
+            try await sites.plug(gateway)
+        }
+        try await stream.finish(sites.run)
+        // The container's node alone is enough.
+        for gateway in ["south1", "south2", "north1", "north2"] {
+            try await sites.machine(gateway).run("nft flush chain inet godwit-rules judge")
+        }
+        try await expectClosed((desk, web.address, 7001))
+        try await sites.expectAnswer("site guest list", at: "north1", has: "no guests")
+        try await sites.expectAnswer(
+            "site rule list",
+            at: "north1",
+            has: "6 allow 10.2.0.0/24 job:web 7000/tcp, 7000/udp"
+        )
+        try await say("site rule remove 6", sites)
+        try await awaitClosed(desk, web.address, port: 7000)
+        sites.chapter("a connection that a rule allows outlived both gateways in turn")
+    }
+
+    @discardableResult
+    private func say(_ line: String, _ sites: ThreeSites) async throws -> String {
+        try await sites.cluster.done(line, asking: sites["north1"])
+    }
+
+    /// With the container's own files.
+    private func find(_ name: String, in container: Host) async throws -> [String] {
+        try await addresses(
+            of: name,
+            at: container,
+            by: "chroot \(container.namespace().dropLast("ns/net".count))root /talk"
+        )
+    }
+
+    /// As a machine that has the cluster's server in its resolv.conf.
+    private func ask(_ name: String, from machine: Host) async throws -> [String] {
+        let (talk, root) = (try await Host.talk(machine.scenario), machine.scenario.folder + "/resolver")
+        try await machine.run(
+            "mkdir -p \(root)/etc; cp \(talk) \(root); echo nameserver 10.208.0.1 >\(root)/etc/resolv.conf"
+        )
+        return try await addresses(of: name, at: machine, by: "chroot \(root) /talk")
+    }
+
+    private func addresses(of name: String, at host: Host, by talk: String) async throws -> [String] {
+        try await host.scenario.eventually("both addresses of \(name) at \(host.name)") {
+            let found = try await host.run("RES_OPTIONS=timeout:1 \(talk) find \(name).godwit.").split(separator: "\n")
+            return found.count == 2 ? found.sorted().map(String.init) : nil
+        }
+    }
+
+    private func expectClosed(_ ways: (Host, String, Int)...) async throws {
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            for (host, address, port) in ways {
+                for kind in ["tcp", "udp"] {
+                    group.addTask {
+                        try await expect(
+                            !host.reaches(address, port: port, by: kind),
+                            "\(host.name) reaches \(address) at \(port)/\(kind)"
+                        )
+                    }
+                }
+            }
+            try await group.waitForAll()
+        }
+    }
+
+    /// Without a port it pings.
+    private func awaitClosed(_ host: Host, _ address: String, port: Int?) async throws {
+        try await host.scenario.eventually("the end of the way from \(host.name) to \(address)") {
+            let isOpen =
+                if let port { try await host.reaches(address, port: port) } else {
+                    try await host.run("ping -c1 -W1 \(address) || true").contains("bytes from")
+                }
+            if isOpen { throw NotYet("it answers") }
+        }
+    }
+}
