@@ -65,7 +65,8 @@ package actor NetworkService: Service {
         for await _ in subscription.changes {
             timer?.cancel()
             let isOn = await look(changed: subscription.take())
-
+            // A busy cluster without the network pays for ten looks a second.
+            if !isOn { try? await Task.sleep(for: .milliseconds(100)) }
             guard isOn || hasLeftovers else { continue }
             timer = Task(name: "network.timer") {
                 try await Task.sleep(for: .seconds(1))
@@ -143,11 +144,15 @@ package actor NetworkService: Service {
             try context.forwarding.switchOn()
             made = (plan, .now)
         }
+        // Before the routes: the kernel takes none through an address that a former gateway still holds.
+        if let watch, watch.address == plan.own.address {
+            watch.follow(plan, posts: site.posts)
+        } else {
+            watch?.end()
+            watch = try GatewayWatch(context, plan, posts: site.posts)
+        }
         try site.route(plan)
         made?.plan = plan
-        if let watch, watch.address == plan.own.address { return watch.follow(plan, posts: site.posts) }
-        watch?.end()
-        watch = try GatewayWatch(context, plan, posts: site.posts)
     }
 
     /// Beside the looks, which must not wait for a leader.

@@ -19,6 +19,7 @@ final class GatewayWatch: Sendable {
         var own: NetworkMember
         var gateways: [NetworkMember] = []
         var posts: [Post] = []
+        var lacksPost = false
         var election: GatewayElection
         var heard: [NodeID: ContinuousClock.Instant] = [:]
         var due = ContinuousClock.now
@@ -51,6 +52,7 @@ final class GatewayWatch: Sendable {
         state.withLock { state in
             let isNew = posts != state.posts
             (state.own, state.gateways, state.posts) = (plan.own, gateways, posts)
+            state.lacksPost = posts.count <= plan.site(plan.own.site)?.gatewayAddresses.count ?? 0
             let heard = gateways.filter(\.isLive).map { ($0.node, state.heard[$0.node] ?? .now) }
             state.heard = Dictionary(uniqueKeysWithValues: heard)
             if isNew { carryOut(state.election.own.holds ? .hold : .release, &state) }
@@ -96,7 +98,7 @@ final class GatewayWatch: Sendable {
         }
         guard now >= state.due else { return state.due }
         let held = state.election.own.holds
-        let rank: UInt8 = (context.fitness.isFit ? 3 : 1) + (state.own.isDraining ? 0 : 1)
+        let rank: UInt8 = (context.fitness.isFit ? 5 : 1) + (state.lacksPost ? 0 : 2) + (state.own.isDraining ? 0 : 1)
         if state.own.isGateway, let effect = state.election.tick(rank: state.isStopping ? 0 : rank, now: now) {
             carryOut(effect, &state)
             if held != (effect == .hold) {
