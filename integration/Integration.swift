@@ -14,6 +14,7 @@ let scenarios: [any Scenario.Type] = [
     RollingUpgrade.self, SiteCutOff.self, PathsBetweenSites.self, DeadlineAcrossSites.self, ManyNodes.self,
     ClusterLife.self,
     TrustAtStart.self, Workflows.self, SecretsAreSealed.self, ManyJobs.self,
+    NetworkOfASite.self, AddressMoves.self,
     CheckpointOutlivesNode.self, Migration.self, NetworkedContainers.self, DeadlinesAreSaved.self,
     MigrationUnderFaults.self, KillNine.self, Partitions.self,
     EverythingAtOnce.self, LeastRights.self, RulesNamesGuests.self,

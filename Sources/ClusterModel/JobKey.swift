@@ -236,7 +236,7 @@ package struct JobKey: Sendable {
             "network.address",
             "`automatic`, an IPv4 address, or one with its prefix: `10.42.0.7/16`",
             "the node's network",
-            "gives the container an address of its own on the bridge of its node; `automatic` takes the lowest free one of the "
+            "gives the container an address of its own, in the cluster's network or on the bridge of its node; `automatic` takes the lowest free one of the "
                 + "range of the node that begins the job"
         )
     ]

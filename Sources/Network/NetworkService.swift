@@ -120,8 +120,8 @@ package actor NetworkService: Service {
     private func make(_ plan: NetworkPlan, _ state: ClusterState) async -> [String] {
         var problems: [String] = []
         do {
-            if made == nil {
-                try site.requireVacant(for: plan.own.node)
+            if made?.plan.own.address != plan.own.address {
+                try site.requireVacant(for: plan)
                 try context.forwarding.note()
                 hasLeftovers = true
             }

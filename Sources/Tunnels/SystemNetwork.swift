@@ -155,7 +155,7 @@ package struct SystemNetwork: KernelNetwork {
             if !data.all.isEmpty { $0.nest(IFLA.data) { $0 = data } }
         }
         do { try change(.link, .create, making: [("the interface \(name)", message)]) } catch {
-            let remedy = error.code == EOPNOTSUPP ? "Load the kernel's module: modprobe \(module)" : nil
+            let remedy = error.code == EOPNOTSUPP ? "Load the kernel's module (`modprobe \(module)`)." : nil
             throw SystemError(error.operation, "", code: error.code, remedy: remedy)
         }
     }

@@ -14,13 +14,19 @@ struct SiteInterfaces {
 
     init(_ kernel: any KernelNetwork) { self.kernel = kernel }
 
-    /// The names are the same everywhere, so a network namespace has room for one agent.
-    func requireVacant(for node: NodeID) throws {
+    /// Throws if even the first step would harm somebody.
+    func requireVacant(for plan: NetworkPlan) throws {
+        // One of them may be that of the machine's router.
+        let taken = [plan.settings.gateway, plan.own.address].flatMap { plan.settings.both($0) }
+        for (prefix, sentence) in plan.collisions(with: try kernel.machineRoutes()) {
+            if taken.contains(where: prefix.overlaps) { throw NetworkProblem(sentence) }
+        }
+        // The names are the same everywhere, so a network namespace has room for one agent.
         guard let bridge = try kernel.link(NetworkNames.bridge), bridge.isOurs, let owner = bridge.alias,
-            owner != node.rawValue
+            owner != plan.own.node.rawValue
         else { return }
         throw NetworkProblem(
-            "The machine's interfaces are those of node \(owner). If that is gone: ip link delete group \(SystemNetwork.mark)"
+            "The machine's interfaces are those of node \(owner). If that is gone, run `ip link delete group \(SystemNetwork.mark)`."
         )
     }
 
