@@ -38,6 +38,7 @@ package struct GatewayElection: Sendable {
     package private(set) var own: Beat
     private var heard: [IPv4Address: (beat: Beat, at: ContinuousClock.Instant)] = [:]
     private let began: ContinuousClock.Instant
+    private var ticked: ContinuousClock.Instant?
     private var announced: ContinuousClock.Instant?
     /// Announcements may be lost, so the first are repeated with every beat.
     private var repeats = 0
@@ -60,6 +61,10 @@ package struct GatewayElection: Sendable {
     /// To be called before each beat, after all that has come was received.
     package mutating func tick(rank: UInt8, now: ContinuousClock.Instant) -> Effect? {
         own.rank = rank
+        // While this one stood still it could not listen.
+        let stall = max(.zero, now - (ticked ?? now) - Self.period * 2)
+        heard = heard.mapValues { ($0.beat, min(now, $0.at + stall)) }
+        ticked = now
         heard = heard.filter { now - $0.value.at < Self.silence }
         let better = heard.values.map(\.beat).filter { $0.wins(over: own) }
         if own.holds, better.contains(where: \.holds) {

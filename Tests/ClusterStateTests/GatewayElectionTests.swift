@@ -36,5 +36,6 @@ struct GatewayElectionTests {
                 "\(step.what): \(gap) \(holders)"
             )
         }
+        #expect(gateways[0].tick(rank: 0, now: now + .seconds(1)) == nil, "its own stall is not the holder's death")
     }
 }

@@ -40,6 +40,7 @@ final class GatewayWatch: Sendable {
         state = Mutex(State(own: plan.own, election: GatewayElection(address, holds: holds, now: .now)))
         follow(plan, posts: posts)
         try SystemThread.start(name: "godwit-beats") { [self] in
+            Readiness.hurry()
             var frames: [[UInt8]] = []
             while let due = state.withLock({ $0.hasEnded ? nil : step(&$0, frames) }) {
                 frames = port.receive(from: NetworkNames.site, within: due - .now)
