@@ -31,10 +31,12 @@ package enum NetworkNames {
 package struct NetworkContext: Sendable {
     package let own: OwnNode
     package let replica: Replica
+    /// The machine's interfaces and routes.
     package let kernel: any KernelNetwork
     /// Lasts as long as interfaces do: over restarts of the agent, and not of the machine.
     package let folder: String
     package let logger: Logger
+    /// The wall clock.
     package let now: @Sendable () -> Timestamp
     /// Whether this gateway should attract its site's packets.
     package let fitness = Fitness()

@@ -29,7 +29,8 @@ package actor NetworkService: Service {
     /// Why the state does not have this node's report.
     private(set) var unreported: String?
 
-    /// `guards` follow before any interface is made, `parts` afterwards; `underlay` finds this node's address in its site.
+    /// `guards` follow before any interface is made, `parts` afterwards; `underlay` finds this node's address in its
+    /// site.
     package init(
         _ context: NetworkContext,
         hub: ChangeHub,

@@ -2,7 +2,8 @@ package import ClusterModel
 
 /// Which gateway of a site holds the addresses that move, as one of them sees it.
 ///
-/// Two holders do no harm, since every gateway delivers. So it needs no majority, and one lets go only when another holds.
+/// Two holders do no harm, since every gateway delivers. So it needs no majority, and one lets go only when another
+/// holds.
 package struct GatewayElection: Sendable {
     /// Between two beats.
     package static let period = Duration.milliseconds(40)
@@ -14,6 +15,7 @@ package struct GatewayElection: Sendable {
         package var sender: IPv4Address
         /// The higher one takes over.
         package var rank: UInt8
+        /// Whether the sender has the addresses.
         package var holds: Bool
 
         /// Takes the values as they are.

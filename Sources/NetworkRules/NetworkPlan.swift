@@ -10,6 +10,7 @@ package struct NetworkMember: Sendable, Hashable {
     package var underlay: IPAddress
     /// Whether it carries its site's packets: by its role, or as one of the first two nodes of a site without such.
     package var isGateway = false
+    /// Whether others are to take over what it carries.
     package var isDraining = false
     /// False once it is declared lost.
     package var isLive = true

@@ -8,13 +8,20 @@ package final class InMemoryNetwork: KernelNetwork, FramePort {
     /// All that it keeps, mostly by the names of interfaces.
     package struct Content: Sendable, Equatable {
         package var links: [String: KernelLink] = [:]
+        /// Those that stay.
         package var addresses: [String: [IPAddress]] = [:]
+        /// Those that move; they never expire here.
         package var moving: [String: [IPAddress]] = [:]
+        /// As they were set last.
         package var neighbours: [String: Set<Neighbour>] = [:]
+        /// Of the VXLANs.
         package var remotes: [String: Set<Neighbour>] = [:]
+        /// Godwit's table.
         package var routes: [RouteOwner: [KernelRoute]] = [:]
         package var machineRoutes: [KernelRoute] = []
+        /// Only Godwit's.
         package var rules: Set<KernelRule> = []
+        /// No others exist.
         package var settings = ["ipv4/ip_forward": "0", "ipv6/conf/all/forwarding": "0"]
         /// Whether interfaces may be made.
         package var isPermitted = true

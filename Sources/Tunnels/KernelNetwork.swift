@@ -92,15 +92,19 @@ package enum LinkKind: Sendable, Equatable {
 
 /// An interface.
 package struct KernelLink: Sendable, Equatable {
+    /// At most fifteen characters.
     package var name: String
     /// The kernel's number for it.
     package var index: UInt32
     /// Nil for all other kinds.
     package var kind: LinkKind?
+    /// Six bytes on Ethernet.
     package var hardwareAddress: [UInt8]
     /// Whether it carries Godwit's mark.
     package var isOurs: Bool
+    /// Whether it was set up, with a carrier or without.
     package var isUp = false
+    /// The longest packet, in bytes.
     package var mtu = 1500
     /// A note that `ip link` shows.
     package var alias: String?
@@ -142,6 +146,7 @@ package enum KernelRule: Sendable, Hashable {
 /// An address, and the hardware address that goes with it.
 package struct Neighbour: Sendable, Hashable {
     package var address: IPAddress
+    /// Six bytes on Ethernet.
     package var hardwareAddress: [UInt8]
 
     /// Takes the values as they are.

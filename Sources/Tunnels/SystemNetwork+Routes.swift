@@ -11,6 +11,7 @@ extension SystemNetwork {
         static let unicast: UInt8 = 1, unreachable: UInt8 = 7, onLink: UInt8 = 4
     }
 
+    /// Of both families.
     package func machineRoutes() throws(SystemError) -> [KernelRoute] { try routes(in: RTA.mainTable) { _ in true } }
 
     /// Without default routes.
@@ -39,6 +40,7 @@ extension SystemNetwork {
         return String(decoding: name.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
     }
 
+    /// A route that changes is replaced in one step.
     package func setRoutes(_ wanted: [KernelRoute], of owner: RouteOwner) throws(SystemError) {
         let found = Set(
             try routes(in: Self.mark) {
@@ -76,6 +78,7 @@ extension SystemNetwork {
         static let lookUp: UInt8 = 1, invert: UInt8 = 2
     }
 
+    /// Exceptions come one priority before the others.
     package func setRules(_ wanted: Set<KernelRule>) throws(SystemError) {
         let found = try list(.rule, Message(header: [])).filter { $0.attributes[FRA.origin] == [Self.origin] }.map(
             Self.rule
@@ -121,10 +124,12 @@ extension SystemNetwork {
         static let address: UInt16 = 1, hardwareAddress: UInt16 = 2, permanent: UInt8 = 0x80, own: UInt8 = 2
     }
 
+    /// What the kernel has learned by itself stays.
     package func setNeighbours(_ neighbours: Set<Neighbour>, on link: String) throws(SystemError) {
         try set(neighbours, on: link, areRemotes: false)
     }
 
+    /// As `bridge fdb` shows them.
     package func setRemotes(_ remotes: Set<Neighbour>, on link: String) throws(SystemError) {
         try set(remotes, on: link, areRemotes: true)
     }

@@ -6,7 +6,8 @@ struct GatewayElectionTests {
     private var now = ContinuousClock.now
     private var gateways: [GatewayElection] = []
 
-    /// Lets two seconds pass, in which those without a rank neither hear nor are heard; says how long none of the others held.
+    /// Lets two seconds pass, in which those without a rank neither hear nor are heard; says how long none of the
+    /// others held.
     private mutating func gap(ranks: [UInt8?]) -> Duration {
         let live = ranks.indices.filter { ranks[$0] != nil }
         var gap = Duration.zero

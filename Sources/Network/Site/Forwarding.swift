@@ -3,7 +3,8 @@ import Tunnels
 
 /// The machine's own switches that a router needs, and a file with what they were before.
 ///
-/// The file is written before anything else is made and removed last, so it also tells that there is something to remove.
+/// The file is written before anything else is made and removed last, so it also tells that there is something to
+/// remove.
 struct Forwarding {
     private static let switches = ["ipv4/ip_forward", "ipv6/conf/all/forwarding"]
 
