@@ -162,7 +162,7 @@ let package = Package(
         .target(
             name: "Jobs",
             dependencies: [
-                "ClusterModel", "QoS", "Checkpointing", "ClusterState", "Placement", "ResourceSamples",
+                "ClusterModel", "QoS", "Checkpointing", "ClusterState", "Placement", "Raft", "ResourceSamples",
                 "AgentConfiguration", "LinuxSystem", "ControlMessages", "Transport", "Storage", "Containers",
                 "ImageStore", "GPU", "Methods", "Telemetry", "Replication", "Capabilities", "Peers", "Copies",
                 lifecycle, logging, metrics, protobuf,

@@ -29,7 +29,7 @@ extension ClusterState {
             of: node,
             network,
             members: networkMembers,
-            containers: liveJobs.compactMap(\.placedAddress)
+            containers: jobs(in: .addressed).compactMap(\.placedAddress)
         )
         plan?.guests = perimeter.guests
         return plan
@@ -60,7 +60,7 @@ extension ClusterState {
     var networkSurroundings: NetworkSurroundings {
         var cluster = NetworkSurroundings()
         cluster.sites = knownSites
-        cluster.jobs = liveJobs.compactMap { job in job.routedAddress.map { ($0, job.specification.name) } }
+        cluster.jobs = jobs(in: .addressed).compactMap { job in job.routedAddress.map { ($0, job.specification.name) } }
         for record in nodes where record.state != .left {
             let host = record.address[..<(record.address.lastIndex(of: ":") ?? record.address.endIndex)]
             let reported = network.attachment(of: record.node)?.report.underlay

@@ -31,7 +31,7 @@ extension ClusterState {
     }
 
     private func requireUnused(_ noun: String, _ name: some Identifier, by uses: (JobRecord) -> Bool) throws(Refusal) {
-        guard let job = liveJobs.first(where: uses)?.specification.name else { return }
+        guard let job = jobs(in: .live).first(where: uses)?.specification.name else { return }
         throw Refusal(
             .conflict,
             "Job '\(job)' uses \(noun) '\(name)'. Let it end, or if it waits say `godwit job update \(job) --\(noun) none`."
