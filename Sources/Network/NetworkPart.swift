@@ -20,7 +20,7 @@ package enum NetworkNames {
     /// Where containers are.
     package static let bridge = RoutedNetwork.bridge
     /// The VXLAN between the nodes of a site.
-    package static let site = "godwit-site"
+    package static let site = NetworkMember.link
     /// Its UDP port.
     package static let port: UInt16 = 7419
     /// With a number: where a gateway holds an address for the other machines of its site.

@@ -54,6 +54,16 @@ package struct Firewall: Sendable, Equatable {
         ]
     }
 
+    /// Nodes learn of a move one after the other, so only a worker's packet turns round within a site, at a gateway.
+    private var turns: [String] {
+        let turning = "iifname \"\(NetworkMember.link)\" oifname \"\(NetworkMember.link)\""
+        guard plan.own.isGateway else { return ["\(turning) counter drop"] }
+        return plan.gateways(of: plan.own.site).filter { $0 != plan.own }.map { gateway in
+            let sender = gateway.hardwareAddress.map { String(0x100 + Int($0), radix: 16).dropFirst() }
+            return "\(turning) ether saddr \(sender.joined(separator: ":")) counter drop"
+        }
+    }
+
     /// Which packets are judged, and who cannot have sent them.
     private var hooks: [String] {
         func ours(_ side: String, _ rest: String) -> [String] { machine.interfaces.map { "\(side) \"\($0)\" \(rest)" } }
@@ -69,6 +79,7 @@ package struct Firewall: Sendable, Equatable {
             chain(
                 "forward",
                 ["type filter hook forward priority filter"],
+                turns,
                 ours("iifname", "goto inner"),
                 ours("oifname", "goto outer"),
                 machine.wasForwarding ? [] : others

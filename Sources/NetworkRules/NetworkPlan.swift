@@ -15,6 +15,11 @@ package struct NetworkMember: Sendable, Hashable {
     /// False once it is declared lost.
     package var isLive = true
 
+    /// The VXLAN between the nodes of a site.
+    package static let link = "godwit-site"
+    /// On that link; it follows from the address, so nobody asks for it.
+    package var hardwareAddress: [UInt8] { [0x02, 0x68] + address.bytes }
+
     /// A live worker.
     package init(node: NodeID, site: SiteID, address: IPv4Address, underlay: IPAddress) {
         (self.node, self.site, self.address, self.underlay) = (node, site, address, underlay)

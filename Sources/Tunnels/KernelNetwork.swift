@@ -122,7 +122,7 @@ package struct KernelRoute: Sendable, Hashable {
     package var prefix: IPPrefix
     /// The next hop, which is taken to be on the link.
     package var via: IPAddress?
-    /// Nil means that they are answered with "unreachable".
+    /// Nil means that they are dropped: in silence for one address, with "unreachable" for a network.
     package var device: String?
     /// The sender of the machine's own packets.
     package var source: IPAddress?

@@ -8,7 +8,7 @@ extension SystemNetwork {
     private enum RTA {
         static let destination: UInt16 = 1, device: UInt16 = 4, via: UInt16 = 5, metric: UInt16 = 6
         static let source: UInt16 = 7, table: UInt16 = 15, mainTable: UInt32 = 254
-        static let unicast: UInt8 = 1, unreachable: UInt8 = 7, onLink: UInt8 = 4
+        static let unicast: UInt8 = 1, blackhole: UInt8 = 6, unreachable: UInt8 = 7, onLink: UInt8 = 4
     }
 
     /// Of both families.
@@ -48,7 +48,9 @@ extension SystemNetwork {
             }
         )
         func message(_ route: KernelRoute) -> (String, Message) {
-            let (prefix, type) = (route.prefix, route.device == nil ? RTA.unreachable : RTA.unicast)
+            let prefix = route.prefix
+            let type =
+                route.device != nil ? RTA.unicast : prefix == IPPrefix(prefix.address) ? RTA.blackhole : RTA.unreachable
             let flags = route.via == nil ? 0 : RTA.onLink
             var message = Message(
                 header: [prefix.address.family, UInt8(prefix.length), 0, 0, 0, Self.origin, 0, type, flags, 0, 0, 0]

@@ -34,7 +34,7 @@ struct NetworkOfASite: NetworkScenario {
             "network set north --lan 10.1.0.0/24 --lan fd01::/64 --gateway-address 10.1.0.9 --gateway-address fd01::9",
             asking: worker
         )
-        //RULE
+        try await cluster.done("site rule add --from site:north --to containers", asking: worker)
         try await desk.run("ip route add 10.208.0.0/12 via 10.1.0.9; ip route add fd67::/16 via fd01::9")
         for address in [server.address, server.address6] {
             try await sites.expectWay(from: desk, to: address, bytes: 9000)
@@ -154,6 +154,7 @@ struct AddressMoves: NetworkScenario {
             streams.append(try await peer.stream(to: mover.address))
         }
         for node in ["south3", "north3"] {
+            // ping ends at the first error of ICMP, which a loop or a missing route would send.
             let pings = try await peers[1].pings(mover.address)
             try await cluster.done("job migrate mover --to \(node)", asking: agent)
             try await sites.expectRunning("mover", on: node)

@@ -52,6 +52,8 @@ final class GatewayWatch: Sendable {
     func follow(_ plan: NetworkPlan, posts: [Post]) {
         let gateways = plan.neighbours.filter(\.isGateway)
         state.withLock { state in
+            // A new gateway is answered at its first beat, before it thinks itself alone.
+            if gateways != state.gateways { state.due = .now }
             let isNew = posts != state.posts
             (state.own, state.gateways, state.posts) = (plan.own, gateways, posts)
             state.lacksPost = posts.count <= plan.site(plan.own.site)?.gatewayAddresses.count ?? 0

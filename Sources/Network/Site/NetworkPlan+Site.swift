@@ -4,11 +4,6 @@ package import Tunnels
 
 // What the plan means for the kernel of one node, within its site.
 
-extension NetworkMember {
-    /// On the VXLAN; it follows from the address, so nobody asks for it.
-    var hardwareAddress: [UInt8] { [0x02, 0x68] + address.bytes }
-}
-
 extension NetworkPlan {
     /// The other nodes of this site that a VXLAN can reach from here.
     var neighbours: [NetworkMember] {
@@ -36,6 +31,10 @@ extension NetworkPlan {
         guard own.isGateway else {
             return routes + (containerNetworks + sites.flatMap(\.lans)).map { route($0, site.router) }
         }
+        // The tunnels learn a moment later that a container has left, and its peers must not be told that it is gone.
+        let routed = Set(routes.map(\.prefix))
+        let left = containers.map(\.address).filter(site.subnet.contains).flatMap { settings.both($0) }
+        routes += left.filter { !routed.contains($0) }.map { KernelRoute($0, device: nil) }
         // What has no way must not leave by the machine's default route, unsealed.
         let elsewhere = sites.filter { $0.site != own.site }.flatMap(\.lans)
         return routes + (containerNetworks + elsewhere).map { KernelRoute($0, device: nil) }
