@@ -41,8 +41,8 @@ package struct NetworkContext: Sendable {
     /// Whether this gateway should attract its site's packets.
     package let fitness = Fitness()
 
-    /// Whether the machine was a router before Godwit made it one.
-    package var wasForwarding: Bool { forwarding.wasOn }
+    /// `ipv4` and `ipv6`, where the machine was no router before Godwit made it one.
+    package var unforwarded: [String] { forwarding.familiesThatWereOff }
 
     var forwarding: Forwarding { Forwarding(kernel: kernel, path: folder + "/forwarding") }
 

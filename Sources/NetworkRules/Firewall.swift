@@ -11,14 +11,14 @@ package struct Firewall: Sendable, Equatable {
         let interfaces: [String]
         let sitePort: Int
         let tunnelPort: Int
-        let wasForwarding: Bool
+        let unforwarded: [String]
 
         /// `interfaces` lead into the cluster's network, and may end with `*`.
         ///
-        /// A machine that forwarded nothing before goes on so for all others.
-        package init(interfaces: [String], sitePort: Int, tunnelPort: Int, wasForwarding: Bool) {
+        /// `unforwarded` has `ipv4` and `ipv6` if the machine was no router for them; it is one for the cluster only.
+        package init(interfaces: [String], sitePort: Int, tunnelPort: Int, unforwarded: [String]) {
             (self.interfaces, self.sitePort) = (interfaces, sitePort)
-            (self.tunnelPort, self.wasForwarding) = (tunnelPort, wasForwarding)
+            (self.tunnelPort, self.unforwarded) = (tunnelPort, unforwarded)
         }
     }
 
@@ -73,7 +73,7 @@ package struct Firewall: Sendable, Equatable {
         // What a relay passes on; and frames within a bridge, which come here when br_netfilter is loaded.
         let others = [
             "udp sport \(machine.tunnelPort) ct state untracked accept",
-            #"meta iifkind "bridge" meta oifkind "bridge" accept"#, "drop",
+            #"meta iifkind "bridge" meta oifkind "bridge" accept"#,
         ]
         return [
             chain(
@@ -82,7 +82,8 @@ package struct Firewall: Sendable, Equatable {
                 turns,
                 ours("iifname", "goto inner"),
                 ours("oifname", "goto outer"),
-                machine.wasForwarding ? [] : others
+                others,
+                machine.unforwarded.map { "meta nfproto \($0) drop" }
             ),
             chain(
                 "input",

@@ -72,7 +72,7 @@ package struct NetworkPlan: Sendable, Equatable {
     /// Those of them that carry its packets.
     package func gateways(of site: SiteID) -> [NetworkMember] { members(of: site).filter(\.isGateway) }
 
-    /// What is reached through a site's gateways: its subnet, its LANs, its guests, and containers that have moved there.
+    /// What is reached through a site's gateways: its subnet, LANs and guests, and containers that have moved there.
     package func prefixes(of name: SiteID) -> [IPPrefix] {
         guard let site = site(name) else { return [] }
         let nodes = Set(members(of: name).map(\.node))

@@ -35,6 +35,7 @@ package struct Entrance: Sendable, Codable, Equatable {
     /// WireGuard's public key; it stands in the guests' files, so no schedule replaces it.
     package let key: [UInt8]
     package let address: IPAddress
+    /// Of UDP.
     package let port: UInt16
 
     /// Takes the values as they are.
@@ -48,6 +49,7 @@ package struct Entrance: Sendable, Codable, Equatable {
 
 /// A machine without an agent that has an address in the cluster's network.
 package struct Guest: Sendable, Codable, Equatable {
+    /// A DNS label.
     package let name: String
     /// WireGuard's public key.
     package let key: [UInt8]

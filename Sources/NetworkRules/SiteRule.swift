@@ -74,6 +74,7 @@ package struct SiteRule: Sendable, Codable, Equatable {
     package let to: Party
     /// Empty means all.
     package let ports: [Port]
+    /// Whether it forbids.
     package let denies: Bool
 
     /// Takes the values as they are; they are checked when the rule is added.

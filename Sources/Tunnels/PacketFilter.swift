@@ -2,6 +2,7 @@ internal import LinuxSystem
 
 /// A table of nftables that belongs to Godwit: `inet godwit-NAME`.
 package struct FilterTable: Sendable, Equatable {
+    /// Without `godwit-`.
     package let name: String
     /// Sets and chains in the language of nft(8), which wants a line end before the closing brace of each.
     package let body: String

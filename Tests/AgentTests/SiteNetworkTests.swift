@@ -58,7 +58,7 @@ struct SiteNetworkTests {
         try await ClusterBench.until { await replica.state.network.offer(of: own.node) != nil }
         running.cancel()
         await running.value
-        #expect(kernel.links().count == 2 && !context.wasForwarding)
+        #expect(kernel.links().count == 2 && context.unforwarded.contains("ipv4"))
         await service.remove()
         #expect(kernel.content == InMemoryNetwork().content)
     }

@@ -96,7 +96,7 @@ struct PerimeterTests {
         for denies in [false, true, false] {
             apply(Self.rule("10.208.16.9", "containers", denies ? [] : [.tcp(80...80)], denies: denies))
         }
-        let machine = Firewall.Machine(interfaces: [], sitePort: 1, tunnelPort: 2, wasForwarding: true)
+        let machine = Firewall.Machine(interfaces: [], sitePort: 1, tunnelPort: 2, unforwarded: [])
         let text = Firewall(
             try #require(state.networkPlan(of: Self.node)),
             rules: state.perimeter.rules,

@@ -22,7 +22,7 @@ package actor FirewallPart: NetworkPart {
             ],
             sitePort: Int(NetworkNames.port),
             tunnelPort: tunnelPort,
-            wasForwarding: context.wasForwarding
+            unforwarded: context.unforwarded
         )
         let expected = state.activeJobs(on: plan.own.node).compactMap(\.routedAddress)
         let firewall = Firewall(plan, rules: state.perimeter.rules, expected: expected, on: machine)

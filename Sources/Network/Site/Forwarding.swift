@@ -12,7 +12,7 @@ struct Forwarding {
     let path: String
 
     var isNoted: Bool { FileSystem.exists(path) }
-    var wasOn: Bool { !noted.contains(Self.switches[0]) }
+    var familiesThatWereOff: [String] { noted.filter(Self.switches.contains).map { String($0.prefix(4)) } }
 
     /// The settings that are changed.
     private var noted: [String] { ((try? FileSystem.readText(path)) ?? "").split(separator: "\n").map(String.init) }
