@@ -313,6 +313,10 @@ let package = Package(
             exclude: ["Stub"]
         ),
         .testTarget(
+            name: "NetworkTests",
+            dependencies: ["Network", "Tunnels", "Overlay", "LinuxSystem", "ClusterModel"]
+        ),
+        .testTarget(
             name: "SitesTests",
             dependencies: [
                 "Sites", "Overlay", "ClusterModel", "ClusterState", "Raft", "AgentConfiguration", "TLS",

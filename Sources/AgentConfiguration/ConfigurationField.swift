@@ -11,8 +11,8 @@ package struct ConfigurationField: Sendable {
     package let range: String
     /// What the value changes, one sentence.
     package let effect: String
-    private let show: @Sendable (AgentConfiguration) -> String
-    private let read: @Sendable (DocumentNode, String, inout AgentConfiguration, inout DocumentReader) -> Void
+    let show: @Sendable (AgentConfiguration) -> String
+    let read: @Sendable (DocumentNode, String, inout AgentConfiguration, inout DocumentReader) -> Void
 
     /// `section.key`.
     package var path: String { "\(section.rawValue).\(key)" }
@@ -26,175 +26,6 @@ package struct ConfigurationField: Sendable {
     /// Reads a value into a configuration, or reports what is wrong with it.
     package func set(_ node: DocumentNode, in configuration: inout AgentConfiguration, reader: inout DocumentReader) {
         read(node, path, &configuration, &reader)
-    }
-}
-
-private typealias Path<Value> = WritableKeyPath<AgentConfiguration, Value> & Sendable
-
-// MARK: Kinds of field
-
-extension ConfigurationField {
-    fileprivate static func path(
-        _ section: ConfigurationSection,
-        _ key: String,
-        _ property: any Path<String>,
-        _ effect: String,
-        isAbsolute: Bool = true
-    ) -> Self {
-        let unit = isAbsolute ? "absolute path" : "absolute path, or a name in PATH"
-        return Self(section: section, key: key, unit: unit, range: "", effect: effect) {
-            yamlScalar($0[keyPath: property], isQuoted: true)
-        } read: { node, path, configuration, reader in
-            guard let text = reader.text(node, path: path, expected: "a path") else { return }
-            let isName = !isAbsolute && !text.contains("/")
-            guard !text.utf8.contains(0), text.hasPrefix("/") || isName else {
-                return reader.report(node.place, path, "'\(text)' must be an absolute path; write /\(text)")
-            }
-            configuration[keyPath: property] = text
-        }
-    }
-
-    fileprivate static func optional<Value: CustomStringConvertible & SendableMetatype>(
-        _ section: ConfigurationSection,
-        _ key: String,
-        _ property: any Path<Value?>,
-        unit: String,
-        example: String,
-        _ effect: String,
-        _ parse: @escaping @Sendable (String) -> Value?
-    ) -> Self {
-        Self(section: section, key: key, unit: unit, range: "or nothing", effect: effect) {
-            $0[keyPath: property].map { yamlScalar($0.description, isQuoted: true) } ?? "\"\""
-        } read: { node, path, configuration, reader in
-            guard let text = reader.text(node, path: path, expected: "\(unit), such as \(example)") else { return }
-            let value = parse(text)
-            guard value != nil || text.isEmpty else {
-                return reader.report(node.place, path, "'\(text)' is not \(unit); write for example \(example)")
-            }
-            configuration[keyPath: property] = value
-        }
-    }
-
-    fileprivate static func address(
-        _ section: ConfigurationSection,
-        _ key: String,
-        _ property: any Path<String>,
-        _ effect: String
-    ) -> Self {
-        Self(section: section, key: key, unit: "IP address", range: "IPv4 or IPv6", effect: effect) {
-            yamlScalar($0[keyPath: property], isQuoted: true)
-        } read: { node, path, configuration, reader in
-            guard let text = reader.text(node, path: path, expected: "an IP address") else { return }
-            guard isAddress(text) else {
-                let remedy = "write an address such as 0.0.0.0, 127.0.0.1 or \"::\", without a port"
-                return reader.report(node.place, path, "'\(text)' is not an IP address; \(remedy)")
-            }
-            configuration[keyPath: property] = text
-        }
-    }
-
-    fileprivate static func integer(
-        _ section: ConfigurationSection,
-        _ key: String,
-        _ property: any Path<Int>,
-        _ range: ClosedRange<Int>,
-        _ unit: String,
-        _ effect: String
-    ) -> Self {
-        let bounds = "\(range.lowerBound)...\(range.upperBound)"
-        return Self(section: section, key: key, unit: unit, range: bounds, effect: effect) {
-            "\($0[keyPath: property])"
-        } read: { node, path, configuration, reader in
-            if let value = reader.integer(node, path: path, in: range) { configuration[keyPath: property] = value }
-        }
-    }
-
-    fileprivate static func number(
-        _ section: ConfigurationSection,
-        _ key: String,
-        _ property: any Path<Double>,
-        _ range: ClosedRange<Double>,
-        _ unit: String,
-        _ effect: String
-    ) -> Self {
-        let bounds = "\(range.lowerBound.documentText)...\(range.upperBound.documentText)"
-        return Self(section: section, key: key, unit: unit, range: bounds, effect: effect) {
-            $0[keyPath: property].documentText
-        } read: { node, path, configuration, reader in
-            if let value = reader.number(node, path: path, in: range) { configuration[keyPath: property] = value }
-        }
-    }
-
-    fileprivate static func vcpus(
-        _ section: ConfigurationSection,
-        _ key: String,
-        _ property: any Path<VCPUCount>,
-        _ range: ClosedRange<VCPUCount>,
-        _ effect: String
-    ) -> Self {
-        let bounds = "\(range.lowerBound.rawValue.documentText)...\(range.upperBound.rawValue.documentText)"
-        return Self(section: section, key: key, unit: "vCPUs", range: bounds, effect: effect) {
-            $0[keyPath: property].rawValue.documentText
-        } read: { node, path, configuration, reader in
-            if let value = reader.vcpus(node, path: path, in: range) { configuration[keyPath: property] = value }
-        }
-    }
-
-    fileprivate static func duration(
-        _ section: ConfigurationSection,
-        _ key: String,
-        _ property: any Path<Duration>,
-        _ range: ClosedRange<Duration>,
-        _ effect: String
-    ) -> Self {
-        let bounds = "\(range.lowerBound.documentText)...\(range.upperBound.documentText)"
-        return Self(section: section, key: key, unit: "length of time", range: bounds, effect: effect) {
-            $0[keyPath: property].documentText
-        } read: { node, path, configuration, reader in
-            if let value = reader.duration(node, path: path, in: range) { configuration[keyPath: property] = value }
-        }
-    }
-
-    fileprivate static func bytes(
-        _ section: ConfigurationSection,
-        _ key: String,
-        _ property: any Path<ByteCount>,
-        _ range: ClosedRange<ByteCount>,
-        _ effect: String
-    ) -> Self {
-        let bounds = "\(range.lowerBound.documentText)...\(range.upperBound.documentText)"
-        return Self(section: section, key: key, unit: "bytes", range: bounds, effect: effect) {
-            $0[keyPath: property].documentText
-        } read: { node, path, configuration, reader in
-            if let value = reader.bytes(node, path: path, in: range) { configuration[keyPath: property] = value }
-        }
-    }
-
-    fileprivate static func flag(
-        _ section: ConfigurationSection,
-        _ key: String,
-        _ property: any Path<Bool>,
-        _ effect: String
-    ) -> Self {
-        Self(section: section, key: key, unit: "true or false", range: "", effect: effect) {
-            $0[keyPath: property] ? "true" : "false"
-        } read: { node, path, configuration, reader in
-            if let value = reader.flag(node, path: path) { configuration[keyPath: property] = value }
-        }
-    }
-
-    fileprivate static func choice<Value: RawRepresentable<String> & CaseIterable & Sendable>(
-        _ section: ConfigurationSection,
-        _ key: String,
-        _ property: any Path<Value>,
-        _ effect: String
-    ) -> Self {
-        let words = Value.allCases.map(\.rawValue).joined(separator: ", ")
-        return Self(section: section, key: key, unit: "one of \(words)", range: "", effect: effect) {
-            $0[keyPath: property].rawValue
-        } read: { node, path, configuration, reader in
-            if let value: Value = reader.choice(node, path: path) { configuration[keyPath: property] = value }
-        }
     }
 }
 
@@ -301,8 +132,14 @@ extension ConfigurationField {
             "TCP port",
             "A further port, such as 443 for sites that may dial no other; 0 is none."
         ),
-        .integer(.listen, "tunnelPort", \.listen.tunnelPort, 1...65535, "UDP port",
-            "Carries all packets between a gateway and other sites or guests, while the cluster's network is on."),
+        .integer(
+            .listen,
+            "tunnelPort",
+            \.listen.tunnelPort,
+            1...65535,
+            "UDP port",
+            "Carries all packets between a gateway and other sites or guests, while the cluster's network is on."
+        ),
     ]
 
     private static let cluster: [ConfigurationField] = [
@@ -354,11 +191,21 @@ extension ConfigurationField {
             example: "/etc/godwit/proxy",
             "File with USER:PASSWORD for that proxy; only root may read it."
         ) { $0.hasPrefix("/") ? $0 : nil },
-        .optional(.cluster, "tunnelAddress", \.cluster.tunnelAddress, unit: "IPv4 ADDRESS[:PORT]", example: "192.0.2.1:51820",
+        .optional(
+            .cluster,
+            "tunnelAddress",
+            \.cluster.tunnelAddress,
+            unit: "IPv4 ADDRESS[:PORT]",
+            example: "192.0.2.1:51820",
             "Where other sites reach listen.tunnelPort, if not under that number at the address that they dial."
         ) { (try? PeerAddress($0)).flatMap { IPv4Address($0.host) == nil ? nil : $0 } },
-        .duration(.cluster, "tunnelKeyPeriod", \.cluster.tunnelKeyPeriod, .seconds(5) ... .seconds(720 * 3600),
-            "How often a gateway replaces its key of WireGuard."),
+        .duration(
+            .cluster,
+            "tunnelKeyPeriod",
+            \.cluster.tunnelKeyPeriod,
+            .seconds(5) ... .seconds(720 * 3600),
+            "How often a gateway replaces its key of WireGuard."
+        ),
         .duration(
             .cluster,
             "partitionTimeout",

@@ -15,6 +15,9 @@ extension Machine {
             guard flags & Int32(IFF_UP) != 0, flags & Int32(IFF_LOOPBACK) == 0,
                 let address = unsafe entry.pointee.ifa_addr
             else { continue }
+            // Those of the cluster's own network: links between agents must not depend on what they carry.
+            let interface = unsafe String(cString: entry.pointee.ifa_name)
+            guard !interface.hasPrefix("godwit"), !interface.hasPrefix("gwt") else { continue }
             let family = unsafe Int32(address.pointee.sa_family)
             let length =
                 family == AF_INET

@@ -11,6 +11,7 @@ import TLS
 package struct Attachment: Sendable, Equatable {
     /// As its certificate says.
     package let site: SiteID
+    /// Not looked into here.
     package let bytes: [UInt8]
     /// Where that node may be, the likeliest first.
     package let hosts: [IPv4Address]
@@ -39,7 +40,9 @@ extension Relay {
     func noteAttachment(of node: NodeID, signer: Station?) {
         var attachment: Attachment?
         if let signer, let advert = adverts[node]?.advert, !advert.attachment.isEmpty {
-            let seen = link(to: node).flatMap { $0.approach?.isProxied == true ? nil : $0.channel.remoteAddress?.ipAddress }
+            let seen = link(to: node).flatMap {
+                $0.approach?.isProxied == true ? nil : $0.channel.remoteAddress?.ipAddress
+            }
             var hosts: [IPv4Address] = []
             for text in [seen] + advert.addresses.reversed().map({ try? PeerAddress($0).host }) {
                 // A port that takes both families shows ::ffff:A.B.C.D.
@@ -48,16 +51,22 @@ extension Relay {
             }
             attachment = Attachment(site: signer.site, bytes: Array(advert.attachment), hosts: hosts)
         }
-        shared.withLock { exchange(&$0.attachments[node], with: attachment) == attachment ? nil : $0.attachmentsChanged }?()
+        shared.withLock {
+            exchange(&$0.attachments[node], with: attachment) == attachment ? nil : $0.attachmentsChanged
+        }?()
     }
 
     /// Checks the signers again: at once after a revocation, and now and then since certificates expire.
     func reviewAttachments() {
         let digest = tls.server.revocations.digest
-        guard !attached.isEmpty, digest != reviewed.digest || eventLoop.uptime - reviewed.at > .seconds(10) else { return }
+        guard !attached.isEmpty, digest != reviewed.digest || eventLoop.uptime - reviewed.at > .seconds(10) else {
+            return
+        }
         // What was revoked may be the certificate that this node had until lately.
         if digest != reviewed.digest { settleSoon(advertising: true) }
         reviewed = (digest, eventLoop.uptime)
-        for node in attachments.keys { noteAttachment(of: node, signer: adverts[node].flatMap { signer(of: $0.signed) }) }
+        for node in attachments.keys {
+            noteAttachment(of: node, signer: adverts[node].flatMap { signer(of: $0.signed) })
+        }
     }
 }

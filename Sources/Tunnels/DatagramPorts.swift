@@ -15,7 +15,9 @@ package struct UDPPort: Sendable {
         socket.set(Int32(IPPROTO_IP), IP_PKTINFO, Int32(1).native)
         // What waits for a dead neighbour's hardware address must leave room for the probes of the living.
         for option in [SO_SNDBUFFORCE, SO_RCVBUFFORCE] { socket.set(SOL_SOCKET, option, Int32(2 << 20).native) }
-        guard let bound = socket.bind(to: endpoint.socketAddress) else { throw .last("open", "UDP port \(endpoint.port)") }
+        guard let bound = socket.bind(to: endpoint.socketAddress) else {
+            throw .last("open", "UDP port \(endpoint.port)")
+        }
         number = UDPEndpoint(socketAddress: bound).port
     }
 
@@ -68,7 +70,11 @@ package struct EchoPort: Sendable {
         let address: [UInt8] = Int(AF_INET6).native + target.address + target.link.native
         // `cmsghdr` and `in6_pktinfo`: the kernel may have given the interface an address that the peer does not allow.
         let head: [UInt8] = 36.native + Int32(IPPROTO_IPV6).native + IPV6_PKTINFO.native
-        socket.send([128] + [UInt8](repeating: 0, count: bytes - 41), to: address, control: head + source.bytes + 0.native)
+        socket.send(
+            [128] + [UInt8](repeating: 0, count: bytes - 41),
+            to: address,
+            control: head + source.bytes + 0.native
+        )
     }
 
     /// The next reply.
@@ -94,8 +100,13 @@ package enum Readiness {
         return queries.filter { $0.revents != 0 }.map(\.fd)
     }
 
-    /// Lets the calling thread go before others, if it may.
-    package static func hurry() { setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, -20) }
+    /// Lets the calling thread go before others, as far as it may; it must then work only briefly between waits.
+    package static func hurry() {
+        // Niceness counts only within the agent's cgroup. But some kernels allow no real time in one.
+        setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, -20)
+        var lowest = sched_param(sched_priority: 1)
+        unsafe sched_setscheduler(0, SCHED_RR, &lowest)
+    }
 }
 
 extension UDPEndpoint {

@@ -39,8 +39,8 @@ package struct SteeringTable: Sendable {
     /// The rules, with empty maps.
     ///
     /// They rewrite before the machine's own firewall on the way out and after it on the way in, so that sees only
-    /// `port`. An interface believes its peers to be on this machine: packets that are routed to the loopback first have
-    /// checksums that survive both rewriting and segmentation.
+    /// `port`. An interface believes its peers to be on this machine: packets that are routed to the loopback first
+    /// have checksums that survive both rewriting and segmentation.
     package static func rules(port: UInt16) -> FilterTable {
         let (data, index, guests) = ("@th,64,32 0x04000000", "@th,96,32", WireGuardNames.guestPort)
         let onward = "ip daddr set \(index) map @address udp dport set \(index) map @port udp sport set \(port)"
@@ -104,15 +104,21 @@ package struct SteeringTable: Sendable {
         commit([(exchange(&listeners, with: ports).map(Self.element), ports.map(Self.element))])
     }
 
-    private static func element(_ listener: UInt16) -> Element { Element(set: "listeners", key: listener.bigEndian.native) }
+    private static func element(_ listener: UInt16) -> Element {
+        Element(set: "listeners", key: listener.bigEndian.native)
+    }
 
     private static func elements(_ index: UInt32, _ target: Target?) -> [Element] {
         let values: [String: [UInt8]] =
             switch target {
             case nil: [:]
-            case .here(let listener, let sender): ["listener": listener.bigEndian.native, "sender": sender.bigEndian.native]
+            case .here(let listener, let sender):
+                ["listener": listener.bigEndian.native, "sender": sender.bigEndian.native]
             case .onward(let hop):
-                ["address": hop.endpoint.address.bytes, "port": hop.endpoint.port.bigEndian.native, "source": hop.source.bytes]
+                [
+                    "address": hop.endpoint.address.bytes, "port": hop.endpoint.port.bigEndian.native,
+                    "source": hop.source.bytes,
+                ]
             }
         return values.map { Element(set: $0.key, key: index.bigEndian.native, value: $0.value) }
     }

@@ -27,7 +27,9 @@ package struct WireGuardPeer: Sendable, Equatable {
     }
 }
 
-/// A machine's interfaces of WireGuard. Their names must differ even between network namespaces.
+/// A machine's interfaces of WireGuard.
+///
+/// Their names must differ even between network namespaces.
 package protocol WireGuard: Sendable {
     /// Makes an interface, or takes over Godwit's of that name; returns its port, which is any for 0.
     @discardableResult

@@ -53,11 +53,16 @@ struct PathTests {
         }
         let outage = outage(during: fault == "loss" ? 10_000 : 6000)
         let told = route.why + world.cores[0].problems(now: world.now) { _ in "" }.joined()
-        #expect(path == expected.path && outage <= expected.outage && told.contains(expected.words), "\(outage) \(route) \(told)")
+        #expect(
+            path == expected.path && outage <= expected.outage && told.contains(expected.words),
+            "\(outage) \(route) \(told)"
+        )
     }
 
     @Test mutating func onlyALastingGainChangesThePath() {
-        for (time, during, expected) in [(6, 12_000, [0, 2]), (9, 15_000, [0, 1, 2]), (1, 2500, [0, 1, 2]), (1, 3000, [0, 2])] {
+        for (time, during, expected) in [
+            (6, 12_000, [0, 2]), (9, 15_000, [0, 1, 2]), (1, 2500, [0, 1, 2]), (1, 3000, [0, 2]),
+        ] {
             world.connect(0, 2, milliseconds: time, loss: 0.01)
             let outage = outage(during: during)
             #expect(outage == 0 && path == expected, "\(time) ms: \(route)")
@@ -92,11 +97,16 @@ struct PathTests {
         let (a, b) = (NodeID(rawValue: "a"), NodeID(rawValue: "b"))
         let id = TunnelID(near: .init(a, [1]), far: .init(b, [2]))
         let claim = PathMessage.Claim(tunnel: id, version: 3, path: [a, b], indices: [4], handshake: [5])
-        let (tunnel, path) = ("0161000000000000000101620000000000000002", "0000000000000003000201610162")
+        let (tunnel, path) = ("00016100000000000000010001620000000000000002", "00000000000000030002000161000162")
         let cases: [(PathMessage, String)] = [
-            (.probe(.init(number: 1, periodMilliseconds: 20, sent: 2, echo: 3)), "01000000011400000000000000020000000000000003"),
-            (.claim(claim), "02\(tunnel)\(path)0001000000040105"), (.granted(claim), "03\(tunnel)\(path)0001000000040105"),
-            (.trace(id, number: 3, path: [a, b]), "04\(tunnel)\(path)"), (.traced(number: 3, path: [a, b]), "05\(path)"),
+            (
+                .probe(.init(number: 1, periodMilliseconds: 20, sent: 2, echo: 3)),
+                "01000000011400000000000000020000000000000003"
+            ),
+            (.claim(claim), "02\(tunnel)\(path)000100000004000105"),
+            (.granted(claim), "03\(tunnel)\(path)000100000004000105"),
+            (.trace(id, number: 3, path: [a, b]), "04\(tunnel)\(path)"),
+            (.traced(number: 3, path: [a, b]), "05\(path)"),
         ]
         for (message, hex) in cases {
             let bytes = message.bytes

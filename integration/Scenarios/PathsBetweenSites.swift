@@ -4,7 +4,6 @@ import ControlMessages
 import Glibc
 import LinuxSystem
 import Methods
-import SwiftProtobuf
 
 /// Two containers behind NAT keep one connection busy while all between them fails.
 struct PathsBetweenSites: NetworkScenario {
@@ -38,12 +37,17 @@ private struct Story {
     let far: Host
     let stream: EchoStream
 
+    private func routes(from name: String) async throws -> WireSiteRoutesReply {
+        var request = WirePathsRequest()
+        request.from = name
+        return try await sites["west1"].ask { [request] in try await $0.call(.siteRoutes, request) }
+    }
+
     /// Waits until the path from west to south is as wanted.
     @discardableResult
     private func path(_ isWanted: @escaping @Sendable ([String]) -> Bool = { _ in true }) async throws -> [String] {
         try await sites.run.eventually("another path", every: .milliseconds(100)) {
-            let routes = try await sites["west1"].ask { try await $0.call(.siteRoutes, .with { $0.from = "west1" }) }
-                .routes
+            let routes = try await routes(from: "west1").routes
             guard let path = routes.first(where: { $0.site == "south" })?.path, !path.isEmpty, isWanted(path) else {
                 throw NotYet("\(routes)")
             }
@@ -54,7 +58,7 @@ private struct Story {
     /// Waits until the tunnels of some gateways carry.
     private func expectTunnels(of name: String) async throws {
         try await sites.run.eventually("tunnels of \(name)", every: .milliseconds(100)) {
-            let reply = try await sites["west1"].ask { try await $0.call(.siteRoutes, .with { $0.from = name }) }
+            let reply = try await routes(from: name)
             guard reply.silent.isEmpty, !reply.routes.isEmpty, !reply.routes.contains(where: \.path.isEmpty) else {
                 throw NotYet("\(reply)")
             }

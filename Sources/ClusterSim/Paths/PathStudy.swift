@@ -8,7 +8,9 @@ package struct PathStudy: Sendable, Encodable {
     package private(set) var loopCount = 0
     /// From each failure until packets arrive again wherever lines lead; ``patience`` if they did not.
     package private(set) var healingMilliseconds: [Int] = []
-    /// Each path's length over that of the shortest, before each failure. A hop counts its round trip and 3 ms.
+    /// Each path's length over that of the shortest, before each failure.
+    ///
+    /// A hop counts its round trip and 3 ms.
     package private(set) var stretches: [Double] = []
 
     /// Milliseconds after which healing has failed.
@@ -47,7 +49,9 @@ package struct PathStudy: Sendable, Encodable {
 
     private static func heal(_ world: inout SimulatedGateways, _ pairs: [(from: Int, to: Int)]) -> Int {
         let (start, possible) = (world.milliseconds, pairs.filter { world.distance($0.from, $0.to) != nil })
-        while world.milliseconds - start < patience, possible.contains(where: { world.path(from: $0.from, toSiteOf: $0.to) == nil }) {
+        while world.milliseconds - start < patience,
+            possible.contains(where: { world.path(from: $0.from, toSiteOf: $0.to) == nil })
+        {
             world.run(milliseconds: 5)
         }
         return world.milliseconds - start

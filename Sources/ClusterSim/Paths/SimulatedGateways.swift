@@ -2,11 +2,15 @@ import ClusterModel
 package import Overlay
 import WireFormat
 
-/// Gateways on lines, in steps of a millisecond. The cores are the real ones; kernels and WireGuard are models.
+/// Gateways on lines, in steps of a millisecond.
+///
+/// The cores are the real ones; kernels and WireGuard are models.
 package struct SimulatedGateways {
     /// One direction between two gateways.
     package struct Line: Sendable {
+        /// How long a datagram takes; at least 1.
         package var milliseconds: Int
+        /// The share of the agents' messages that is lost.
         package var loss = 0.0
         /// False lets only the agents' own messages pass.
         package var carriesData = true
@@ -73,7 +77,9 @@ package struct SimulatedGateways {
     }
 
     /// Begins or ends a drain.
-    package mutating func drain(_ number: Int, _ isDraining: Bool) { cores[number].set(keys: [[1]], isDraining: isDraining) }
+    package mutating func drain(_ number: Int, _ isDraining: Bool) {
+        cores[number].set(keys: [[1]], isDraining: isDraining)
+    }
 
     /// The gateways that a packet would pass now; nil if it would be lost.
     package func path(from one: Int, toSiteOf other: Int) -> [Int]? { exits[one][cores[other].site].flatMap(path) }
@@ -81,8 +87,11 @@ package struct SimulatedGateways {
     private func path(_ id: TunnelID) -> [Int]? {
         guard let index = sessions[id.reversed]?.index, let start = numbers[id.near.node] else { return nil }
         let path = follow(index, from: start)
-        let passes = zip(path, path.dropFirst()).allSatisfy { lines[$0][$1].map { $0.carriesData && $0.loss < 1 } == true }
-        return passes && dead.isDisjoint(with: path) && maps[path[path.count - 1]][index] == .here(id.reversed) ? path : nil
+        let passes = zip(path, path.dropFirst()).allSatisfy {
+            lines[$0][$1].map { $0.carriesData && $0.loss < 1 } == true
+        }
+        return passes && dead.isDisjoint(with: path) && maps[path[path.count - 1]][index] == .here(id.reversed)
+            ? path : nil
     }
 
     private func follow(_ index: UInt32, from start: Int) -> [Int] {

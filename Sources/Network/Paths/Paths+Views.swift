@@ -36,7 +36,8 @@ extension Paths {
         let lost = sites.sorted { $0.key < $1.key }.compactMap { site, known -> String? in
             let route = core.route(to: site)
             guard route.path.isEmpty, ProbeLoop.now - (route.since ?? known) > Gateway.grace else { return nil }
-            return "Packets have no way from \(core.node) to site \(site) since \(date(route.since ?? known)). \(route.why)"
+            return
+                "Packets have no way from \(core.node) to site \(site) since \(date(route.since ?? known)). \(route.why)"
         }
         return lost + core.problems(now: ProbeLoop.now) { "\(date($0))" }
     }
@@ -50,12 +51,16 @@ extension Paths {
         let members = state.networkMembers
         let named = members.first { $0.node.rawValue == name }
         if let named, named.isGateway { return [named] }
-        let found = members.filter { $0.isGateway && (name.isEmpty || $0.site.rawValue == named?.site.rawValue ?? name) }
+        let found = members.filter {
+            $0.isGateway && (name.isEmpty || $0.site.rawValue == named?.site.rawValue ?? name)
+        }
         guard found.isEmpty, !name.isEmpty else { return found }
         throw RPCFailure(.notFound, "the network has no node or site \(quoted(name)); see `godwit network show`")
     }
 
-    /// Only a gateway knows its own. Returns the answers of the others, and who gave none.
+    /// Only a gateway knows its own.
+    ///
+    /// Returns the answers of the others, and who gave none.
     private func ask<Reply>(
         _ method: Method<WirePathsRequest, Reply>,
         of name: String,
@@ -85,7 +90,9 @@ extension Paths {
                 let route = core.route(to: site)
                 var row = WirePacketRoute()
                 (row.from, row.site, row.path) = (core.node.rawValue, site.rawValue, route.path.map(\.rawValue))
-                (row.roundTripSeconds, row.sinceUnixSeconds) = (route.roundTrip.inSeconds, date(route.since ?? known).seconds)
+                (row.roundTripSeconds, row.sinceUnixSeconds) = (
+                    route.roundTrip.inSeconds, date(route.since ?? known).seconds
+                )
                 (row.changeCount, row.why, row.isActive) = (UInt32(clamping: route.changeCount), route.why, isActive)
                 reply.routes.append(row)
             }
@@ -101,7 +108,9 @@ extension Paths {
             guard let hop = link.hop else { continue }
             var row = WirePacketLink()
             (row.from, row.to, row.site) = (context.own.node.rawValue, node.rawValue, site.rawValue)
-            (row.state, row.sinceUnixSeconds, row.address) = (link.state.rawValue, date(link.since).seconds, "\(hop.endpoint)")
+            (row.state, row.sinceUnixSeconds, row.address) = (
+                link.state.rawValue, date(link.since).seconds, "\(hop.endpoint)"
+            )
             if link.state == .up { (row.roundTripSeconds, row.loss) = (link.roundTrip?.inSeconds ?? 0, link.loss) }
             reply.links.append(row)
         }
@@ -148,7 +157,9 @@ extension Paths {
             return hop
         }
         reply.packetWhy = route.why
-        if let last = path.last, last != route.path.last { reply.packetWhy += " But this packet was lost after \(last)." }
+        if let last = path.last, last != route.path.last {
+            reply.packetWhy += " But this packet was lost after \(last)."
+        }
         return reply
     }
 }

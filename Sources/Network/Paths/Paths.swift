@@ -110,7 +110,9 @@ package actor Paths: NetworkPart, Service {
         orders.withLock { ($0.plan, $0.problem) = (nil, nil) }
     }
 
-    /// When the agent stops, gives the others time to take other paths. The kernel carries on for those who have none.
+    /// When the agent stops, gives the others time to take other paths.
+    ///
+    /// The kernel carries on for those who have none.
     package func run() async {
         try? await gracefulShutdown()
         orders.withLock { $0.isStopping = true }

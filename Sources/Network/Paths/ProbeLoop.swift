@@ -4,7 +4,9 @@ import Overlay
 import Synchronization
 import Tunnels
 
-/// Runs the core on the tunnel port. Its thread waits for nothing else: who is late with probes is taken for dead.
+/// Runs the core on the tunnel port.
+///
+/// Its thread waits for nothing else: who is late with probes is taken for dead.
 final class ProbeLoop: Sendable {
     struct State {
         var core: Gateway
@@ -46,13 +48,25 @@ final class ProbeLoop: Sendable {
         state = Mutex(State(core: Gateway(node, site: site, advert: advert), seal: seal, steering: try SteeringTable()))
     }
 
+    /// Takes up the keys and tunnels that WireGuard has now.
+    func follow(_ set: TunnelSet, isDraining: Bool) {
+        state.withLock { state in
+            state.steering.setListeners(set.listeners)
+            let old = exchange(&state.tunnels, with: set.tunnels)
+            for id in old.keys where set.tunnels[id] == nil { state.core.close(id) }
+            for id in set.tunnels.keys { state.core.open(id, now: Self.now) }
+            state.core.set(keys: set.keys, isDraining: isDraining)
+        }
+    }
+
     /// Until the state says that it has ended.
     func run() {
         Readiness.hurry()
-        var tickAt = Self.now
+        var (tickAt, restedAt, debt) = (Self.now, Self.now, Duration.zero)
         while let tunnels = state.withLock({ $0.isEnded ? nil : $0.tunnels }) {
             let descriptors = [port.descriptor, echoes.descriptor] + tunnels.values.map(\.handshakes.descriptor)
             let ready = Readiness.wait(for: descriptors, within: tickAt - Self.now)
+            let start = Self.now
             state.withLock { state in
                 guard !state.isEnded else { return }
                 // Taken before reading, so that no link is judged by a time whose probes lie unread.
@@ -64,6 +78,12 @@ final class ProbeLoop: Sendable {
                 }
                 carryOut(&state)
             }
+            // It goes before all others, so a flood of datagrams must not get it more than half of a core.
+            debt = max(.zero, debt - (start - restedAt)) + (Self.now - start)
+            if debt > .milliseconds(5) {
+                MonotonicClock.sleepThread(for: min(exchange(&debt, with: .zero), Gateway.period))
+            }
+            restedAt = Self.now
         }
     }
 
@@ -93,7 +113,9 @@ final class ProbeLoop: Sendable {
             case nil: changes.append((index, nil))
             case .onward(let hop): changes.append((index, .onward(hop)))
             case .here(let id):
-                changes.append((index, state.tunnels[id].map { .here(listener: $0.listener, sender: $0.handshakes.number) }))
+                changes.append(
+                    (index, state.tunnels[id].map { .here(listener: $0.listener, sender: $0.handshakes.number) })
+                )
             }
         }
         state.steering.steer(changes)
@@ -103,7 +125,9 @@ final class ProbeLoop: Sendable {
             case .send(let message, let peer, let hop):
                 if let bytes = state.seal.seal(message, for: peer) { port.send(bytes, over: hop) }
             case .deliver(let bytes, let id):
-                if let tunnel = state.tunnels[id] { tunnel.handshakes.send(bytes, over: Hop(to: .loopback(tunnel.listener))) }
+                if let tunnel = state.tunnels[id] {
+                    tunnel.handshakes.send(bytes, over: Hop(to: .loopback(tunnel.listener)))
+                }
             case .echo(let id, let isLarge):
                 guard let tunnel = state.tunnels[id] else { continue }
                 echoes.send(bytes: isLarge ? tunnel.mtu : EchoPort.leastBytes, from: tunnel.near, to: tunnel.far)

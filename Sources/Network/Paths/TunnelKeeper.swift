@@ -8,7 +8,9 @@ import Sites
 import Synchronization
 import Tunnels
 
-/// Does for a gateway all that may block: interfaces, keys and routes. It belongs to one thread.
+/// Does for a gateway all that may block: interfaces, keys and routes.
+///
+/// It belongs to one thread.
 struct TunnelKeeper {
     /// An old key goes after so long even if somebody has not changed over.
     private static let overlapLimit = Duration.seconds(60)
@@ -47,16 +49,12 @@ struct TunnelKeeper {
                 failure = nil
             } catch {
                 try? set.clear()
-                failure = ("\(error) Meanwhile it carries no packets to other sites; `godwit forward` works.", ProbeLoop.now)
+                failure = (
+                    "\(error) Meanwhile it carries no packets to other sites; `godwit forward` works.", ProbeLoop.now
+                )
             }
         }
-        let (tunnels, keys, listeners) = (set.tunnels, set.keys, set.listeners)
-        loop.state.withLock { state in
-            state.steering.setListeners(listeners)
-            for id in exchange(&state.tunnels, with: tunnels).keys where tunnels[id] == nil { state.core.close(id) }
-            for id in tunnels.keys { state.core.open(id, now: ProbeLoop.now) }
-            state.core.set(keys: keys, isDraining: new.own.isDraining || isStopping)
-        }
+        loop.follow(set, isDraining: new.own.isDraining || isStopping)
         return failure?.text ?? problem
     }
 

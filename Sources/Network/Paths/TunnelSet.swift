@@ -85,7 +85,9 @@ struct TunnelSet {
             if !devices.contains(where: { $0.key == own }) { try addDevice(own, wanted) }
             for (site, gateways) in wanted.keys {
                 for (peer, others) in gateways {
-                    for other in others { pairs[TunnelID(near: .init(node, own), far: .init(peer, other))] = (own, other, site) }
+                    for other in others {
+                        pairs[TunnelID(near: .init(node, own), far: .init(peer, other))] = (own, other, site)
+                    }
                 }
             }
         }
@@ -99,7 +101,8 @@ struct TunnelSet {
                 let allowed = wanted.prefixes[tunnel.site, default: []] + [IPPrefix(Self.address(of: tunnel.key))]
                 return WireGuardPeer(key: tunnel.key, allowed: allowed, endpoint: .loopback(tunnel.handshakes.number))
             }
-            guard keys.contains(device.key), !peers.isEmpty || devices.count(where: { $0.key == device.key }) == 1 else {
+            guard keys.contains(device.key), !peers.isEmpty || devices.count(where: { $0.key == device.key }) == 1
+            else {
                 try wireGuard.stop(device.name)
                 devices.removeAll { $0.name == device.name }
                 continue
@@ -111,7 +114,13 @@ struct TunnelSet {
         made = wanted
     }
 
-    private mutating func open(_ id: TunnelID, from own: [UInt8], to other: [UInt8], at site: SiteID, _ wanted: Wanted) throws {
+    private mutating func open(
+        _ id: TunnelID,
+        from own: [UInt8],
+        to other: [UInt8],
+        at site: SiteID,
+        _ wanted: Wanted
+    ) throws {
         // One who tells another's key as its own must not take that one's place.
         let taken = Set(tunnels.filter { $0.value.site == site || $0.key.far.key == id.far.key }.map(\.value.device))
         let device = try devices.first { $0.key == own && !taken.contains($0.name) } ?? addDevice(own, wanted)
@@ -130,8 +139,11 @@ struct TunnelSet {
     @discardableResult
     private mutating func addDevice(_ key: [UInt8], _ wanted: Wanted) throws -> Device {
         deviceCount += 1
-        let name = WireGuardNames.tunnelPrefix + String(TunnelID.End(node, key).key >> 24 + UInt64(deviceCount), radix: 16)
+        let name =
+            WireGuardNames.tunnelPrefix + String(TunnelID.End(node, key).key >> 24 + UInt64(deviceCount), radix: 16)
         let port = try wireGuard.start(name, secret: secrets[key] ?? [], port: 0, mtu: wanted.mtu)
+        // Echoes need the route to fe80::/64, which comes with such an address. The kernel's WireGuard makes none.
+        try kernel.set("ipv6/conf/\(name)/addr_gen_mode", to: "3")
         devices.append(Device(name: name, key: key, port: port, index: try kernel.link(name)?.index ?? 0))
         return devices[devices.count - 1]
     }

@@ -139,7 +139,9 @@ extension Gateway {
             var exit = exits[site] ?? Exit(since: now)
             var chosen = offers.first { $0.tunnel.far.node == exit.tunnel?.far.node }
             if chosen.map({ broken.contains($0.tunnel.far.node) }) == true { chosen = nil }
-            if let best = offers.min(by: { $0.cost < $1.cost }), exit.hysteresis.yields(chosen?.cost, to: best.cost, now: now) {
+            if let best = offers.min(by: { $0.cost < $1.cost }),
+                exit.hysteresis.yields(chosen?.cost, to: best.cost, now: now)
+            {
                 chosen = best
             }
             exit.tunnel = chosen?.tunnel
@@ -158,7 +160,12 @@ extension Gateway {
         if now > peer.shunned.until { peer.shunned.links = [] }
         if isMute(peer) {
             let links = zip(peer.path, peer.path.dropFirst()).map { [$0, $1] }
-            peer.shunned = (peer.shunned.links.union(links), now + .seconds(300))
+            // A firewall that was reloaded is soon forgiven; to try a lasting fault again costs a second each time.
+            if peer.shunned.links.isEmpty {
+                let isAgain = now - peer.shunned.until < .seconds(60)
+                peer.shunTime = min(max(.seconds(15), isAgain ? peer.shunTime * 4 : .zero), .seconds(900))
+            }
+            peer.shunned = (peer.shunned.links.union(links), now + peer.shunTime)
         }
         if shortest == nil { shortest = map.paths(from: node) }
         let shunned = peer.shunned.links

@@ -10,7 +10,9 @@ extension Gateway {
         package let roundTrip: Duration
         /// Nil when there never was a path.
         package let since: Duration?
+        /// Of the path, since the start.
         package let changeCount: Int
+        /// For people; with the remedy if there is no path.
         package let why: String
     }
 
@@ -48,7 +50,9 @@ extension Gateway {
         guard path.count > 2 else { return "The direct link is the shortest." + drained }
         let direct = map.measure([node, end.node])
         let fault =
-            if end.link.state != .up { "is \(end.link.state.rawValue)" } else if direct.lostPerMille > PathMap.toleratedPerMille {
+            if end.link.state != .up {
+                "is \(end.link.state.rawValue)"
+            } else if direct.lostPerMille > PathMap.toleratedPerMille {
                 "loses \(direct.lostPerMille / 10) %"
             } else { "takes \(Self.text(direct.roundTrip))" }
         return "It is the shortest: the direct link \(fault)." + drained

@@ -8,7 +8,9 @@ package struct Gateway: Sendable {
         case here(TunnelID)
     }
 
-    /// What the shell has to do. All steering comes before anything is sent: that keeps paths free of loops.
+    /// What the shell has to do.
+    ///
+    /// All steering comes before anything is sent: that keeps paths free of loops.
     package enum Effect: Sendable, Equatable {
         case steer(UInt32, Steering?)
         case send(PathMessage, to: NodeID, over: Hop)
@@ -34,6 +36,7 @@ package struct Gateway: Sendable {
         var doubtedUntil = Duration.zero
         /// Links of paths on which probes came through and packets did not.
         var shunned: (links: Set<[NodeID]>, until: Duration) = ([], .zero)
+        var shunTime = Duration.zero
     }
 
     /// How often `tick` is to be called.
@@ -170,7 +173,9 @@ package struct Gateway: Sendable {
         for hop in hops { effects.append(.send(probe, to: peers[place].node, over: hop)) }
     }
 
-    /// Tries all addresses of those to whom there is no link. They do the same, which opens most NATs.
+    /// Tries all addresses of those to whom there is no link.
+    ///
+    /// They do the same, which opens most NATs.
     private mutating func search(now: Duration) {
         (searchAt, watched) = (now + .milliseconds(200), [])
         for place in peers.indices {

@@ -1,6 +1,8 @@
 import ClusterModel
 
-/// The links between all gateways, and the shortest paths over them. Costs are microseconds.
+/// The links between all gateways, and the shortest paths over them.
+///
+/// Costs are microseconds.
 struct PathMap: Sendable {
     /// What a hop costs beside its round trip, so that noise makes no detour.
     static let hopCost = 3000

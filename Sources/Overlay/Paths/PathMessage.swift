@@ -30,6 +30,7 @@ package struct GatewayAdvert: Sendable, Equatable {
     /// A link that carries both ways.
     package struct Link: Sendable, Equatable {
         package var node: NodeID
+        /// Its round trip.
         package var microseconds: UInt32
         /// Of what the other end sends.
         package var lostPerMille: UInt16
@@ -39,6 +40,7 @@ package struct GatewayAdvert: Sendable, Equatable {
 
     /// The public half of the key that seals its messages; new with each start.
     package var probeKey: [UInt8]
+    /// Its tunnel port.
     package var port: UInt16
     /// Where it may be reached.
     package var endpoints: [UDPEndpoint] = []
@@ -51,7 +53,9 @@ package struct GatewayAdvert: Sendable, Equatable {
     package init(probeKey: [UInt8], port: UInt16) { (self.probeKey, self.port) = (probeKey, port) }
 }
 
-/// What the two ends of a link tell each other. Each path begins at the gateway that asks.
+/// What the two ends of a link tell each other.
+///
+/// Each path begins at the gateway that asks.
 package enum PathMessage: Sendable, Equatable {
     /// Measures a link.
     package struct Probe: Sendable, Equatable {

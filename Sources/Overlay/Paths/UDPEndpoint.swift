@@ -3,6 +3,7 @@ package import ClusterModel
 /// Where datagrams go on the underlay.
 package struct UDPEndpoint: Sendable, Hashable, CustomStringConvertible {
     package var address: IPv4Address
+    /// In the machine's byte order.
     package var port: UInt16
 
     package init(_ address: IPv4Address, port: UInt16) { (self.address, self.port) = (address, port) }
