@@ -65,7 +65,8 @@ let package = Package(
                 "NetworkRules",
             ]
         ),
-        .target(name: "Placement", dependencies: ["ClusterModel", "QoS", "ClusterState"]),
+        .target(name: "Queueing", dependencies: ["ClusterModel"]),
+        .target(name: "Placement", dependencies: ["ClusterModel", "QoS", "Queueing", "ClusterState"]),
         .target(name: "SWIM", dependencies: ["ClusterModel", "WireFormat"]),
         .target(name: "Raft", dependencies: ["ClusterModel", "WireFormat"]),
         .target(name: "Overlay", dependencies: ["ClusterModel", "WireFormat"]),
@@ -162,7 +163,8 @@ let package = Package(
         .target(
             name: "Jobs",
             dependencies: [
-                "ClusterModel", "QoS", "Checkpointing", "ClusterState", "Placement", "Raft", "ResourceSamples",
+                "ClusterModel", "QoS", "Checkpointing", "ClusterState", "Placement", "Queueing", "Raft",
+                "ResourceSamples",
                 "AgentConfiguration", "LinuxSystem", "ControlMessages", "Transport", "Storage", "Containers",
                 "ImageStore", "GPU", "Methods", "Telemetry", "Replication", "Capabilities", "Peers", "Copies",
                 lifecycle, logging, metrics, protobuf,
@@ -194,7 +196,8 @@ let package = Package(
         .target(
             name: "Control",
             dependencies: [
-                "ClusterModel", "Checkpointing", "ClusterState", "Placement", "SWIM", "Raft", "ResourceSamples",
+                "ClusterModel", "Checkpointing", "ClusterState", "Placement", "Queueing", "SWIM", "Raft",
+                "ResourceSamples",
                 "LinuxSystem", "TLS", "ControlMessages", "Transport", "Storage", "ImageStore", "GPU", "Methods",
                 "Telemetry", "Replication", "Capabilities", "Peers", "Gossip", "Secrets", "Copies", "Jobs", "Cluster",
                 "Certificates", lifecycle, logging, metrics, nio, protobuf, yams,
@@ -251,11 +254,17 @@ let package = Package(
         .target(
             name: "ClusterSim",
             dependencies: [
-                "ClusterModel", "Checkpointing", "ClusterState", "Placement", "QoS", "Raft", "SWIM", "WireFormat",
+                "ClusterModel", "Checkpointing", "ClusterState", "Placement", "QoS", "Raft", "SWIM",
+                "WireFormat",
                 "Overlay",
             ]
         ),
-        .executableTarget(name: "godwit-sim", dependencies: ["ClusterSim", "ClusterModel", "QoS", argumentParser]),
+        .executableTarget(
+            name: "godwit-sim",
+            dependencies: [
+                "ClusterState", "Placement", "Queueing", "ClusterSim", "ClusterModel", "QoS", argumentParser,
+            ]
+        ),
         .executableTarget(
             name: "integration",
             dependencies: [
@@ -264,7 +273,7 @@ let package = Package(
                 nio,
             ],
             path: "integration",
-            exclude: ["Benchmarks", "workloads", "ThreadSanitizer", "library", "sites", "test", "README.md"]
+            exclude: ["Benchmarks", "workloads", "ThreadSanitizer", "library", "sites", "test", "traces", "README.md"]
         ),
         .testTarget(name: "ClusterModelTests", dependencies: ["ClusterModel"]),
         .testTarget(name: "WireFormatTests", dependencies: ["WireFormat", "ClusterModel"]),
@@ -275,7 +284,11 @@ let package = Package(
             dependencies: ["ClusterState", "ClusterModel"],
             exclude: ["Stored"]
         ),
-        .testTarget(name: "PlacementTests", dependencies: ["Placement", "QoS", "ClusterState", "ClusterModel"]),
+        .testTarget(name: "QueueingTests", dependencies: ["Queueing", "ClusterModel"]),
+        .testTarget(
+            name: "PlacementTests",
+            dependencies: ["Placement", "Queueing", "QoS", "ClusterState", "ClusterModel"]
+        ),
         .testTarget(name: "SWIMTests", dependencies: ["ClusterSim", "SWIM", "ClusterModel", "WireFormat"]),
         .testTarget(
             name: "RaftTests",

@@ -17,6 +17,7 @@ let scenarios: [any Scenario.Type] = [
     NetworkOfASite.self, AddressMoves.self,
     CheckpointOutlivesNode.self, Migration.self, NetworkedContainers.self, DeadlinesAreSaved.self,
     MigrationUnderFaults.self, KillNine.self, Partitions.self,
+    QueueOrder.self, QueueTraces.self,
     EverythingAtOnce.self, LeastRights.self, RulesNamesGuests.self,
 ]
 
@@ -40,6 +41,7 @@ let usage = """
       --storm SECONDS    how long EverythingAtOnce goes on (default 45)
       --before FOLDER    programs of an earlier release, from which RollingUpgrade upgrades
                          (without them it only restarts those of --programs)
+      --whole-traces     QueueTraces replays all jobs, in about seven minutes
       --keep             keeps the folders of scenarios that passed, too
       --programs FOLDER  where godwitd, godwit, godwit-shim and godwit-init are
                          (default: beside this program)
@@ -94,6 +96,7 @@ enum Integration {
             case "--within":
                 guard let pid = Int32(value(of: word)) else { fail("--within needs a process") }
                 parent = pid
+            case "--whole-traces": options.replaysWholeTraces = true
             case "--keep": options.keepsFolders = true
             case "--seed":
                 guard let seed = UInt64(value(of: word)) else { fail("--seed needs a number") }
@@ -118,7 +121,7 @@ enum Integration {
                 }
                 chosen.append(word)
             }
-            if ["--keep", "--kills", "--moves", "--storm", "--before", "--programs"].contains(word) {
+            if ["--whole-traces", "--keep", "--kills", "--moves", "--storm", "--before", "--programs"].contains(word) {
                 shared += before.prefix(before.count - words.count)
             }
         }

@@ -14,7 +14,7 @@ extension JobSpecification {
     /// Which nodes a job may run on.
     ///
     /// A list that is empty allows all; of a list that is not, one entry must hold. All four must hold.
-    package struct Constraints: Sendable, Codable, Equatable {
+    package struct Constraints: Sendable, Codable, Hashable {
         /// Sorted.
         package var sites: [SiteID] = []
         /// Sorted by name; without any, gateways take the job only if they take every job (`limits.schedulesJobs`).

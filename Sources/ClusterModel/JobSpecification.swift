@@ -112,7 +112,7 @@ extension JobSpecification {
     }
 
     /// A key and a text that a user attached.
-    package struct Label: Sendable, Codable, Equatable {
+    package struct Label: Sendable, Codable, Hashable {
         /// A job has each key once.
         package var key: String
         /// Any text, also empty.

@@ -5,6 +5,15 @@ extension ClusterState {
     /// Every node that is known, also those lost and left, by name.
     package var nodes: [NodeRecord] { nodeTable.all }
 
+    /// The state as plans want it of an agent that is alone: with its record. That of a cluster stays as it is.
+    package func including(_ lone: NodeRegistration) -> ClusterState {
+        guard nodeTable.all.isEmpty else { return self }
+        var copy = self
+        copy.nodeTable = NodeTable([NodeRecord(lone)], lastMember: lone.member)
+        _ = copy.bind(lone.node)
+        return copy
+    }
+
     /// The record of a node.
     package func node(_ node: NodeID) -> NodeRecord? { nodeTable[node] }
 

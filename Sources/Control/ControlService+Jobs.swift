@@ -42,7 +42,7 @@ extension ControlService {
     ) async throws -> WireJobSubmitReply {
         if let reply = try await repetition(of: specification, key: request.idempotencyKey, by: user) { return reply }
         let moment = now()
-        let forecast = await forecast(for: specification, at: moment)
+        let forecast = await forecast(for: specification, by: user, at: moment)
         var admission = forecast.admission
         // A repetition is not judged against the job that it made itself.
         let isRepeated = await replica.state.job(submittedBy: user, withKey: request.idempotencyKey) != nil
@@ -77,15 +77,12 @@ extension ControlService {
         // Submission and first start are one write to the disk when there is room at once.
         var commands: [Command] = [.job(.submit(try await sealed(submission)))]
         let memory = specification.resources.memory
-        if let place = forecast.place {
-            commands.append(
-                .job(.assign(job: submission.id, node: place.record.node, reason: place.reason, time: moment))
-            )
-        } else if await replica.state.nodes.isEmpty,
-            await controller.constraintObstacle(specification, replica.state) == nil,
-            await controller.claimRoom(for: submission.id, specification, memoryLimit: memory) == nil
-        {
-            commands.append(controller.beginning(submission.id, specification, at: moment))
+        if let start = forecast.prospect.start, !forecast.prospect.needsPass {
+            if await !replica.state.nodes.isEmpty {
+                commands.append(.job(.assign(job: submission.id, node: start.node, reason: start.reason, time: moment)))
+            } else if await controller.claimRoom(for: submission.id, specification, memoryLimit: memory) == nil {
+                commands.append(controller.beginning(submission.id, specification, at: moment))
+            }
         }
         let outcome: Outcome
         do {
@@ -111,70 +108,15 @@ extension ControlService {
         if let record = await replica.state.job(id) {
             reply.node = (record.assignedNode ?? record.node)?.rawValue ?? ""
             // What keeps it from running stands first in what was said of it.
-            if reply.node.isEmpty {
+            if reply.node.isEmpty, forecast.isWaiting || !forecast.prospect.needsPass {
                 reply.waitsFor = forecast.isWaiting ? admission.reason : record.message
+            }
+            if reply.node.isEmpty, id == submission.id, let estimate = forecast.prospect.estimate {
+                reply.estimate = estimate.wire
+                await controller.outlook.note(estimate, for: id)
             }
         }
         return reply
-    }
-
-    /// What can be said of a job before it is accepted.
-    private struct Forecast {
-        /// What keeps the job from running comes first in its reason, and what no waiting changes makes it infeasible.
-        var admission: AdmissionSummary
-        /// Where the cluster would put it now; nil when no node can take it, and for an agent that is alone.
-        var place: (record: NodeRecord, reason: String)?
-        /// Whether its deadline could not be kept even where it runs at once.
-        var isLate: Bool
-        /// Whether something keeps it from running at once.
-        private(set) var isWaiting = false
-        /// The node where it would begin, as far as that is known.
-        var node: NodeID?
-
-        init(_ admission: AdmissionSummary, place: (record: NodeRecord, reason: String)? = nil) {
-            (self.admission, self.place, isLate) = (admission, place, admission.verdict == .infeasible)
-            node = place?.record.node
-        }
-
-        mutating func wait(because obstacle: String, mayPass: Bool) {
-            isWaiting = true
-            // Nobody knows when it would begin, so nothing is promised.
-            admission.predictedEnd = nil
-            admission.reason = mayPass && isLate ? "\(obstacle) \(admission.reason)" : obstacle
-            if !mayPass { admission.verdict = .infeasible }
-        }
-    }
-
-    /// The same to who asks and to who submits.
-    private func forecast(for specification: JobSpecification, at moment: Timestamp) async -> Forecast {
-        let state = await replica.state
-        guard !state.nodes.isEmpty else {
-            var forecast = Forecast(await controller.admission(of: specification, at: moment))
-            if let obstacle = controller.constraintObstacle(specification, state) {
-                forecast.wait(because: obstacle, mayPass: false)
-                return forecast
-            }
-            forecast.node = node.node
-            if let obstacle = await controller.roomObstacle(
-                specification,
-                memoryLimit: specification.resources.memory
-            ) {
-                forecast.wait(because: obstacle, mayPass: true)
-            }
-            return forecast
-        }
-        let suspects = await gossip?.suspects() ?? []
-        let candidate = PlacementCandidate(id: JobID(rawValue: "candidate"), specification: specification, now: moment)
-        let choice = Placement.choose(candidate, among: NodeView.all(of: state, suspects: suspects, now: moment))
-        if let record = choice.node.flatMap({ state.node($0) }) {
-            let admission = await controller.admission(of: specification, on: record, at: moment)
-            return Forecast(admission, place: (record, choice.reason))
-        }
-        // As on the node that it may get when others have ended.
-        let later = choice.refusals.first(where: \.obstacle.isPassing).flatMap { state.node($0.node) }
-        var forecast = Forecast(await controller.admission(of: specification, on: later, at: moment))
-        forecast.wait(because: choice.reason, mayPass: choice.mayPass)
-        return forecast
     }
 
     func plan(_ request: WireJobPlanRequest, _ call: RPCCall) async throws -> WireJobPlanReply {
@@ -184,9 +126,9 @@ extension ControlService {
         let maySubmit = (try? call.require(.submit)) != nil
         let account = maySubmit ? try await admit(specification, call) : nil
         let moment = now()
-        let forecast = await forecast(for: specification, at: moment)
+        let forecast = await forecast(for: specification, by: user(call), at: moment, isThorough: true)
         var admission = forecast.admission
-        if let place = forecast.place { admission.reason += " " + place.reason }
+        if let start = forecast.prospect.start, !start.reason.isEmpty { admission.reason += " " + start.reason }
         if admission.verdict == .infeasible { admission.reason = Placement.refusal(for: admission.reason) }
         if await replica.state.nodes.isEmpty, let impossible = await controller.impossibility(specification) {
             admission.verdict = .infeasible
@@ -195,6 +137,7 @@ extension ControlService {
         var reply = WireJobPlanReply()
         reply.name = specification.name
         reply.node = forecast.node?.rawValue ?? ""
+        if let estimate = forecast.prospect.estimate { reply.estimate = estimate.wire }
         // Who may submit nothing learns nothing of this node's files.
         if maySubmit, account == nil, let lack = await lack(specification, on: forecast.node) {
             (admission.verdict, admission.reason) = (.infeasible, lack)

@@ -11,16 +11,26 @@ import Replication
 extension ControlService {
     func summary(_ record: JobRecord) async -> WireJobSummary {
         let standing = await controller.standing(of: record.id)
-        return await summaries([record], standing.map { [record.id: $0] } ?? [:])[0]
+        var summary = await summaries([record], standing.map { [record.id: $0] } ?? [:])[0]
+        // Only the first of a long line have it in their records.
+        if summary.hasEstimate, record.onlyWaits, await replica.state.waitingJobCount > 1 || record.isTask,
+            let reason = await controller.outlook.reason(for: record.id),
+            !Placement.isSameReason(reason, record.message)
+        {
+            summary.waitsFor = reason
+        }
+        return summary
     }
 
     /// What lists and watches show of jobs, in their order.
     func summaries(_ records: [JobRecord], _ standings: [JobID: JobStanding]) async -> [WireJobSummary] {
         let moment = now()
         let (unsure, held) = (await unsure(of: records), await heldUp(records))
+        let estimates = await estimates(of: records)
         return records.map { record in
             var summary = record.wireSummary(standing: standings[record.id], now: moment)
             summary.waitsFor = held[record.id] ?? ""
+            if let estimate = estimates[record.id] { summary.estimate = estimate }
             guard let reason = unsure[record.id] else { return summary }
             (summary.state, summary.message) = ("unknown", reason)
             (summary.allocationVcpus, summary.usageVcpus, summary.memoryBytes) = (0, 0, 0)

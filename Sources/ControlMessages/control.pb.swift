@@ -2596,11 +2596,22 @@ package nonisolated struct WireJobSubmitReply: Sendable {
   /// a path that it needs there and that is not there; empty when nothing is missing, or when another node than the answering one begins it
   package var missing: String = String()
 
+  /// absent when it starts at once
+  package var estimate: WireEstimate {
+    get {_estimate ?? WireEstimate()}
+    set {_estimate = newValue}
+  }
+  /// Returns true if `estimate` has been explicitly set.
+  package var hasEstimate: Bool {self._estimate != nil}
+  /// Clears the value of `estimate`. Subsequent reads from it will return its default value.
+  package mutating func clearEstimate() {self._estimate = nil}
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 
   fileprivate var _admission: WireAdmission? = nil
+  fileprivate var _estimate: WireEstimate? = nil
 }
 
 package nonisolated struct WireJobPlanRequest: Sendable {
@@ -2642,11 +2653,44 @@ package nonisolated struct WireJobPlanReply: Sendable {
 
   package var node: String = String()
 
+  package var estimate: WireEstimate {
+    get {_estimate ?? WireEstimate()}
+    set {_estimate = newValue}
+  }
+  /// Returns true if `estimate` has been explicitly set.
+  package var hasEstimate: Bool {self._estimate != nil}
+  /// Clears the value of `estimate`. Subsequent reads from it will return its default value.
+  package mutating func clearEstimate() {self._estimate = nil}
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 
   fileprivate var _admission: WireAdmission? = nil
+  fileprivate var _estimate: WireEstimate? = nil
+}
+
+/// When a waiting job, or the next task of an array, will start if nothing else is submitted; at most 10 s old.
+package nonisolated struct WireEstimate: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// from 1, in the order of the expected starts
+  package var position: UInt32 = 0
+
+  /// 0 when it cannot start as things are
+  package var startUnixSeconds: Double = 0
+
+  /// it rests on guessed run times, or the job stands far back
+  package var isRough: Bool = false
+
+  /// the last few jobs that went before it and made it later
+  package var overtakenBy: [String] = []
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
 }
 
 package nonisolated struct WireAdmission: Sendable {
@@ -2934,6 +2978,16 @@ package nonisolated struct WireJobSummary: @unchecked Sendable {
     get {_storage._waitsFor}
     set {_uniqueStorage()._waitsFor = newValue}
   }
+
+  /// absent when it does not stand in line
+  package var estimate: WireEstimate {
+    get {_storage._estimate ?? WireEstimate()}
+    set {_uniqueStorage()._estimate = newValue}
+  }
+  /// Returns true if `estimate` has been explicitly set.
+  package var hasEstimate: Bool {_storage._estimate != nil}
+  /// Clears the value of `estimate`. Subsequent reads from it will return its default value.
+  package mutating func clearEstimate() {_uniqueStorage()._estimate = nil}
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -7841,7 +7895,7 @@ nonisolated extension WireJobSubmitRequest: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension WireJobSubmitReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobSubmitReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}admission\0\u{1}node\0\u{3}waits_for\0\u{1}missing\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}admission\0\u{1}node\0\u{3}waits_for\0\u{1}missing\0\u{2}\u{e}estimate\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -7855,6 +7909,7 @@ nonisolated extension WireJobSubmitReply: SwiftProtobuf.Message, SwiftProtobuf._
       case 4: try { try decoder.decodeSingularStringField(value: &self.node) }()
       case 5: try { try decoder.decodeSingularStringField(value: &self.waitsFor) }()
       case 6: try { try decoder.decodeSingularStringField(value: &self.missing) }()
+      case 20: try { try decoder.decodeSingularMessageField(value: &self._estimate) }()
       default: break
       }
     }
@@ -7883,6 +7938,9 @@ nonisolated extension WireJobSubmitReply: SwiftProtobuf.Message, SwiftProtobuf._
     if !self.missing.isEmpty {
       try visitor.visitSingularStringField(value: self.missing, fieldNumber: 6)
     }
+    try { if let v = self._estimate {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 20)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -7893,6 +7951,7 @@ nonisolated extension WireJobSubmitReply: SwiftProtobuf.Message, SwiftProtobuf._
     if lhs.node != rhs.node {return false}
     if lhs.waitsFor != rhs.waitsFor {return false}
     if lhs.missing != rhs.missing {return false}
+    if lhs._estimate != rhs._estimate {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -7934,7 +7993,7 @@ nonisolated extension WireJobPlanRequest: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension WireJobPlanReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobPlanReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}admission\0\u{1}node\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}admission\0\u{1}node\0\u{2}\u{11}estimate\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -7945,6 +8004,7 @@ nonisolated extension WireJobPlanReply: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 1: try { try decoder.decodeSingularStringField(value: &self.name) }()
       case 2: try { try decoder.decodeSingularMessageField(value: &self._admission) }()
       case 3: try { try decoder.decodeSingularStringField(value: &self.node) }()
+      case 20: try { try decoder.decodeSingularMessageField(value: &self._estimate) }()
       default: break
       }
     }
@@ -7964,6 +8024,9 @@ nonisolated extension WireJobPlanReply: SwiftProtobuf.Message, SwiftProtobuf._Me
     if !self.node.isEmpty {
       try visitor.visitSingularStringField(value: self.node, fieldNumber: 3)
     }
+    try { if let v = self._estimate {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 20)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -7971,6 +8034,52 @@ nonisolated extension WireJobPlanReply: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs.name != rhs.name {return false}
     if lhs._admission != rhs._admission {return false}
     if lhs.node != rhs.node {return false}
+    if lhs._estimate != rhs._estimate {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireEstimate: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".Estimate"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}position\0\u{3}start_unix_seconds\0\u{3}is_rough\0\u{3}overtaken_by\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt32Field(value: &self.position) }()
+      case 2: try { try decoder.decodeSingularDoubleField(value: &self.startUnixSeconds) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.isRough) }()
+      case 4: try { try decoder.decodeRepeatedStringField(value: &self.overtakenBy) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.position != 0 {
+      try visitor.visitSingularUInt32Field(value: self.position, fieldNumber: 1)
+    }
+    if self.startUnixSeconds.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.startUnixSeconds, fieldNumber: 2)
+    }
+    if self.isRough != false {
+      try visitor.visitSingularBoolField(value: self.isRough, fieldNumber: 3)
+    }
+    if !self.overtakenBy.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.overtakenBy, fieldNumber: 4)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireEstimate, rhs: WireEstimate) -> Bool {
+    if lhs.position != rhs.position {return false}
+    if lhs.startUnixSeconds != rhs.startUnixSeconds {return false}
+    if lhs.isRough != rhs.isRough {return false}
+    if lhs.overtakenBy != rhs.overtakenBy {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -8037,7 +8146,7 @@ nonisolated extension WireAdmission.Verdict: SwiftProtobuf._ProtoNameProviding {
 
 nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobSummary"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}kind\0\u{1}state\0\u{1}node\0\u{1}policy\0\u{3}submitted_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{3}predicted_end_unix_seconds\0\u{3}slack_seconds\0\u{1}progress\0\u{3}consumed_cpu_seconds\0\u{3}desired_cpu_seconds\0\u{3}allocation_vcpus\0\u{3}usage_vcpus\0\u{3}memory_bytes\0\u{1}condition\0\u{1}message\0\u{1}incarnation\0\u{1}user\0\u{3}completed_iterations\0\u{3}total_iterations\0\u{3}checkpoint_count\0\u{1}retries\0\u{1}address\0\u{3}waits_for\0\u{2}\u{16}account\0\u{1}queue\0\u{1}reservation\0\u{1}priority\0\u{3}longest_run_seconds\0\u{3}run_seconds\0\u{1}halt\0\u{2}\u{e}counts\0\u{3}parent_id\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}kind\0\u{1}state\0\u{1}node\0\u{1}policy\0\u{3}submitted_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{3}predicted_end_unix_seconds\0\u{3}slack_seconds\0\u{1}progress\0\u{3}consumed_cpu_seconds\0\u{3}desired_cpu_seconds\0\u{3}allocation_vcpus\0\u{3}usage_vcpus\0\u{3}memory_bytes\0\u{1}condition\0\u{1}message\0\u{1}incarnation\0\u{1}user\0\u{3}completed_iterations\0\u{3}total_iterations\0\u{3}checkpoint_count\0\u{1}retries\0\u{1}address\0\u{3}waits_for\0\u{2}\u{c}estimate\0\u{2}\u{a}account\0\u{1}queue\0\u{1}reservation\0\u{1}priority\0\u{3}longest_run_seconds\0\u{3}run_seconds\0\u{1}halt\0\u{2}\u{e}counts\0\u{3}parent_id\0")
 
   fileprivate class _StorageClass {
     var _id: String = String()
@@ -8077,6 +8186,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
     var _retries: UInt32 = 0
     var _address: String = String()
     var _waitsFor: String = String()
+    var _estimate: WireEstimate? = nil
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -8124,6 +8234,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
       _retries = source._retries
       _address = source._address
       _waitsFor = source._waitsFor
+      _estimate = source._estimate
     }
   }
 
@@ -8170,6 +8281,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
         case 26: try { try decoder.decodeSingularUInt32Field(value: &_storage._retries) }()
         case 27: try { try decoder.decodeSingularStringField(value: &_storage._address) }()
         case 28: try { try decoder.decodeSingularStringField(value: &_storage._waitsFor) }()
+        case 40: try { try decoder.decodeSingularMessageField(value: &_storage._estimate) }()
         case 50: try { try decoder.decodeSingularStringField(value: &_storage._account) }()
         case 51: try { try decoder.decodeSingularStringField(value: &_storage._queue) }()
         case 52: try { try decoder.decodeSingularStringField(value: &_storage._reservation) }()
@@ -8275,6 +8387,9 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
       if !_storage._waitsFor.isEmpty {
         try visitor.visitSingularStringField(value: _storage._waitsFor, fieldNumber: 28)
       }
+      try { if let v = _storage._estimate {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 40)
+      } }()
       if !_storage._account.isEmpty {
         try visitor.visitSingularStringField(value: _storage._account, fieldNumber: 50)
       }
@@ -8348,6 +8463,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
         if _storage._retries != rhs_storage._retries {return false}
         if _storage._address != rhs_storage._address {return false}
         if _storage._waitsFor != rhs_storage._waitsFor {return false}
+        if _storage._estimate != rhs_storage._estimate {return false}
         return true
       }
       if !storagesAreEqual {return false}

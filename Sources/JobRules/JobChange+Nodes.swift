@@ -198,6 +198,20 @@ extension JobChange {
         decide(.preempted, reason)
     }
 
+    /// Takes a job out of the way of a reservation; it goes on when there is room.
+    mutating func makeWay(checkpoints: Bool, because reason: String) throws(Refusal) {
+        if checkpoints, record.mayMoveAway(at: time) {
+            record.request = .checkpoint(stops: true, requested: time, moves: true, yieldsTo: record.id)
+        } else if !checkpoints, record.state == .running, record.request == nil, record.migration == nil,
+            requestMove(grace: JobTable.moveGrace, by: UserID(rawValue: "A reservation"))
+        {
+            enter(.stopping, reason)
+        } else {
+            throw refuse("it cannot leave its place now", "Wait.")
+        }
+        decide(.preempted, reason)
+    }
+
     /// Lets a job stay that was to leave its node, unless its last checkpoint is being taken.
     mutating func stay() {
         if let migration = record.migration, migration.by == nil, !migration.isHandedOver {

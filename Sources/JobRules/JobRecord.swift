@@ -114,7 +114,7 @@ package struct JobRecord: Sendable, Codable, Equatable {
     /// The address of the containers' own, from the first begin to the end of the job; nil for jobs that have none.
     package internal(set) var address: IPv4Prefix?
 
-    init(_ submission: Submission) {
+    package init(_ submission: Submission) {
         id = submission.id
         specification = submission.specification
         sealedEnvironment = submission.sealedEnvironment
@@ -285,7 +285,8 @@ package enum JobTask: Sendable, Equatable {
 /// What a user asked for and the agent has still to do.
 package enum PendingRequest: Sendable, Codable, Equatable {
     /// Take a checkpoint; `stops` ends the container with it, and with `moves` the job goes on from it on another node,
-    /// or, when it yields its place to another job, as soon as there is room; nil is false.
+    /// or, when it yields its place to another job, as soon as there is room; nil is false. One that yields to a
+    /// reservation names itself.
     case checkpoint(stops: Bool, requested: Timestamp, moves: Bool? = nil, yieldsTo: JobID? = nil)
     /// Stop what runs, then continue from a generation, or from the newest good one when nil.
     case restore(generation: CheckpointGeneration?, requested: Timestamp)

@@ -4,7 +4,11 @@ import ServiceLifecycle
 extension Capability {
     /// Places jobs, and runs those of this node to their deadlines.
     package static func jobs(controller: NodeController) -> Capability {
-        Capability("jobs", duties: [PlacementDuty()], services: [ControllerService(controller: controller)])
+        Capability(
+            "jobs",
+            duties: [PlacementDuty(), ReservationDuty(settings: controller.settings)],
+            services: [ControllerService(controller: controller), controller.outlook]
+        )
     }
 }
 

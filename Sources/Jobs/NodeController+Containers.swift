@@ -21,11 +21,7 @@ extension NodeController {
         let moment = now()
         if let notBefore = record.notBefore, moment < notBefore { return }
         if let obstacle = obstacle(toBeginning: record, state) {
-            guard !Placement.isSameReason(record.message, obstacle) else { return }
-            operate(.report, on: record.id) { [self] in
-                await report([.job(.waiting(job: record.id, reason: obstacle, time: moment))])
-            }
-            return
+            return tell(record, waitsFor: obstacle)
         }
         claim(record.id, record.specification, memoryLimit: record.memoryLimit)
         operate(.report, on: record.id) { [self] in
@@ -37,8 +33,16 @@ extension NodeController {
         }
     }
 
+    /// Puts into a job's story why it waits, unless that is known.
+    func tell(_ record: JobRecord, waitsFor reason: String) {
+        guard !Placement.isSameReason(record.message, reason) else { return }
+        operate(.report, on: record.id) { [self] in
+            await report([.job(.waiting(job: record.id, reason: reason, time: now()))])
+        }
+    }
+
     /// Why a queued job does not begin now; nil when it does.
-    private func obstacle(toBeginning record: JobRecord, _ state: ClusterState) -> String? {
+    func obstacle(toBeginning record: JobRecord, _ state: ClusterState) -> String? {
         if state.nodes.isEmpty, let obstacle = constraintObstacle(record.specification, state) { return obstacle }
         if let obstacle = roomObstacle(record.specification, memoryLimit: record.memoryLimit) { return obstacle }
         // Who has which address is known where the job begins; asked here for the words.

@@ -28,6 +28,7 @@ extension NodeController {
         }
         remember(state, at: moment)
         await propose(changes, state: state, at: moment)
+        var looked: [JobID] = []
         for record in jobsOfConcern(state) where operations[record.id] == nil {
             if let due = checkpointDue(record, moment), due <= moment, let status = containers[record.id],
                 status.exit == nil, record.request == nil, record.node == node
@@ -36,9 +37,10 @@ extension NodeController {
             } else if record.state == .queued || (containers[record.id] == nil && record.node == node)
                 || record.migration != nil
             {
-                await reconcile([record.id])
+                looked.append(record.id)
             }
         }
+        if !looked.isEmpty { await reconcile(looked) }
     }
 
     /// When the next automatic checkpoint is due, by the interval that the job gives or else by what one costs.
@@ -377,6 +379,7 @@ extension NodeController {
     package func admission(
         of specification: JobSpecification,
         on other: NodeRecord? = nil,
+        beside rivals: [JobRecord] = [],
         at moment: Timestamp
     ) async -> AdmissionSummary {
         let candidate = JobView(id: JobID(rawValue: "candidate"), specification: specification, submitted: moment)
@@ -390,7 +393,7 @@ extension NodeController {
             } ?? jobsHere(state)
         let answer = qos.admit(
             candidate,
-            among: others.map(view),
+            among: (others + rivals.filter { rival in !others.contains { $0.id == rival.id } }).map(view),
             capacity: other?.vcpus ?? settings.capacity,
             now: moment
         )

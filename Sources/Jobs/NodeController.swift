@@ -6,6 +6,7 @@ import CoreMetrics
 import ImageStore
 package import Logging
 import Metrics
+import Placement
 package import QoS
 package import Replication
 package import ResourceSamples
@@ -110,6 +111,10 @@ package actor NodeController {
     /// Turns of submissions that ask for a share of the node, from the question whether they fit to the durable answer.
     package nonisolated let submissions = TurnQueue()
 
+    /// When waiting jobs will start.
+    package nonisolated let outlook: Outlook
+    /// The order of the jobs of an agent that is alone.
+    var scheduler: Scheduler?
     var qos: QoSController
     /// `QoS.JobView.width` of jobs that the policy has not seen yet.
     var widths: [JobID: VCPUCount] = [:]
@@ -230,6 +235,7 @@ package actor NodeController {
         (self.link, self.desk) = (link, desk)
         self.qos = settings.policyMemory.recall(with: qos) ?? QoSController(configuration: qos)
         subscription = hub.subscribe()
+        outlook = Outlook(node: node, replica: replica, hub: hub, settings: settings, now: now)
         self.metrics = metrics
         self.settings = settings
         self.fence = fence
@@ -328,6 +334,7 @@ package actor NodeController {
             if containers[job] == nil, !record.state.mayHaveContainer { claims[job] = nil }
             carryOut(record, state)
         }
+        beginInOrder(state)
         collecting.continuation.yield()
     }
 
@@ -372,7 +379,7 @@ package actor NodeController {
         case .wait:
             if let status {
                 if status.exit == nil { end(status.key, grace: .zero) }
-            } else {
+            } else if !state.nodes.isEmpty {
                 beginIfRoom(record, state)
             }
         case .start(let incarnation):

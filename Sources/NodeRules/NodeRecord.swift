@@ -59,7 +59,7 @@ package struct NodeRecord: Sendable, Codable, Equatable {
     /// Why it is in its state, for people; empty when there is nothing to say.
     package internal(set) var reason = ""
 
-    init(_ registration: NodeRegistration) {
+    package init(_ registration: NodeRegistration) {
         node = registration.node
         member = registration.member
         site = registration.site

@@ -19,6 +19,9 @@ package struct NodeView: Sendable {
     /// Jobs by their labels.
     private(set) var likenesses: [String: Int] = [:]
 
+    /// Those that are near or under way, for jobs that move; a ``Scheduler`` leaves them to its line.
+    private(set) var reservations: [Reservation] = []
+
     /// Addresses of its range that no job has; 0 without a bridge.
     private(set) var freeAddresses = 0
 
@@ -47,16 +50,6 @@ package struct NodeView: Sendable {
 
     /// Every node of a state that has not left, by name, with its jobs.
     package static func all(of state: ClusterState, suspects: Set<NodeID>, now: Timestamp) -> [NodeView] {
-        all(of: state, with: state.activeJobs, suspects: suspects, now: now)
-    }
-
-    /// The same, as if there were only these of the state's live jobs.
-    static func all(
-        of state: ClusterState,
-        with jobs: [JobRecord],
-        suspects: Set<NodeID>,
-        now: Timestamp
-    ) -> [NodeView] {
         var views = state.nodes.filter { $0.state != .left }.map {
             NodeView($0, isSuspect: suspects.contains($0.node))
         }
@@ -64,7 +57,13 @@ package struct NodeView: Sendable {
         for index in views.indices { views[index].countAddresses(except: used) }
         var places: [NodeID: Int] = [:]
         for (index, view) in views.enumerated() { places[view.record.node] = index }
-        for job in jobs {
+        for reservation in state.shares.reservations
+        where reservation.end > now && reservation.start - now <= ReservationPlan.horizon {
+            for node in reservation.nodes {
+                if let index = places[node] { views[index].reservations.append(reservation) }
+            }
+        }
+        for job in state.jobs(in: .active) {
             // One that moves takes room on both sides until it has left.
             let nodes = job.occupiedNodes
             guard !nodes.isEmpty else { continue }
@@ -91,7 +90,7 @@ package struct NodeView: Sendable {
         if !job.likeness.isEmpty { likenesses[job.likeness, default: 0] += 1 }
     }
 
-    private mutating func countAddresses(except used: Set<IPv4Address>) {
+    mutating func countAddresses(except used: Set<IPv4Address>) {
         guard let network = record.network else { return }
         let others = [network.subnet.address, network.subnet.last, network.gateway].compactMap { $0 }
         freeAddresses = network.range.count - used.union(others).count { network.range.contains($0) }

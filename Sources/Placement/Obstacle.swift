@@ -6,6 +6,8 @@ package enum Obstacle: Sendable, Equatable {
     /// The node is not active.
     case absent(NodeRecord.State)
     case suspect, cordoned, draining
+    /// A reservation is near or under way that leaves no room for the job.
+    case reserved
     /// The job asks for other sites, roles, nodes or labels.
     case site, role, name
     case label(key: String, wanted: String, found: String?)
@@ -36,7 +38,7 @@ package enum Obstacle: Sendable, Equatable {
     /// Whether it can pass by itself, when another job ends or the node comes back.
     package var isPassing: Bool {
         switch self {
-        case .absent, .suspect, .fullDisk, .addresses: true
+        case .absent, .suspect, .fullDisk, .addresses, .reserved: true
         case .memory(_, let total, let wanted): wanted <= total
         case .devices(_, let total, let wanted): wanted <= total
         case .cordoned, .draining, .site, .role, .name, .label, .takesNoJobs, .checkpoint, .platform, .vcpus, .pinned,
@@ -53,6 +55,7 @@ package enum Obstacle: Sendable, Equatable {
         case .absent(let state): "is \(state.rawValue)"
         case .suspect: "does not answer at the moment"
         case .cordoned: "is cordoned"
+        case .reserved: "is reserved"
         case .draining: "is being drained"
         case .site: "is at a site that the job does not allow"
         case .role: "has a role that the job does not allow"
@@ -82,6 +85,7 @@ package enum Obstacle: Sendable, Equatable {
         case .absent: "not active"
         case .suspect: "not answering"
         case .cordoned: "cordoned"
+        case .reserved: "reserved"
         case .draining: "being drained"
         case .site: "at other sites"
         case .role: "of another role"
@@ -189,6 +193,8 @@ package enum Obstacle: Sendable, Equatable {
         if record.isCordoned { return .cordoned }
         if record.vcpus <= .zero { return .vcpus }
         if let pinned = job.pinned, pinned > record.vcpus { return .pinned(total: record.vcpus, wanted: pinned) }
+        let others = node.reservations.filter { $0.name != job.specification.terms.reservation }
+        if others.contains(where: { $0.each == nil }) { return .reserved }
         let free = record.memory - node.memory
         if job.memory > free, job.memory > .zero {
             return .memory(free: max(.zero, free), total: record.memory, wanted: job.memory)
@@ -198,6 +204,9 @@ package enum Obstacle: Sendable, Equatable {
         if wanted > devices, wanted > 0 {
             return .devices(free: max(0, devices), total: record.deviceCount, wanted: wanted)
         }
+        let kept = others.reduce(Amounts.zero) { $0 + ($1.each ?? .zero) }
+        if job.memory > .zero, Double((free - job.memory).rawValue) < kept.memory { return .reserved }
+        if wanted > 0, Double(devices - wanted) < kept.gpus { return .reserved }
         // Last: nodes come back, and what one lacks it lacks whether or not it is there.
         if record.state == .lost { return .absent(.lost) }
         return node.isSuspect ? .suspect : nil

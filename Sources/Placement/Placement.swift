@@ -64,6 +64,7 @@ extension Placement {
     static func select(
         _ job: PlacementCandidate,
         among nodes: [NodeView],
+        only allowed: [Int]? = nil,
         exactBudget: inout Int
     ) -> Selection? {
         var best: Ranked?
@@ -71,7 +72,7 @@ extension Placement {
         var keepingCount = 0
         let sites = job.spread == .sites ? counts(like: job, among: nodes) : [:]
         let isLate = job.deadline != nil && job.pinned == nil && job.demand == nil
-        for index in nodes.indices where canTake(job, index, of: nodes) {
+        for index in allowed ?? Array(nodes.indices) where canTake(job, index, of: nodes) {
             possible.append(index)
             guard !isLate, nodes[index].means.keepsDeadlineSurely(of: job) else { continue }
             keepingCount += 1
@@ -112,7 +113,8 @@ extension Placement {
     private static func canTake(_ job: PlacementCandidate, _ index: Int, of nodes: [NodeView]) -> Bool {
         let means = nodes[index].means
         guard means.hasRoom(for: job) else { return false }
-        return job.isUnconstrained ? means.takesJobs : Obstacle.first(to: job, on: nodes[index]) == nil
+        return job.isUnconstrained && nodes[index].reservations.isEmpty
+            ? means.takesJobs : Obstacle.first(to: job, on: nodes[index]) == nil
     }
 
     private static func counts(like job: PlacementCandidate, among nodes: [NodeView]) -> [SiteID: Int] {
@@ -141,7 +143,8 @@ private struct Ranked {
         self.index = index
         let means = nodes[index].means
         load = means.load(for: job)
-        tie = TieBreak.mix(job.seed, means.seed)
+        // The first of equals, as a rehearsal chooses.
+        tie = job.holdsCPU ? 0 : TieBreak.mix(job.seed, means.seed)
         distance = job.checkpoint?.distance(to: nodes[index].record) ?? 0
         let alike = job.likeness.isEmpty ? 0 : Double(nodes[index].likenesses[job.likeness] ?? 0)
         switch job.spread {

@@ -31,6 +31,8 @@ package struct PlacementCandidate: Sendable {
     private(set) var rate: Double
     /// vCPUs that it can use at once.
     let width: Double
+    /// Whether it waits for them.
+    private(set) var holdsCPU = false
     /// Whole devices.
     let devices: Int
     let spread: JobSpecification.Spread
@@ -62,6 +64,7 @@ package struct PlacementCandidate: Sendable {
             address: record.address,
             now: now
         )
+        holdsCPU = record.holdsCPU
     }
 
     /// A job that is not submitted yet, as `job plan` asks about it.

@@ -130,7 +130,7 @@ package struct RescuePlan: Sendable {
         }.sorted { ($0.deadline ?? now, $0.id) < ($1.deadline ?? now, $1.id) }
         for record in waiting.prefix(Self.waitingLimit) {
             let job = PlacementCandidate(record, now: now)
-            guard job.demand != nil else { continue }
+            guard job.demand != nil, Self.lacksOnlyRoom(record, state, now: now) else { continue }
             guard !situation.scenes.contains(where: { Obstacle.first(to: job, on: $0.view) == nil }) else { continue }
             let trouble = Trouble.job(record.id)
             inTrouble.insert(trouble)
@@ -140,6 +140,14 @@ package struct RescuePlan: Sendable {
         }
         troubleSince = troubleSince.filter { inTrouble.contains($0.key) }
         return steps
+    }
+
+    /// Nobody makes way for a job that could not take the place.
+    private static func lacksOnlyRoom(_ job: JobRecord, _ state: ClusterState, now: Timestamp) -> Bool {
+        let (terms, account) = (job.specification.terms, job.shareAccount)
+        return !job.isOnHold && !job.isGated && terms.queue.flatMap(state.shares.queue)?.isStopped != true
+            && terms.reservation.flatMap(state.shares.reservation)?.end ?? now <= now
+            && state.shares.rules(of: account).quota.exceeded(by: state.usage.held(by: account) + job.demand) == nil
     }
 
     private static func scenes(of state: ClusterState, suspects: Set<NodeID>, now: Timestamp) -> [Scene] {
@@ -270,11 +278,23 @@ package struct RescuePlan: Sendable {
             default: continue
             }
             // Somebody is leaving: perhaps for this job.
-            if scenes[index].isBeingHelped { return nil }
+            if scenes[index].isBeingHelped || freesInTime(scenes[index], for: job, now: situation.now) { return nil }
             guard let option = room(for: record, job, on: index, situation) else { continue }
             if best.map({ option.isBetter(than: $0) }) ?? true { best = option }
         }
         return best
+    }
+
+    /// Whether jobs reach their longest runs early enough, with half as much work again: waiting costs nothing.
+    private func freesInTime(_ scene: Scene, for job: PlacementCandidate, now: Timestamp) -> Bool {
+        guard let demand = job.demand else { return false }
+        let width = min(demand.limit, scene.view.record.vcpus.rawValue - scene.view.promised.rawValue)
+        let latest = now.seconds + demand.deadline - 1.5 * demand.work / max(width, 1e-6)
+        var then = NodeView(scene.view.record)
+        for other in scene.jobs where other.record.latestEnd?.seconds ?? .infinity > latest {
+            then.add(other.candidate)
+        }
+        return then.means.hasRoom(for: job)
     }
 
     private func room(
@@ -289,10 +309,18 @@ package struct RescuePlan: Sendable {
             memory: job.memory.rawValue - (node.memory.rawValue - scene.view.memory.rawValue),
             devices: job.devices - (node.deviceCount - scene.view.deviceCount)
         )
+        // One that would stand before it in line would only take its own place again.
+        func standsBehind(_ other: JobRecord) -> Bool {
+            let shares = situation.state.shares
+            let lead = shares.priority(of: record.specification) - shares.priority(of: other.specification)
+            return record.admission?.verdict == .feasible || lead > 0
+                || lead == 0 && other.shareAccount == record.shareAccount
+        }
         // The least weight first, then who frees most, so that few are disturbed.
         let candidates = scene.jobs.filter {
             $0.candidate.isBestEffort && $0.record.specification.weight <= record.specification.weight
-                && (mayMove($0.record, now) || mayYield($0.record, now))
+                && $0.record.specification.terms.reservation.flatMap(situation.state.shares.reservation) == nil
+                && standsBehind($0.record) && (mayMove($0.record, now) || mayYield($0.record, now))
         }.sorted { left, right in
             let (first, second) = (left.record.specification.weight, right.record.specification.weight)
             if first != second { return first < second }

@@ -25,6 +25,7 @@ struct ScenarioOptions: Sendable {
     /// How often NetworkedContainers moves its container, and during how many moves MigrationUnderFaults kills agents.
     var moveCount = 4
     var keepsFolders = false
+    var replaysWholeTraces = false
     var programsFolder: String?
     /// Programs of another build, from which RollingUpgrade upgrades.
     var programsBefore: String?

@@ -12,6 +12,8 @@ int main(int count, char **words)
 {
     const char *how = count > 1 ? words[1] : "code:0";
     if (!strncmp(how, "code:", 5)) return atoi(how + 5);
+    if (!strncmp(how, "sleep:", 6)) /* Seconds, one at a time: a restore ends a sleep. */
+        for (double left = atof(how + 6); left > 0; left--) usleep(left > 1 ? 1e6 : left * 1e6);
     if (!strcmp(how, "segv")) *(volatile int *)8 = 1;
     if (!strcmp(how, "memory"))
         for (;;) memset(malloc(1 << 20), 1, 1 << 20);

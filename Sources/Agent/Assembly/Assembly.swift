@@ -55,7 +55,7 @@ struct Assembly: Sendable {
 
         let listed: [Capability?] = [
             .jobs(controller: controller),
-            .migrations(desk: desk),
+            .migrations(desk: desk, settings: controller.settings),
             .secrets(parts.secrets, store: base.store, logger: base.logger),
             .copies(keeper: keeper, sender: parts.sender()),
             .siteSettings(cluster),

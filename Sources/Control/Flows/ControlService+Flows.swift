@@ -4,6 +4,7 @@ import ClusterState
 import ControlMessages
 import Jobs
 import Metrics
+import Queueing
 import Replication
 import SwiftProtobuf
 import TLS
@@ -23,6 +24,7 @@ struct Work {
 extension ControlService {
     func submit(_ work: Work, _ request: WireJobSubmitRequest, _ call: RPCCall) async throws -> WireJobSubmitReply {
         let key = request.idempotencyKey
+        var estimate: Estimate?
         // A repetition is not judged anew: its turns may be over, and its names may mean other jobs.
         var record = try await replica.job(submittedBy: user(call), withKey: key)
         if let record {
@@ -44,12 +46,15 @@ extension ControlService {
                 )
             }
             all[0].idempotencyKey = key.isEmpty ? nil : key
+            estimate = await self.estimate(ofArray: all[0])
             record = try await submit(all)
+            if let estimate { await controller.outlook.note(estimate, for: all[0].id) }
         }
         guard let record else { throw Refusal(.conflict, "Not accepted.") }
         return .with {
             ($0.id, $0.name) = (record.id.rawValue, record.specification.name)
             if let admission = record.admission { $0.admission = admission.wire }
+            if let estimate { $0.estimate = estimate.wire }
             $0.waitsFor = "Was submitted. \(record.message)"
         }
     }
@@ -61,7 +66,11 @@ extension ControlService {
         if let reason = await obstacle(to: all, searches: maySubmit) {
             admission = AdmissionSummary(verdict: .infeasible, reason: reason)
         }
-        return .with { ($0.name, $0.admission) = (all[0].specification.name, admission?.wire ?? WireAdmission()) }
+        let estimate = await estimate(ofArray: all[0], isThorough: true)
+        return .with {
+            ($0.name, $0.admission) = (all[0].specification.name, admission?.wire ?? WireAdmission())
+            if let estimate { $0.estimate = estimate.wire }
+        }
     }
 
     /// Makes all durable or none, and returns the first.

@@ -5,6 +5,7 @@ import ControlMessages
 import Jobs
 import Methods
 import Peers
+import Placement
 import Replication
 import TLS
 import Transport
@@ -121,10 +122,18 @@ extension ControlService {
     }
 
     private func requireNoDeadline(in new: Reservation, _ state: ClusterState) throws {
-        for job in state.activeJobs where job.admission?.verdict != .infeasible && job.metDeadline == nil {
+        for job in state.activeJobs + state.waitingDeadlineJobs
+        where job.admission?.verdict != .infeasible && job.metDeadline == nil {
+            // One that waits may need any node that it is allowed on.
+            let places =
+                job.state != .queued || job.assignment != nil
+                ? job.occupiedNodes
+                : new.nodes.filter {
+                    state.node($0).flatMap { Obstacle.constraint(of: job.specification, on: $0) } == nil
+                }
             guard let deadline = job.deadline, deadline > max(new.start, now()),
                 job.specification.terms.reservation != new.name,
-                let place = job.occupiedNodes.first(where: new.nodes.contains)
+                let place = places.first(where: new.nodes.contains)
             else { continue }
             throw RPCFailure(
                 .conflict,

@@ -71,7 +71,7 @@ extension JobChange {
         record.quickLosses = 0
         if moves {
             let place =
-                yieldsTo.map { ", to make room for job \($0)" }
+                yieldsTo.map { ", to make room for \($0 == record.id ? "a reservation" : "job \($0)")" }
                 ?? record.node.map { ", because node \($0) is being drained" } ?? ""
             return goOn(from: entry, because: "It was stopped with checkpoint \(entry.generation)\(place).")
         }

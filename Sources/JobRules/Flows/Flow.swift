@@ -108,7 +108,8 @@ extension JobRecord {
     static let indexVariable = "GODWIT_TASK_INDEX"
     var isThrottled: Bool { flow?.isThrottled == true }
     var awaitsOthers: Bool { flow?.awaited?.contains { !$0.isMet } ?? false }
-    var mayBeget: Bool { state == .queued && request == nil && !awaitsOthers && !isThrottled && !isOnHold }
+    /// Whether children of it may join the queue.
+    package var mayBeget: Bool { state == .queued && request == nil && !awaitsOthers && !isThrottled && !isOnHold }
 
     /// How far its children have come; nil unless it is a parent.
     package var counts: FlowCounts? {

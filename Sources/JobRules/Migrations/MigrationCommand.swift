@@ -8,6 +8,8 @@ package enum MigrationCommand: CapabilityCommand {
     /// Stops a job with a last checkpoint, because another one needs its place more; it goes on when there is room.
     /// Version 6.
     case preempt(job: JobID, yieldsTo: JobID, reason: String, time: Timestamp)
+    /// Stops a job that is in the way of a reservation, with a last checkpoint or without. Version 9.
+    case makeWay(job: JobID, checkpoints: Bool, reason: String, time: Timestamp)
     /// Begins to move a running job to another node. Version 6.
     case beginMigration(MigrationOrder)
     /// The destination can take the job and has made everything ready. Version 6.
@@ -24,12 +26,13 @@ package enum MigrationCommand: CapabilityCommand {
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case moveAway, preempt, beginMigration, migrationPrepared, abortMigration, handOver, migrationFailed
-        case migrationDrained
+        case migrationDrained, makeWay
     }
 
     package var requiredVersion: Int {
         switch self {
         case .moveAway: 4
+        case .makeWay: 9
         case .preempt, .beginMigration, .migrationPrepared, .abortMigration, .handOver, .migrationFailed,
             .migrationDrained:
             6
@@ -40,7 +43,7 @@ package enum MigrationCommand: CapabilityCommand {
         switch self {
         case .moveAway(_, let time), .preempt(_, _, _, let time), .migrationPrepared(_, _, let time),
             .abortMigration(_, _, _, _, let time), .handOver(_, _, _, let time), .migrationFailed(_, _, _, let time),
-            .migrationDrained(_, _, _, let time):
+            .migrationDrained(_, _, _, let time), .makeWay(_, _, _, let time):
             time
         case .beginMigration(let order): order.time
         }
@@ -57,6 +60,10 @@ extension JobTable {
         case .preempt(let job, let other, let reason, let time):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in
                 try change.preempt(for: other, because: reason)
+            }
+        case .makeWay(let job, let checkpoints, let reason, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.makeWay(checkpoints: checkpoints, because: reason)
             }
         case .beginMigration(let order):
             try change(order.job, at: order.time, in: cluster) { (change) throws(Refusal) in

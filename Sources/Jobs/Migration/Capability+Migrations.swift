@@ -7,7 +7,7 @@ import Transport
 
 extension Capability {
     /// Moves running jobs between nodes: by order, to drain a node, and to save deadlines.
-    package static func migrations(desk: MigrationDesk) -> Capability {
+    package static func migrations(desk: MigrationDesk, settings: NodeControllerSettings) -> Capability {
         Capability(
             "migrations",
             routes: [
@@ -24,7 +24,7 @@ extension Capability {
                     PagesReply.wire(try await desk.pages(PagesRequest(request), to: call.request.callingNode()))
                 },
             ],
-            duties: [DrainDuty(), RescueDuty()]
+            duties: [DrainDuty(), RescueDuty(settings: settings)]
         )
     }
 }

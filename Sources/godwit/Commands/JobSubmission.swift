@@ -241,7 +241,7 @@ struct JobPlan: GodwitCommand {
             return try await options.withConnection(in: surroundings) { try await $0.call(.jobPlan, question) }
         }
         try options.print(reply, in: surroundings) {
-            $0.admissionLines(name: reply.name, reply.admission, node: reply.node)
+            $0.admissionLines(name: reply.name, reply.admission, node: reply.node, estimate: reply.estimate)
         }
         return reply.admission.verdict == .infeasible ? .refused : .success
     }

@@ -62,6 +62,8 @@ extension Presentation {
             .init(title: "NAME", minimumWidth: 10),
             .init(title: "ID", dropOrder: 5),
             .init(title: "STATE"),
+            .init(title: "POSITION", isRight: true, isOptional: true),
+            .init(title: "START", isRight: true, isOptional: true),
             .init(title: "PROGRESS", isRight: true),
             .init(title: "VCPUS", isRight: true, dropOrder: 0),
             .init(title: "USED", isRight: true, dropOrder: 2),
@@ -80,6 +82,8 @@ extension Presentation {
                 .init(job.name, .strong),
                 .init(job.id, .faint),
                 .init(job.stateText, job.stateTone),
+                .init(job.hasEstimate ? String(job.estimate.position) : ""),
+                .init(startCell(job.estimate)),
                 .init(job.progress >= 0 ? percent(job.progress) : unknown),
                 .init(isPlaced ? vcpus(job.allocationVcpus) : unknown),
                 .init(isPlaced && job.isMeasured ? vcpus(job.usageVcpus) : unknown),
@@ -90,7 +94,7 @@ extension Presentation {
                 .init(job.node),
                 .init(length(max(0, now - job.submittedUnixSeconds).rounded())),
                 .init(job.endedUnixSeconds > 0 ? distance(to: job.endedUnixSeconds) : ""),
-                .init(job.state == "running" && !job.hasCounts ? "" : job.message, .faint),
+                .init(job.state == "running" && !job.hasCounts ? "" : job.note, .faint),
             ]
         }
         return table
@@ -107,6 +111,7 @@ extension Presentation {
         // "running: Runs." says nothing twice.
         let says = job.message.isEmpty || job.message == "Runs." ? job.state : "\(job.stateText): \(job.message)"
         fields.add("state", says, job.stateTone)
+        fields.add("in line", estimateText(job.estimate))
         fields.add("node", job.node.isEmpty ? "" : job.node + dot + "incarnation \(job.incarnation)")
         if reply.hasMigration {
             let migration = reply.migration
@@ -276,6 +281,7 @@ extension Presentation {
         guard reply.waitsFor.isEmpty else {
             let reason = withoutStop(oneLine(reply.waitsFor))
             return "\(name) \(reason.prefix(1).lowercased())\(reason.dropFirst())"
+                + (reply.estimate.startUnixSeconds > 0 ? "; \(estimateText(reply.estimate))" : "")
         }
         guard reply.missing.isEmpty else {
             let (node, path) = (printable(reply.node), printable(reply.missing))
@@ -294,7 +300,12 @@ extension Presentation {
     }
 
     /// What `job plan` says.
-    func admissionLines(name: String, _ admission: WireAdmission, node: String) -> [String] {
+    func admissionLines(
+        name: String,
+        _ admission: WireAdmission,
+        node: String,
+        estimate: WireEstimate = .init()
+    ) -> [String] {
         let tone: Tone =
             switch admission.verdict {
             case .feasible: .good
@@ -305,6 +316,7 @@ extension Presentation {
         var fields = FieldList()
         fields.add("why", admission.reason)
         fields.add("node", node)
+        if estimate.startUnixSeconds > 0 { fields.add("in line", estimateText(estimate)) }
         if admission.deadlineUnixSeconds > 0 {
             let (time, zone) = (clock(admission.deadlineUnixSeconds), calendar.date(admission.deadlineUnixSeconds).zone)
             fields.add("deadline", "\(time) \(zone) (\(distance(to: admission.deadlineUnixSeconds)))")

@@ -235,7 +235,8 @@ extension Presentation {
         } else if isPredicted {
             text += "; it is predicted to end at \(moment(job.predictedEndUnixSeconds))"
         }
-        let reason = job.state == "running" ? "" : oneLine(job.message)
+        if job.hasEstimate { text += "; \(estimateText(job.estimate))" }
+        let reason = job.state == "running" ? "" : oneLine(job.hasEstimate ? job.waitsFor : job.message)
         return text + "." + (reason.isEmpty ? "" : " \(reason)")
     }
 }

@@ -1,0 +1,79 @@
+import ClusterModel
+
+/// Gives the least element first.
+struct Heap<Element: Comparable & Sendable>: Sendable {
+    private var elements: [Element]
+
+    init(_ elements: [Element] = []) {
+        self.elements = elements
+        for index in (0..<elements.count / 2).reversed() { sink(index) }
+    }
+
+    var first: Element? { elements.first }
+
+    mutating func push(_ element: Element) {
+        elements.append(element)
+        var index = elements.count - 1
+        while index > 0, elements[index] < elements[(index - 1) / 2] {
+            elements.swapAt(index, (index - 1) / 2)
+            index = (index - 1) / 2
+        }
+    }
+
+    mutating func pop() -> Element? {
+        guard !elements.isEmpty else { return nil }
+        elements.swapAt(0, elements.count - 1)
+        defer { sink(0) }
+        return elements.removeLast()
+    }
+
+    private mutating func sink(_ start: Int) {
+        var index = start
+        while case var child = 2 * index + 1, child < elements.count {
+            if child + 1 < elements.count, elements[child + 1] < elements[child] { child += 1 }
+            guard elements[child] < elements[index] else { return }
+            elements.swapAt(index, child)
+            index = child
+        }
+    }
+}
+
+/// A dictionary in pieces, so that a write after a copy copies one of them.
+struct JobMap<Value: Sendable>: Sendable {
+    private var pieces = [[String: Value]](repeating: [:], count: 251)
+
+    subscript(id: JobID) -> Value? {
+        get { pieces[piece(id)][id.rawValue] }
+        set { pieces[piece(id)][id.rawValue] = newValue }
+    }
+
+    /// In no particular order.
+    var values: [Value] { pieces.flatMap(\.values) }
+
+    private func piece(_ id: JobID) -> Int { Int(id.rawValue.hashValue.magnitude % 251) }
+}
+
+/// Numbers of nodes, one bit each.
+struct NodeSet: Sendable {
+    private var words: [UInt64] = []
+
+    subscript(node: Int) -> Bool {
+        get { node >> 6 < words.count && words[node >> 6] & (1 &<< UInt64(node & 63)) != 0 }
+        set {
+            while words.count <= node >> 6 { words.append(0) }
+            if self[node] != newValue { words[node >> 6] ^= 1 &<< UInt64(node & 63) }
+        }
+    }
+
+    /// The least member above a number; -1 gives the first.
+    func next(after node: Int) -> Int? {
+        var (index, mask) = ((node + 1) >> 6, UInt64.max &<< UInt64((node + 1) & 63))
+        while index < words.count {
+            if words[index] & mask != 0 { return index << 6 + (words[index] & mask).trailingZeroBitCount }
+            (index, mask) = (index + 1, .max)
+        }
+        return nil
+    }
+
+    func meets(_ other: NodeSet) -> Bool { zip(words, other.words).contains { $0 & $1 != 0 } }
+}

@@ -1,0 +1,60 @@
+package import ClusterModel
+
+/// A job as the line sees it. Moments and lengths are seconds.
+package struct Ticket: Sendable {
+    /// The length of a job that names none: a year, so that it ends after all that began before it.
+    package static var unknownLength: Double { 365 * 86400 }
+
+    package var id: JobID
+    /// The array whose task it is.
+    package var array: JobID?
+    /// What counts against its account.
+    package var size: Room
+    /// It runs no longer; back-filling relies on that.
+    package var length = Ticket.unknownLength
+    /// How long it will probably run; estimates rely on that.
+    package var expected = Ticket.unknownLength
+    package var account = 0
+    /// The nodes that it may run on.
+    package var pool = 0
+    /// Higher goes first.
+    package var priority = 0
+    package var rank = Rank()
+    package var deadline = Double.infinity
+    /// Whether its deadline was admitted.
+    package var isPromised = false
+    /// Whether it waits for vCPUs of its own, and has room booked when it is first; other jobs share all vCPUs.
+    package var holdsCPU = true
+    /// Whether it may start in the way of a reservation that is still far.
+    package var makesWay = false
+
+    package init(id: JobID, size: Room) { (self.id, self.size) = (id, size) }
+
+    /// What it takes of a node.
+    package var need: Room { Self.need(size, holdsCPU: holdsCPU) }
+
+    static func need(_ size: Room, holdsCPU: Bool) -> Room {
+        Room(millis: holdsCPU ? size.millis : 0, bytes: size.bytes, gpus: size.gpus, jobs: size.jobs)
+    }
+
+    var isGuessed: Bool { length == Self.unknownLength }
+}
+
+/// The order among jobs of equal priority and share: by deadline, weight, age.
+package struct Rank: Sendable, Comparable {
+    /// The deadline, or that of the promise which it must not pass.
+    var turn = -Double.infinity
+    package var weight = 1.0
+    package var submitted: Int64 = 0
+    /// Among the tasks of an array.
+    package var index = 0
+    /// Counts what enters the line, so that no two are equal.
+    var serial = 0
+
+    package static func < (left: Rank, right: Rank) -> Bool {
+        if left.turn != right.turn { return left.turn < right.turn }
+        if left.weight != right.weight { return left.weight > right.weight }
+        if left.submitted != right.submitted { return left.submitted < right.submitted }
+        return left.index != right.index ? left.index < right.index : left.serial < right.serial
+    }
+}

@@ -1,0 +1,183 @@
+import ClusterModel
+import ClusterState
+import Queueing
+import Testing
+
+@testable import Placement
+
+extension Bench {
+    fileprivate mutating func queued(
+        _ number: Int,
+        cpus: Double = 4,
+        runs: Int? = 100,
+        _ change: (inout JobSpecification) -> Void = { _ in }
+    ) {
+        job(number, at: Double(number) / 1000) {
+            ($0.resources.cpus, $0.terms.longestRun) = (VCPUCount(cpus), runs.map { .seconds($0) })
+            change(&$0)
+        }
+    }
+
+    fileprivate mutating func reserve(from: Double, each: Amounts? = nil) {
+        let reservation = Reservation(
+            name: .init(rawValue: "r"),
+            start: Self.at(from),
+            end: Self.at(from + 500),
+            nodes: [Self.node(1)],
+            each: each
+        )
+        apply(.share(.reserve(reservation, by: Self.user, time: Self.at(0))))
+    }
+
+    fileprivate mutating func limit(jobs: Int) {
+        let account = ShareAccount(name: .init(rawValue: "ada"), quota: Quota(jobs: jobs))
+        apply(.share(.setAccountShare(account, by: Self.user, time: Self.at(0))))
+    }
+
+    /// Plans, and compares the beginnings of what the jobs say.
+    fileprivate mutating func expect(
+        at seconds: Double = 1,
+        _ heads: String...,
+        location: SourceLocation = #_sourceLocation
+    ) {
+        plan(at: seconds)
+        let said = state.liveJobs.map(\.message)
+        #expect(said.elementsEqual(heads) { $0.hasPrefix($1) }, "\(said)", sourceLocation: location)
+    }
+}
+
+struct SchedulerTests {
+    private var bench = Bench()
+
+    init() { bench.node(1) }
+
+    @Test mutating func onlyJobsWithTermsWaitForCPU() {
+        for (number, cpus, runs) in [(1, 2.0, 100), (2, 4, 100), (3, 1, 200), (4, 1, 50), (5, 4, nil)] {
+            bench.queued(number, cpus: cpus, runs: runs)
+        }
+        bench.expect(
+            "Goes",
+            "Waits for vCPUs: it needs 4.00",
+            "Waits for its turn: what is free on node1 is kept for 'job-2'",
+            "Goes",
+            "Goes"
+        )
+    }
+
+    @Test mutating func aQuotaGoesToTheHigherPriority() {
+        bench.limit(jobs: 1)
+        bench.job(1)
+        bench.queued(2, cpus: 1) { $0.terms.priority = 1 }
+        bench.expect("Waits for its quota: account 'ada' may have 1 job at once.", "Goes")
+    }
+
+    @Test mutating func aReservationIsKeptForItsJobs() {
+        bench.reserve(from: 150)
+        bench.queued(1, cpus: 1, runs: 200)
+        bench.queued(2, cpus: 1)
+        bench.queued(3, cpus: 1, runs: nil)
+        bench.queued(4, cpus: 1) { $0.terms.reservation = .init(rawValue: "r") }
+        let kept = "Waits for the end of reservation 'r'"
+        bench.expect(kept, "Goes", kept, "Waits for its reservation")
+        bench.expect(at: 150, kept, "Goes", kept, "Goes")
+        bench.expect(at: 650, "Goes", "Goes", "Goes", "Goes")
+    }
+
+    @Test mutating func jobsMakeWayByWhatLosesLeast() {
+        bench.queued(1, runs: nil) { $0.constraints.nodes = [Bench.node(1)] }
+        bench.queued(2, runs: nil)
+        bench.queued(3, runs: nil) { ($0.checkpoint.recovery, $0.constraints.nodes) = (.restart, [Bench.node(1)]) }
+        bench.queued(4, runs: 990)
+        bench.plan()
+        for number in 1...4 { bench.run(number) }
+        bench.node(2)
+        bench.reserve(from: 1000)
+        for (seconds, expected) in [
+            (800.0, []), (980, ["ends with a checkpoint", "moves to node node2"]), (1000, ["it is stopped"]),
+            (1001, []),
+        ] {
+            let commands = ReservationPlan.commands(bench.state, now: Bench.at(seconds))
+            for command in commands { bench.apply(command) }
+            #expect(commands.elementsEqual(expected) { "\($0)".contains($1) }, "\(seconds): \(commands)")
+        }
+    }
+
+    @Test(arguments: [(200, 0), (2000, 1)])
+    mutating func nobodyMakesWayWhoEndsInTime(runs: Int, steps: Int) {
+        bench.queued(1, runs: runs) { $0.resources.memory = .gibibytes(8) }
+        bench.plan()
+        bench.run(1)
+        bench.job(2) {
+            ($0.resources.memory, $0.objective) = (.gibibytes(1), .cpuTime(amount: .seconds(10), frame: .seconds(600)))
+        }
+        var plan = RescuePlan(patience: .zero)
+        #expect(plan.steps(bench.state, now: Bench.at(100)).count == steps)
+    }
+
+    @Test(arguments: [(nil, 8, 1001.0), (5, 6, nil)] as [(Int?, Int, Double?)])
+    mutating func tasksWithoutRecordsStandInLine(atOnce: Int?, started: Int, start: Double?) throws {
+        var array = JobSpecification(name: "a", kind: .batch, image: .rootFolder(path: "/r"))
+        array.array = .init(indices: try TaskIndices(text: "1-80"), atOnce: atOnce)
+        (array.resources.cpus, array.terms.longestRun) = (0.5, .seconds(100))
+        var submission = Submission(id: Bench.id(1), specification: array, submitter: Bench.user, time: Bench.at(0))
+        submission.flow = Flow()
+        bench.apply(.flow(.submitTogether(first: submission, others: [])))
+        bench.queued(2, cpus: 0.5)
+        bench.plan()
+        var scheduler = Scheduler()
+        scheduler.look(at: bench.state, now: Bench.at(1))
+        let forecast = Forecast(scheduler.rehearsal())
+        let starts = [1, 2].map { forecast[Bench.id($0)]?.start.map { ($0 - Bench.start.seconds).rounded() } }
+        #expect(bench.state.activeJobs.count == started && starts == [101, start], "\(starts)")
+    }
+
+    /// Some plans are lost, as when a proposal fails.
+    @Test(arguments: UInt64(1)...8)
+    mutating func aNewLeaderStartsWhatTheOldOneWould(seed: UInt64) throws {
+        var (random, scheduler) = (SeededGenerator(seed: seed), Scheduler())
+        func below(_ bound: Int) -> Int { Int(random.next() % UInt64(bound)) }
+        func starts(_ plan: [Command]) -> [Command] {
+            plan.filter { if case .job(.assign) = $0 { true } else { false } }
+        }
+        for number in 2...3 { bench.node(number) }
+        bench.reserve(from: 100, each: seed % 2 == 0 ? Amounts(vcpus: 2) : nil)
+        for step in 1...60 {
+            let (now, node) = (Bench.at(Double(step * 12)), Bench.node(1 + below(3)))
+            bench.queued(step, cpus: Double(1 + below(4)), runs: below(5) == 0 ? nil : 20 + below(90)) {
+                ($0.resources.memory, $0.terms.priority) = (.gibibytes(Int64(1 + below(5))), below(4) / 3)
+                if below(2) == 0 { $0.terms.account = .init(rawValue: "lab") }
+            }
+            switch below(16) {
+            case 0: bench.apply(.node(.cordon(node: node, by: Bench.user, time: now)))
+            case 1, 2: bench.apply(.node(.undrain(node: node, by: Bench.user, time: now)))
+            case 3: bench.limit(jobs: 1 + below(3))
+            default: break
+            }
+            for job in bench.state.activeJobs where job.latestEnd ?? now + .seconds(below(4)) <= now {
+                bench.apply(
+                    .job(
+                        .exited(
+                            job: job.id,
+                            incarnation: job.incarnation,
+                            exit: .exited(code: 0),
+                            consumed: nil,
+                            time: now
+                        )
+                    )
+                )
+            }
+            let suspects: Set = below(8) == 0 ? [node] : []
+            scheduler.look(at: bench.state, suspects: suspects, now: now)
+            let plan = scheduler.plan()
+            try #require(
+                starts(plan) == starts(Placement.plan(bench.state, suspects: suspects, now: now)),
+                "step \(step)"
+            )
+            guard below(6) > 0 else { continue }
+            for command in plan { bench.apply(command) }
+            for number in 1...step where bench.state.job(Bench.id(number))?.state == .queued {
+                bench.run(number, at: Double(step * 12))
+            }
+        }
+    }
+}
