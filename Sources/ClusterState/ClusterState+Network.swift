@@ -84,6 +84,7 @@ extension JobRecord {
         guard let routedAddress, let node else { return nil }
         var placed = PlacedAddress(address: routedAddress, node: node, job: id, name: specification.name)
         placed.isArriving = migration?.phase == .handedOver
+        placed.owner = submitter
         return placed
     }
 }

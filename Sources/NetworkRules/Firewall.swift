@@ -180,7 +180,10 @@ package struct Firewall: Sendable, Equatable {
         case .names: prefixes = settings.both(settings.gateway)
         case .site(let name): prefixes = plan.site(name).map { settings.both($0.subnet) + $0.lans } ?? []
         case .guest(let name): prefixes = plan.guests.filter { $0.name == name }.flatMap { settings.both($0.address) }
-        case .job(let name): prefixes = plan.containers.filter { $0.name == name }.flatMap { settings.both($0.address) }
+        case .job(let name, let owner):
+            prefixes = plan.containers.filter { $0.name == name && $0.owner == owner }.flatMap {
+                settings.both($0.address)
+            }
         // Else IPv6 would be a way around what is denied.
         case .network(let prefix):
             prefixes = prefix.address.ipv4.map { settings.both(IPv4Prefix($0, length: prefix.length)) } ?? [prefix]

@@ -33,6 +33,8 @@ package struct PlacedAddress: Sendable, Hashable {
     package var job: JobID
     /// The job's.
     package var name: String
+    /// The job's.
+    package var owner: UserID?
     /// Whether the container is still on its way there.
     package var isArriving = false
 

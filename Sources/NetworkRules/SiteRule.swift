@@ -12,14 +12,16 @@ package struct SiteRule: Sendable, Codable, Equatable {
         /// Its subnet and its LANs.
         case site(SiteID)
         case guest(String)
-        /// The job that has this name, while it has an address of its own.
-        case job(String)
+        /// While it has an address of its own; with its owner, since anybody may take a name that is free.
+        case job(String, of: UserID)
         case network(IPPrefix)
 
         /// Reads what `description` writes, and a bare address.
         package init?(_ text: String) {
             let name = String(text.drop { $0 != ":" }.dropFirst())
-            let named: [Party] = isLabel(name) ? [.site(SiteID(rawValue: name)), .guest(name), .job(name)] : []
+            var named: [Party] = isLabel(name) ? [.site(SiteID(rawValue: name)), .guest(name)] : []
+            let words = name.split(separator: "/").map(String.init)
+            if words.count == 2, words.allSatisfy(isLabel) { named = [.job(words[1], of: UserID(rawValue: words[0]))] }
             let known = ([.containers, .guests, .names] + named).first { $0.description == text }
             guard let party = known ?? IPPrefix(text).map(Party.network) else { return nil }
             self = party
@@ -32,7 +34,7 @@ package struct SiteRule: Sendable, Codable, Equatable {
             case .names: "names"
             case .site(let name): "site:\(name)"
             case .guest(let name): "guest:\(name)"
-            case .job(let name): "job:\(name)"
+            case .job(let name, let owner): "job:\(owner)/\(name)"
             case .network(let prefix): prefix == IPPrefix(prefix.address) ? "\(prefix.address)" : "\(prefix)"
             }
         }

@@ -52,8 +52,8 @@ struct PerimeterTests {
     }
 
     @Test func `Nothing but addresses, names and numbers is read`() {
-        let parties = ["job:a", "fd00::/8", "10.0.0.1/32", "", "east", "job:", "site:a accept", "10.0.0.0/33"]
-        #expect(parties.compactMap { SiteRule.Party($0)?.description } == ["job:a", "fd00::/8", "10.0.0.1"])
+        let parties = ["job:u/a", "fd00::/8", "10.0.0.1/32", "", "east", "job:a", "site:a accept", "10.0.0.0/33"]
+        #expect(parties.compactMap { SiteRule.Party($0)?.description } == ["job:u/a", "fd00::/8", "10.0.0.1"])
         let ports = ["80", "1-65535/udp", "ping", "", "/", "0", "65536", "9-8", "1-", "1-2-3", "1/sctp"]
         #expect(ports.compactMap { SiteRule.Port($0)?.description } == ["80/tcp", "1-65535/udp", "ping"])
     }
@@ -77,7 +77,7 @@ struct PerimeterTests {
 
     @Test mutating func `A later guest inherits neither rules nor address`() throws {
         apply(Self.rule("guest:bo", "containers"))
-        apply(Self.rule("guests", "job:web"))
+        apply(Self.rule("guests", "job:u/web"))
         apply(.expireGuests(time: Timestamp(seconds: 59)))
         #expect(
             try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(state)).perimeter.rules.count == 2

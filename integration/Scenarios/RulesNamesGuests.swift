@@ -15,6 +15,8 @@ struct RulesNamesGuests: NetworkScenario {
         try await say("network enable", sites)
         try await say("network set south --lan 10.2.0.0/24 --gateway-address 10.2.0.200", sites)
         let (web, desk) = (try await sites.container("web", on: "north3"), sites.machine("south4"))
+        // For another user's job of that name: it opens nothing.
+        try await say("site rule add --from job:other/web --to 10.1.0.4", sites)
         try await desk.run("ip route add 10.208.0.0/12 via 10.2.0.200")
         for machine in ["south2", "south4", "north4", "laptop"] { try await sites.machine(machine).serve() }
         try await defaults(web, desk, sites)
@@ -97,9 +99,9 @@ struct RulesNamesGuests: NetworkScenario {
         try await sites.expectAnswer(
             "site rule list",
             at: "north1",
-            has: "6 allow 10.2.0.0/24 job:web 7000/tcp, 7000/udp"
+            has: "7 allow 10.2.0.0/24 job:tester/web 7000/tcp, 7000/udp"
         )
-        try await say("site rule remove 6", sites)
+        try await say("site rule remove 7", sites)
         try await awaitClosed(desk, web.address, port: 7000)
         sites.chapter("a connection that a rule allows outlived both gateways in turn")
     }

@@ -50,11 +50,20 @@ private struct PerimeterDesk: Sendable {
             }
             return value
         }
-        let parties = "containers, guests, names, site:NAME, guest:NAME, job:NAME, a network or an address"
+        let state = await replica.state
+        func party(_ text: String) throws -> SiteRule.Party {
+            guard case let name = String(text.dropFirst(4)), text.hasPrefix("job:"), isLabel(name) else {
+                return try read(text, "containers, guests, names, site:NAME, guest:NAME, job:USER/NAME or a network")
+            }
+            guard let job = state.liveJob(named: name) else {
+                throw RPCFailure(.notFound, "there is no job '\(name)' now; say whose it will be: job:USER/\(name)")
+            }
+            return .job(name, of: job.submitter)
+        }
         let ports = request.ports.prefix(Perimeter.limits.ports + 1)
         let rule = try SiteRule(
-            from: read(request.from, parties),
-            to: read(request.to, parties),
+            from: party(request.from),
+            to: party(request.to),
             ports: ports.map { try read($0, "a port as 443, 5000-5009/udp or ping") },
             denies: request.denies
         )

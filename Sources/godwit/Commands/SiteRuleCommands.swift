@@ -22,7 +22,7 @@ struct SiteRuleAdd: GodwitCommand {
         commandName: "add",
         abstract: "Let somebody begin to talk to another; answers need no rule.",
         discussion: """
-            Either end is containers, guests, site:NAME, guest:NAME, job:NAME, a network or an address. `--to names` \
+            Either end is containers, guests, site:NAME, guest:NAME, job:[USER/]NAME, a network or an address. `--to names` \
             lets a site's resolver ask for the names below godwit. JSON: SiteRule.
             """
     )
