@@ -158,7 +158,7 @@ package actor NetworkService: Service {
 
     /// Beside the looks, which must not wait for a leader.
     private func report(isReady: Bool, problems: [String], _ state: ClusterState) {
-        guard reporting == nil else { return }
+        guard reporting == nil, !Task.isCancelled else { return }
         do { address = try address ?? underlay() } catch { unreported = "\(error). Set cluster.advertise." }
         guard let address else { return }
         var report = NetworkReport(node: context.own.node, site: context.own.site, underlay: address)
@@ -186,6 +186,11 @@ package actor NetworkService: Service {
         guard hasLeftovers else { return }
         watch?.end()
         watch = nil
+        // The agent of a node that leaves stops meanwhile, which must not cancel this halfway.
+        await Task(name: "network.remove") { await removeLeftovers() }.value
+    }
+
+    private func removeLeftovers() async {
         do {
             for part in parts.reversed() { await part.remove() }
             try context.kernel.removeAll()

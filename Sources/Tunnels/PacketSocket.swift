@@ -1,7 +1,7 @@
 internal import Glibc
 import LinuxSystem
 
-/// A socket of packet(7); bound to no interface, so that it outlasts one that is made anew.
+/// A socket of packet(7); it finds interfaces by name each time, so that it outlasts one that is made anew.
 final class PacketSocket: FramePort {
     /// `struct sockaddr_ll`, and where the interface is in it.
     private static let address = (length: socklen_t(20), index: 4)
@@ -14,17 +14,24 @@ final class PacketSocket: FramePort {
         socket = OwnedDescriptor(owning: number)
     }
 
-    func send(_ frame: [UInt8], through link: String) {
+    private static func address(of index: UInt32, type: ArraySlice<UInt8>) -> [sockaddr] {
         var address = [sockaddr(), sockaddr()]
-        let fields = UInt16(AF_PACKET).native + frame[12..<14] + (unsafe if_nametoindex(link)).native
+        let fields = UInt16(AF_PACKET).native + type + index.native
         unsafe address.withUnsafeMutableBytes { unsafe $0.copyBytes(from: fields) }
+        return address
+    }
+
+    func send(_ frame: [UInt8], through link: String) {
+        let address = Self.address(of: unsafe if_nametoindex(link), type: frame[12..<14])
         _ = unsafe sendto(socket.rawValue, frame, frame.count, 0, address, Self.address.length)
     }
 
     func receive(from link: String, within limit: Duration) -> [[UInt8]] {
+        let index = unsafe if_nametoindex(link)
+        // So that a flood on another interface does not wake the caller; zero keeps the type.
+        if index != 0 { _ = unsafe bind(socket.rawValue, Self.address(of: index, type: [0, 0]), Self.address.length) }
         var query = pollfd(fd: socket.rawValue, events: Int16(POLLIN), revents: 0)
         guard unsafe poll(&query, 1, Int32(max(0, limit / .milliseconds(1)).rounded(.up))) > 0 else { return [] }
-        let index = unsafe if_nametoindex(link)
         var (frames, buffer) = ([[UInt8]](), [UInt8](repeating: 0, count: 128))
         for _ in 0..<1024 {
             var (address, length) = ([sockaddr(), sockaddr()], Self.address.length)
