@@ -272,6 +272,7 @@ extension ControlService {
 
     func resize(_ request: WireJobResizeRequest, _ call: RPCCall) async throws -> WireJobResizeReply {
         let record = try await ownJob(request.job, call)
+        try record.requireNoParent()
         var resize = Resize(job: record.id, by: user(call), time: now())
         if request.hasVcpus { resize.allocation = request.vcpus > 0 ? .pin(VCPUCount(request.vcpus)) : .release }
         if request.cpuLimitVcpus != 0 {

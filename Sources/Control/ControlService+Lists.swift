@@ -38,7 +38,7 @@ extension ControlService {
         func isWanted(_ job: JobRecord) -> Bool {
             // An array speaks for its tasks that have no container.
             states.contains(job.shownState)
-                && (array.map { job.parent == $0 } ?? (!job.isTask || job.state.mayHaveContainer))
+                && (array.map { job.parent == $0 } ?? (!job.isTask || job.state.mayHaveContainer || job.isOnHold))
         }
         func add(_ group: JobGroup, limit: Int) {
             records += state.jobs(in: group, after: mark).lazy.filter(isWanted).prefix(limit)

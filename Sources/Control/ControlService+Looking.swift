@@ -33,7 +33,8 @@ extension ControlService {
         let held = await held(jobs)
         reply.jobsRunning = UInt32(held.count)
         reply.jobsUnknown = UInt32(jobs.count(where: \.state.mayHaveContainer) - held.count)
-        reply.jobsQueued = UInt32(state.jobCount(in: .queued))
+        let running = state.jobs(in: .begunParents).count { $0.shownState == .running }
+        reply.jobsQueued = UInt32(state.jobCount(in: .queued) - running)
         reply.jobsSuspended = UInt32(jobs.count { $0.state == .suspended })
         reply.jobsEnded = UInt32(state.count(of: .ended))
         reply.jobsAtRisk = UInt32(jobs.count { !$0.state.isFinal && standings[$0.id]?.condition == "atrisk" })

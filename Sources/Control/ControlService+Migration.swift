@@ -12,6 +12,7 @@ extension ControlService {
     func migrate(_ request: WireJobMigrateRequest, _ call: RPCCall) async throws -> WireJobMigrateReply {
         let record = try await ownJob(request.job, call)
         let name = record.specification.name
+        try record.requireNoParent()
         let order = try await beginMove(of: record.id, to: request.to, by: user(call))
         var reply = WireJobMigrateReply()
         (reply.from, reply.to, reply.message) = (order.from.rawValue, order.to.rawValue, order.reason)

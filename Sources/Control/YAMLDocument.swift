@@ -243,6 +243,15 @@ extension YAMLDocument {
         {
             return "there is a tab here, and YAML is indented with spaces; replace it by spaces"
         }
+        if [": */", ": * ", ": @"].contains(where: { line.contains($0) }), context?.mark.line == place.line,
+            context?.text.contains("scanning") == true
+        {
+            return "a text that begins with * or @ needs quotes, as in schedule: \"*/5 * * * *\""
+        }
+        let around = Array(line.dropFirst(max(0, place.column - 2)).prefix(3))
+        if around.count == 3, around[0].isLetter || around[0].isNumber, around[1] == "[", around[2].isNumber {
+            return "within brackets the name of a task needs quotes, as in [\"sweep[17]\"]"
+        }
         if problem.contains("mapping values are not allowed") {
             return "a colon is not expected here; put a text with a colon into quotes, and check the indentation"
         }

@@ -235,7 +235,7 @@ extension JobTable {
         var acceptance = Acceptance()
         acceptance.submitted = submission.id
         take(change, into: &acceptance)
-        succeed(with: change.record, in: cluster, into: &acceptance)
+        succeed(with: change.record, at: submission.time, in: cluster, into: &acceptance)
         return acceptance
     }
 

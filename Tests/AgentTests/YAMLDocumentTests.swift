@@ -33,6 +33,12 @@ struct YAMLDocumentTests {
         #expect(tags.map(\.content) == [.scalar(text: "x", isQuoted: false), .scalar(text: "no", isQuoted: true)])
     }
 
+    @Test(arguments: ["*/5 * * * *", "* * * * *", "@daily", "a[3]"])
+    func whatNeedsQuotesIsToldSo(text: String) {
+        #expect(problem("a: {b: \(text)}")?.message.contains("needs quotes") == true)
+        #expect(problem("a: {b: \"\(text)\"}") == nil)
+    }
+
     @Test func jsonIsReadToo() throws {
         let json = try read(#"{"name": "a", "resources": {"cpus": 2, "memory": null}, "command": ["a", "é\n"]}"#)
         guard case .mapping(let pairs) = json.content else {

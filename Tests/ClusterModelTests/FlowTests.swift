@@ -57,6 +57,13 @@ struct FlowTests {
         }
     }
 
+    @Test func thousandsAreNotGuessed() {
+        for count: Sketch in ["1,500", "1.000"] {
+            let document: Sketch = ["name": "a", "image": "/i", "array": count]
+            #expect((try? JobSpecificationParser.parse(document.node, folder: "/", now: .epoch)) == nil)
+        }
+    }
+
     @Test func indicesAreFoundBothWays() throws {
         let indices = try TaskIndices(text: "5-10:2, 2,20-21")
         #expect((0..<indices.count).map { indices[$0] } == [2, 5, 7, 9, 20, 21])

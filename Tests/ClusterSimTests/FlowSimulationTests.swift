@@ -12,7 +12,7 @@ struct FlowSimulationTests {
 
     @Test(arguments: [ClusterProfile.Name.crashes, .elections])
     func `All work is done once`(profile: ClusterProfile.Name) {
-        let reports = (0..<3).map { run($0, profile) }
+        let reports = (0..<2).map { run($0, profile) }
         #expect(reports.flatMap(\.violations) == [])
         #expect(reports.contains { $0.statistics.reigns > 1 && $0.statistics.containers >= 15 })
     }

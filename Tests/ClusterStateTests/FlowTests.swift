@@ -162,6 +162,23 @@ struct FlowTests {
         try expect(ready: parts[1], "s", says: parts[2])
     }
 
+    @Test mutating func aWorkflowDoesNotCompleteWithoutWhatAMendedFailureHadCancelled() throws {
+        var workflow = try submission("w")
+        workflow.flow?.steps = [.init(job: Bench.id(2), name: "a"), .init(job: Bench.id(3), name: "b")]
+        submit(workflow)
+        for name in ["a", "b"] {
+            var job = try submission(name, after: name == "b" ? [("a[0]", .success)] : [])
+            job.specification.array = .init(indices: .init(count: 2))
+            job.flow?.parent = workflow.id
+            submit(job)
+        }
+        try run("a[0]", code: 1)
+        try expect(ready: "a[1]", "w", says: "1 skipped")
+        bench.apply(.flow(.restartTasks(job: Bench.id(2), index: 0, onlyFailed: true, by: Bench.user, time: time)))
+        for task in ["a[0]", "a[1]"] { try run(task) }
+        try expect(ready: "", "w", says: "failed: Jobs: 1 done, 1 failed")
+    }
+
     @Test mutating func aTurnMayBeAnArray() throws {
         submit(
             try submission("s") { ($0.schedule, $0.array) = (.init(when: "R1//P1D"), .init(indices: .init(count: 2))) }

@@ -33,6 +33,12 @@ extension JobSpecificationParser {
     private mutating func array(_ node: DocumentNode) -> JobSpecification.TaskArray? {
         guard let (text, place, rest) = main("indices", of: node, "array") else { return nil }
         let counts = 1...TaskIndices.countLimit
+        let groups = text.split { ",.".contains($0) }
+        if rest == nil, groups.count == 2, groups[1].count == 3, groups.allSatisfy({ UInt($0) != nil }) {
+            let remedy = "write \(groups.joined()) for so many tasks, or list single ones under array.indices"
+            reader.report(place, "array", "'\(text)' can be read in two ways; \(remedy)")
+            return nil
+        }
         if rest == nil, decimalNumber(text) != nil {
             return reader.integer(node, path: "array", in: counts).map { .init(indices: TaskIndices(count: $0)) }
         }
@@ -71,7 +77,9 @@ extension JobSpecificationParser {
             } else if job.isEmpty || job.contains(where: { " ,".contains($0) }) {
                 reader.report(place, path, "'\(job)' is not the name of a job; write a list such as [first, second]")
             }
-            let on: JobSpecification.Dependency.Condition? = rest?["on"].flatMap { reader.choice($0, path: "\(path).on") }
+            let on: JobSpecification.Dependency.Condition? = rest?["on"].flatMap {
+                reader.choice($0, path: "\(path).on")
+            }
             result.append(.init(job: job, on: on ?? .success))
         }
         if result.count > Self.dependencyLimit {

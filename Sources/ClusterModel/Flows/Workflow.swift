@@ -1,5 +1,6 @@
 /// Several jobs of one document, which are submitted together or not at all.
 package struct Workflow: Sendable, Equatable {
+    /// Unique among the jobs that have not ended, as theirs are.
     package var name: String
     /// Each is named `WORKFLOW.JOB`, also in `after`, and stands behind all that it waits for.
     package private(set) var jobs: [JobSpecification] = []
@@ -35,7 +36,11 @@ package struct Workflow: Sendable, Equatable {
                 jobs.append(job)
             } catch {
                 for problem in error.problems {
-                    reader.report(problem.place, problem.path.isEmpty ? path : "\(path).\(problem.path)", problem.message)
+                    reader.report(
+                        problem.place,
+                        problem.path.isEmpty ? path : "\(path).\(problem.path)",
+                        problem.message
+                    )
                 }
             }
         }

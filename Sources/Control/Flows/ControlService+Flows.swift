@@ -113,7 +113,8 @@ extension ControlService {
         var parent = submission(of: specification, by: jobs[0].submitter)
         parent.time = jobs[0].time - .nanoseconds(1)
         parent.flow?.steps = steps
-        parent.admission = AdmissionSummary(verdict: .bestEffort, reason: "A workflow of \(steps.count) jobs.")
+        let reason = "A workflow of \(steps.count) job\(steps.count == 1 ? "" : "s")."
+        parent.admission = AdmissionSummary(verdict: .bestEffort, reason: reason)
         var jobs = jobs
         for position in jobs.indices { jobs[position].flow?.parent = parent.id }
         return [parent] + jobs
@@ -153,7 +154,8 @@ extension ControlService {
             sentences.append(sentence)
         }
         if let array = job.array {
-            sentences.append("It has \(array.indices.count) tasks\(array.atOnce.map { ", \($0) at once" } ?? "").")
+            let tasks = array.indices.count == 1 ? "one task" : "\(array.indices.count) tasks"
+            sentences.append("It has \(tasks)\(array.atOnce.map { ", \($0) at once" } ?? "").")
         }
         if job.objective != nil { sentences.append("Its deadline is aimed at, not promised.") }
         if !sentences.isEmpty {

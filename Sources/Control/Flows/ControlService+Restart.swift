@@ -67,7 +67,10 @@ extension ControlService {
         let name = record.specification.name
         guard !all.isEmpty, hasFailed || record.state != .completed || !restart.onlyFailed, record.request == nil else {
             let what = restart.onlyFailed ? "failed" : "ended"
-            throw RPCFailure(.conflict, "'\(name)' has no \(what) job to restart now; see `godwit job graph \(name)`")
+            throw RPCFailure(
+                .conflict,
+                "'\(name)' has no \(what) job to restart now; name an array that still runs to restart its tasks"
+            )
         }
         guard !record.state.isFinal else { return workflow(name, of: all, steps: steps) }
         for position in all.indices { all[position].flow?.parent = record.id }

@@ -30,11 +30,15 @@ package struct Flow: Sendable, Codable, Equatable {
 package struct Awaited: Sendable, Codable, Equatable {
     /// The array, where a task is meant.
     package var job: JobID
+    /// Of that job, without the index.
     package var name: String
     package var index: Int?
     package var on: JobSpecification.Dependency.Condition
     /// How it has ended; kept here, because its record leaves the state.
     package var end: JobState?
+
+    /// Whose it is.
+    var owner: UserID?
 
     /// Waits for a job that has not ended.
     package init(job: JobID, name: String, index: Int? = nil, on: JobSpecification.Dependency.Condition) {
@@ -50,20 +54,26 @@ package struct Awaited: Sendable, Codable, Equatable {
 
     /// Takes note of how the job stands, or refuses an index that it does not have.
     package mutating func look(at record: JobRecord) throws(Refusal) {
-        job = record.id
-        guard let index else { return end = record.state.isFinal ? record.state : nil }
-        let position = try record.position(ofTask: index)
-        end = record.tasks?[position].end
+        if let index {
+            let position = try record.position(ofTask: index)
+            end = record.tasks?[position].end
+        } else {
+            end = record.state.isFinal ? record.state : nil
+        }
+        (job, owner) = (record.id, record.submitter)
     }
 }
 
 /// A job of a workflow.
 package struct WorkflowStep: Sendable, Codable, Equatable {
     package var job: JobID
+    /// `WORKFLOW.JOB`; a restart keeps it.
     package var name: String
     package var end: JobState?
     /// Whether it was cancelled because its condition did not hold, which is no failure of the workflow.
     package var isSkipped = false
+    /// The job for whose failure it was skipped.
+    var cause: String?
 
     /// One that has not ended.
     package init(job: JobID, name: String) { (self.job, self.name) = (job, name) }
@@ -71,9 +81,11 @@ package struct WorkflowStep: Sendable, Codable, Equatable {
 
 /// How far the children of a parent have come.
 package struct FlowCounts: Sendable, Codable, Equatable, CustomStringConvertible {
+    /// Those that completed.
     package var done = 0
     /// Also those that were cancelled.
     package var failed = 0
+    /// Turns that were left out, and jobs whose condition did not hold.
     package var skipped = 0
     /// Those that run or wait.
     package var left = 0

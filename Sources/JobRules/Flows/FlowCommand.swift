@@ -49,7 +49,7 @@ extension JobTable {
             var acceptance = try change(job, at: time, in: cluster) { (change) throws(Refusal) in
                 try change.restartTasks(index, onlyFailed: onlyFailed, by: user)
             }
-            if let array = records[job] { tellDependents(of: array, at: time, in: cluster, into: &acceptance) }
+            if let array = records[job] { succeed(with: array, at: time, in: cluster, into: &acceptance) }
             return acceptance
         case .takeTurn(let job, let due, let next, let time):
             return try takeTurn(of: job, due: due, next: next, at: time, in: cluster)

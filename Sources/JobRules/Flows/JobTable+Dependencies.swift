@@ -43,17 +43,26 @@ extension JobTable {
         }
     }
 
-    /// Lets a new job take the place of an ended one of its name: in its workflow, and for those that wait in vain.
-    mutating func succeed(with job: JobRecord, in cluster: JobSurroundings, into acceptance: inout Acceptance) {
+    /// Lets a new or restarted job take the place of its name: in its workflow, and for those that wait in vain.
+    mutating func succeed(
+        with job: JobRecord,
+        at time: Timestamp,
+        in cluster: JobSurroundings,
+        into acceptance: inout Acceptance
+    ) {
         let name = job.specification.name
         if let workflow = job.parent.flatMap({ records[$0] }), !workflow.state.isFinal,
             let position = workflow.flow?.steps?.firstIndex(where: { $0.name == name })
         {
-            var change = JobChange(workflow, at: job.submitted, in: cluster)
+            var change = JobChange(workflow, at: time, in: cluster)
             change.record.flow?.steps?[position] = WorkflowStep(job: job.id, name: name)
+            // Or the workflow would complete although these have never run.
+            for (position, step) in (workflow.flow?.steps ?? []).enumerated() where step.cause == name {
+                change.record.flow?.steps?[position].isSkipped = false
+            }
             take(change, into: &acceptance)
         }
-        tellDependents(of: job, at: job.submitted, in: cluster, into: &acceptance)
+        tellDependents(of: job, at: time, in: cluster, into: &acceptance)
     }
 
     /// Lets those that wait for a job, or for the task of a name, look at it again.
@@ -84,7 +93,7 @@ extension JobRecord {
     /// Names are free for all, so only a job of the same owner takes another's place.
     fileprivate func means(_ other: JobRecord, by awaited: Awaited) -> Bool {
         awaited.job == other.id
-            || awaited.isBroken && awaited.name == other.specification.name && other.submitter == submitter
+            || awaited.isBroken && awaited.name == other.specification.name && other.submitter == awaited.owner
                 && !other.state.isFinal && other.id != id
     }
 }

@@ -110,6 +110,8 @@ extension JobRecord {
             flow?.turns?.counts.left -= 1
             flow?.turns?.counts.add(1, endedAs: child.state)
         } else if child.state.isFinal, let position = flow?.steps?.firstIndex(where: { $0.job == child.id }) {
+            guard flow?.steps?[position].end == nil else { return }
+            flow?.steps?[position].cause = child.flow?.awaited?.first { $0.isBroken && $0.on == .success }?.name
             flow?.steps?[position].end = child.state
             flow?.steps?[position].isSkipped = child.flow?.awaited?.contains(where: \.isBroken) ?? false
         }

@@ -61,6 +61,7 @@ package struct TaskTable: Sendable, Equatable {
     private var pages: [[TaskMark]] = []
     /// The array that began each round: one that had ended is restarted as a new job.
     package private(set) var rounds: [JobID]
+    /// How many tasks there are.
     package private(set) var count = 0
     package private(set) var counts = FlowCounts()
     /// How many wait without a record.

@@ -77,7 +77,7 @@ extension Presentation {
             .init(title: "NOTE", minimumWidth: 12, dropOrder: 7, isOptional: true),
         ])
         table.rows = jobs.map { job in
-            let isPlaced = JobState(rawValue: job.state)?.mayHaveContainer ?? false
+            let isPlaced = !job.hasCounts && JobState(rawValue: job.state)?.mayHaveContainer ?? false
             return [
                 .init(job.name, .strong),
                 .init(job.id, .faint),
@@ -161,7 +161,7 @@ extension Presentation {
             progress.add("admission", admissionWord(reply.admission.verdict) + ": " + reply.admission.reason)
         }
         lines += [""] + progress.lines(self)
-        let resources = resourceFields(reply).lines(self)
+        let resources = job.hasCounts ? [] : resourceFields(reply).lines(self)
         if !resources.isEmpty { lines += [""] + resources }
         if !reply.checkpoints.isEmpty {
             lines += ["", paint("checkpoints", .strong)] + checkpointTable(reply.checkpoints)
