@@ -151,7 +151,7 @@ extension NodeController {
     func start(_ record: JobRecord, _ key: ContainerKey) {
         operate(.start, on: record.id) { [self] in
             let began = ContinuousClock.now
-            await decideNow()
+            await decideForStart()
             let plan = await plan(record, key)
             // A task of its own, so that a start that waits for an image can be given up.
             let making = Task(name: "container.start") {
@@ -212,8 +212,12 @@ extension NodeController {
         if plan.specification.terms.longestRun != nil, let record = await replica.state.job(plan.key.job) {
             setAlarm(record, started: moment)
         }
-        let outcome = await report([.job(.started(job: plan.key.job, incarnation: plan.key.incarnation, time: moment))])
-        if let refusal = outcome.first?.refusal {
+        let outcome = await report(
+            takeUnwrittenChanges() + [
+                .job(.started(job: plan.key.job, incarnation: plan.key.incarnation, time: moment))
+            ]
+        )
+        if let refusal = outcome.last?.refusal {
             // Somebody else's word is newer; this container has no right to run.
             logger.warning("job.start.stale", metadata: ["job": "\(plan.key)", "reason": "\(refusal)"])
             try? await host.stop(plan.key, grace: .zero)

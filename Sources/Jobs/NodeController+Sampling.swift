@@ -274,6 +274,12 @@ extension NodeController {
         await write([.job(.allocate(changes: changes, time: now()))])
     }
 
+    /// The same without a write of its own, which would be one in five of a short job's.
+    func decideForStart() async {
+        let changes = decide(await replica.state)
+        unwrittenChanges += changes
+    }
+
     /// The weight that a container is made with: never less than one vCPU's.
     ///
     /// The runtime's last steps and the program's first ones run inside the cgroup; with the weight of a best-effort
@@ -335,7 +341,7 @@ extension NodeController {
             )
         }
         if !readings.isEmpty { commands.append(.job(.ledger(readings: readings, time: moment))) }
-        guard isDue || !commands.isEmpty else { return }
+        guard isDue || !commands.isEmpty || !unwrittenChanges.isEmpty else { return }
         if isDue {
             lastHistoryWrite = steady()
             settings.policyMemory.keep(qos)
@@ -351,7 +357,14 @@ extension NodeController {
         return grantsReported.insert(record.id).inserted
     }
 
+    /// The command for ``unwrittenChanges``, to be proposed before any newer one.
+    func takeUnwrittenChanges() -> [Command] {
+        defer { unwrittenChanges = [] }
+        return unwrittenChanges.isEmpty ? [] : [.job(.allocate(changes: unwrittenChanges, time: now()))]
+    }
+
     private func write(_ commands: [Command]) async {
+        let commands = takeUnwrittenChanges() + commands
         let samples = unwrittenSamples
         guard !commands.isEmpty || !samples.isEmpty else { return }
         unwrittenSamples = []

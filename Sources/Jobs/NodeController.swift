@@ -136,6 +136,8 @@ package actor NodeController {
     var damagedHere: Set<JobID> = []
     /// Samples that are not written yet.
     package var unwrittenSamples: [JobSample] = []
+    /// Allocations that are carried out and ride with the next write.
+    var unwrittenChanges: [AllocationChange] = []
     var lastHistoryWrite: ContinuousClock.Instant?
     var lastHistoryPoint: ContinuousClock.Instant?
     var lastControlPass: ContinuousClock.Instant?
