@@ -89,6 +89,7 @@ struct GodwitBench: AsyncParsableCommand {
         guard geteuid() == 0 else { throw BenchmarkFailure("containers and cgroups need root") }
         let inSites = [SitesBenchmark.name, NetworkBenchmark.name, SteadyPathsBenchmark.name]
         if only.isEmpty || only.contains(where: inSites.contains) { try leaveNetworkOfMachine() }
+        if only.contains(QueueBenchmark.name) { try leaveNetworkOfMachine() }
         let load = try Machine.load().oneMinute
         say("load \(load.text(decimals: 2)) on \(Machine.processorCount) processors, \(runs) rounds\n")
         let criu = await NodeProbe().run().facts.criu
@@ -150,7 +151,8 @@ struct GodwitBench: AsyncParsableCommand {
     /// Begins this program anew with nothing but a loopback, unless it has done so: `integration/sites` wants that.
     private func leaveNetworkOfMachine() throws {
         guard ProcessRunner.environmentVariable("GODWIT_OWN_NETWORK") == nil else { return }
-        let script = #"ip link set lo up && GODWIT_OWN_NETWORK=1 exec "$@""#
+        // Slurm resolves no address on a machine whose only one is 127.0.0.1.
+        let script = #"ip link set lo up && ip address add 127.0.0.2/8 dev lo && GODWIT_OWN_NETWORK=1 exec "$@""#
         let words = ["unshare", "--net", "sh", "-c", script, "-", try ownProgram()] + CommandLine.arguments.dropFirst()
         unsafe execvp("unshare", words.map { unsafe strdup($0) } + [nil])
         throw BenchmarkFailure("unshare is missing: install it with `apt-get install util-linux`")
