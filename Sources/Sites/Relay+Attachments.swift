@@ -26,7 +26,7 @@ extension Relay {
         shared.withLock { $0.attachmentsChanged = changed }
     }
 
-    /// Tells all nodes these bytes, in the place of the last.
+    /// Tells all nodes these bytes, in the place of the last; after none they keep those.
     package nonisolated func attach(_ bytes: [UInt8]) {
         eventLoop.execute {
             self.assumeIsolated { relay in
@@ -39,7 +39,9 @@ extension Relay {
     /// Nil for `signer` takes the node's attachment away.
     func noteAttachment(of node: NodeID, signer: Station?) {
         var attachment: Attachment?
-        if let signer, let advert = adverts[node]?.advert, !advert.attachment.isEmpty {
+        if let signer, let advert = adverts[node]?.advert {
+            // An agent that has started anew has none yet, while its kernel still carries under the last.
+            guard !advert.attachment.isEmpty else { return }
             let seen = link(to: node).flatMap {
                 $0.approach?.isProxied == true ? nil : $0.channel.remoteAddress?.ipAddress
             }

@@ -58,7 +58,7 @@ struct Host: Sendable {
     /// Begins to ping every 10 ms, and returns with the first answer.
     func pings(_ address: String) async throws -> Pings {
         let file = "\(scenario.folder)/pings-\(MonotonicClock.nanoseconds())"
-        let process = try ProcessRunner.spawn(command("exec ping -nD -i 0.01 -w 300 \(address) >\(file)"))
+        let process = try ProcessRunner.spawn(command("exec ping -nD -i 0.01 -c 30000 \(address) >\(file)"))
         let pings = Pings(run: scenario, process: process, file: file)
         try await pings.awaitAnswers()
         return pings

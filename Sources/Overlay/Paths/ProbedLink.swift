@@ -59,7 +59,7 @@ package struct ProbedLink: Sendable {
             if gap < .milliseconds(500), gap > pause.length || now > pause.until { pause = (gap, now + .seconds(60)) }
         }
         last = (probe, now)
-        deadline = now + max(period * Self.patienceInPeriods, min(pause.length + period * 2, .milliseconds(400)))
+        deadline = now + max(period * Self.patienceInPeriods, min(pause.length + period * 2, .milliseconds(300)))
         enter(probe.echo == 0 ? .oneWay : .up, now: now)
         guard state == .up else { return }
         let time = min(max(.microseconds(1), now - .nanoseconds(probe.echo)), .seconds(5))
