@@ -26,7 +26,8 @@ extension ShareTable {
                     + "administrator run `godwit account set \(rules.name) --highest-priority \(terms.priority)`."
             )
         }
-        terms.priority = isAdministrator || !isNewAccount ? terms.priority : min(terms.priority, rules.highestPriority)
+        // Where the highest is below 0, a job that names none is lowered and not refused.
+        if !isAdministrator, isNewAccount { terms.priority = min(terms.priority, rules.highestPriority) }
         let isNewQueue = isNewAccount || before?.queue != terms.queue
         if isNewQueue {
             terms.queue = terms.queue ?? queues.first(where: \.isDefault)?.name
@@ -37,6 +38,13 @@ extension ShareTable {
         if before != nil && isNewRun ? !isAdministrator : isNewQueue { try boundRun(&terms, by: rules) }
         if let name = terms.reservation, isNewAccount || before?.reservation != name {
             try requireReservation(name, for: specification, openTo: isAdministrator ? nil : rules.name, at: time)
+        }
+        if before == nil, let run = terms.longestRun, case .cpuTime(let work, _) = specification.objective {
+            let least = work / specification.resources.cpus.rawValue
+            try require(
+                least <= run,
+                "Its CPU time takes at least \(least.text), and its longest run is \(run.text). Give it more time or vCPUs."
+            )
         }
         var admitted = specification
         admitted.terms = terms

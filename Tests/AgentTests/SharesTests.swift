@@ -56,6 +56,7 @@ struct SharesTests {
                 ("ada", "\(small), longestRun: 61s", "is 1m"), ("ada", "\(small), queue: other", "not for account"),
                 ("ada", "\(small), queue: othr", "mean 'other'"), ("ada", "account: ada", "no account 'ada'"),
                 ("ada", "\(small), priority: 3", "set lab --highest-priority 3"), ("bo", small, "0 jobs"),
+                ("ada", "\(small), objective: {cpuTime: 90s, frame: 1h}", "at least 1 min 30 s"),
                 ("bo", "account: lab", "set lab --add-member bo"),
                 ("ada", "\(small), reservation: r", "no reservation"),
             ] { try await control.submit(user, "name: a, \(keys)", words) }
