@@ -213,6 +213,9 @@ extension ControlService {
 
     func restore(_ request: WireJobRestoreRequest, _ call: RPCCall) async throws -> WireJobRestoreReply {
         let record = try await ownJob(request.job, call)
+        if let halt = record.haltSentence {
+            throw RPCFailure(.conflict, "'\(record.specification.name)' was not restored. \(halt)")
+        }
         let (began, asked) = (ContinuousClock.now, now())
         let lastDecision = await replica.state.lastDecision
         let generation =

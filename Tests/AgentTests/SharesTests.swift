@@ -122,6 +122,7 @@ struct SharesTests {
         try await ControlBench.with { control in
             let (bench, id) = (control.bench, try await control.running(ControlBench.job("a", "longestRun: 60s")))
             try await control.say("ada", .jobSteer, "verb: 'pause' jobs: 'a'")
+            try await control.say("ada", .jobRestore, "job {name_or_id: 'a'} from_beginning: true", "job resume a")
             await bench.advance(90)
             try await control.say("ada", .jobSteer, "verb: 'resume' jobs: 'a'")
             await bench.advance(60)

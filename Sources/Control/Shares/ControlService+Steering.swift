@@ -93,7 +93,8 @@ extension ControlService {
         var seen: Set<JobID> = []
         jobs = jobs.filter { job in
             job.submitter == owner ?? job.submitter && (request.user.isEmpty || job.submitter.rawValue == request.user)
-                && (states.isEmpty || states.contains(job.state.rawValue) || states.contains(job.haltWord ?? ""))
+                && (states.isEmpty
+                    || !states.isDisjoint(with: [job.state.rawValue, job.shownState.rawValue, job.haltWord ?? ""]))
                 && job.specification.labels.has(request.labels) && seen.insert(job.id).inserted
         }
         guard !jobs.isEmpty else {
