@@ -28,6 +28,7 @@ package struct JobTerms: Sendable, Codable, Hashable {
             "HUP": 1, "INT": 2, "QUIT": 3, "USR1": 10, "USR2": 12, "ALRM": 14, "TERM": 15, "URG": 23, "XCPU": 24,
         ]
 
+        /// Its number.
         package var signal: Int32
         /// How long before the end it is sent.
         package var grace: Duration

@@ -2,10 +2,13 @@ package import ClusterModel
 
 /// So much of each resource; as usage, so much for one second.
 package struct Amounts: Sendable, Codable, Hashable, AdditiveArithmetic {
+    /// 1.5 is one vCPU and half of another.
     package var vcpus: Double
     /// Bytes.
     package var memory: Double
+    /// Devices.
     package var gpus: Double
+    /// Each job counts 1.
     package var jobs: Double
 
     /// Nothing.

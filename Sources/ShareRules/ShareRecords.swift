@@ -23,7 +23,9 @@ package struct ShareAccount: Sendable, Codable, Equatable {
 package struct Quota: Sendable, Codable, Equatable {
     package var vcpus: VCPUCount?
     package var memory: ByteCount?
+    /// Devices of any kind.
     package var gpus: Int?
+    /// Those that wait do not count.
     package var jobs: Int?
     /// Of each job.
     package var longestRun: Duration?

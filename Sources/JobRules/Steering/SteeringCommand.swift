@@ -44,9 +44,11 @@ package struct Steering: Sendable, Codable, Equatable {
 
     package var verb: Verb
     package var by: UserID
+    /// Whether that user has the right admin.
     package var isAdministrator: Bool
     package var time: Timestamp
     // What an update changes: nil stays, and an empty name or no time is as if the job had said nothing.
+    /// One of `JobTerms.priorities`.
     package var priority: Int?
     package var account: AccountID?
     package var queue: QueueID?
