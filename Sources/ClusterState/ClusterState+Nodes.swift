@@ -5,7 +5,9 @@ extension ClusterState {
     /// Every node that is known, also those lost and left, by name.
     package var nodes: [NodeRecord] { nodeTable.all }
 
-    /// The state as plans want it of an agent that is alone: with its record. That of a cluster stays as it is.
+    /// The state as plans want it of an agent that is alone: with its record.
+    ///
+    /// That of a cluster stays as it is.
     package func including(_ lone: NodeRegistration) -> ClusterState {
         guard nodeTable.all.isEmpty else { return self }
         var copy = self

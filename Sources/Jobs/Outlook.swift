@@ -6,7 +6,9 @@ package import Queueing
 import Replication
 import ServiceLifecycle
 
-/// Tells when waiting jobs will start. It has a scheduler of its own, so that no question holds up a start.
+/// Tells when waiting jobs will start.
+///
+/// It has a scheduler of its own, so that no question holds up a start.
 package actor Outlook: Service {
     /// No estimate is older.
     private static let ageLimit = Duration.seconds(10)

@@ -6,7 +6,9 @@ import Synchronization
 
 /// Gives queued jobs to nodes; an agent alone starts its own.
 struct PlacementDuty: LeaderDuty {
-    /// Changed in place, because a duty is copied for each look. A scheduler reads again what it has proposed, so a
+    /// Changed in place, because a duty is copied for each look.
+    ///
+    /// A scheduler reads again what it has proposed, so a
     /// proposal that failed misleads it in nothing.
     private final class Memory: Sendable {
         let scheduler = Mutex(Scheduler())

@@ -12,7 +12,9 @@ package struct Pass: Sendable {
     /// Room that is kept for a job which cannot start yet.
     package struct Booked: Sendable, Equatable {
         package var job: JobID
+        /// By its number.
         package var node: Int
+        /// When the room is free at the latest.
         package var start: Double
     }
 
@@ -53,7 +55,9 @@ package struct Pass: Sendable {
 }
 
 extension Line {
-    /// Begins a pass. Until its end nothing may be added but the successor of a job that it has started.
+    /// Begins a pass.
+    ///
+    /// Until its end nothing may be added but the successor of a job that it has started.
     package func beginPass(now: Double) -> Pass { Pass(now: now) }
 
     /// The next job that can start; the caller runs it or declines it.

@@ -5,7 +5,9 @@ package struct Rehearsal: Sendable {
     /// A job gets room.
     package struct Start: Sendable {
         package var ticket: Ticket
+        /// By its number.
         package var node: Int
+        /// Seconds.
         package var time: Double
     }
 
@@ -28,6 +30,7 @@ package struct Rehearsal: Sendable {
 
     /// May be changed between two steps, such as by more nodes.
     package var line: Line
+    /// The moment of the last step.
     package private(set) var now: Double
     /// Whether a job has ended whose length nobody knew.
     private(set) var hasGuessed = false

@@ -2,8 +2,11 @@
 package struct Room: Sendable, Hashable {
     /// Thousandths of a vCPU.
     package var millis: Int64
+    /// Of memory.
     package var bytes: Int64
+    /// Whole devices.
     package var gpus: Int64
+    /// 1 of a job.
     package var jobs: Int64
 
     package init(millis: Int64 = 0, bytes: Int64 = 0, gpus: Int64 = 0, jobs: Int64 = 0) {

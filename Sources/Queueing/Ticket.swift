@@ -1,6 +1,8 @@
 package import ClusterModel
 
-/// A job as the line sees it. Moments and lengths are seconds.
+/// A job as the line sees it.
+///
+/// Moments and lengths are seconds.
 package struct Ticket: Sendable {
     /// The length of a job that names none: a year, so that it ends after all that began before it.
     package static var unknownLength: Double { 365 * 86400 }
@@ -14,12 +16,14 @@ package struct Ticket: Sendable {
     package var length = Ticket.unknownLength
     /// How long it will probably run; estimates rely on that.
     package var expected = Ticket.unknownLength
+    /// As ``Line/addAccount(weight:quota:)`` gave it.
     package var account = 0
     /// The nodes that it may run on.
     package var pool = 0
     /// Higher goes first.
     package var priority = 0
     package var rank = Rank()
+    /// Infinity without one.
     package var deadline = Double.infinity
     /// Whether its deadline was admitted.
     package var isPromised = false
@@ -44,7 +48,9 @@ package struct Ticket: Sendable {
 package struct Rank: Sendable, Comparable {
     /// The deadline, or that of the promise which it must not pass.
     var turn = -Double.infinity
+    /// Higher goes first.
     package var weight = 1.0
+    /// In any unit; earlier goes first.
     package var submitted: Int64 = 0
     /// Among the tasks of an array.
     package var index = 0

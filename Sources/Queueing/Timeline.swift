@@ -3,7 +3,9 @@ import ClusterModel
 /// Room of a node that is kept from jobs for a time.
 package struct Booking: Sendable, Equatable {
     package var room: Room
+    /// Its first moment.
     package var from: Double
+    /// The first moment after it.
     package var until: Double
     /// Whether jobs that make way may still start.
     package var isFar: Bool

@@ -136,7 +136,10 @@ struct QueueTraces: Scenario {
             let line =
                 "queue replay integration/traces/\(trace).csv --shrink 40 --seed \(run.options.seed) "
                 + (run.options.replaysWholeTraces ? whole : cut)
-            let command = ProgramCommand(run.programs + "/godwit-sim", line.split(separator: " ").map(String.init))
+            let command = ProgramCommand(
+                FileSystem.parent(of: ownProgram) + "/godwit-sim",
+                line.split(separator: " ").map(String.init)
+            )
             let result = try await ProcessRunner.run(command, timeout: .seconds(120))
             let rows = result.outputText.split(separator: "\n").dropFirst().map {
                 Row(cells: $0.split(separator: " ").map(String.init))

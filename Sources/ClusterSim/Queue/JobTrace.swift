@@ -4,6 +4,7 @@ import ClusterModel
 package struct JobTrace: Sendable {
     /// One of them; times are seconds.
     package struct Job: Sendable {
+        /// Unique in its trace.
         package var name: String
         /// From the beginning; nil for a job of a block.
         package var submitted: Double?
@@ -13,7 +14,9 @@ package struct JobTrace: Sendable {
         package var nodeClass = "any"
         /// Nil for a whole node.
         package var cpus: Double?
+        /// Of memory; 0 when the trace does not say.
         package var megabytes = 0.0
+        /// How long it runs.
         package var length: Double
     }
 
