@@ -19,8 +19,8 @@ package struct Scheduler: Sendable {
         }
     }
 
-    /// Waiting jobs whose stories say why; the others are told when somebody asks.
-    private static let explainedLimit = 64
+    /// Waiting jobs whose stories say why, which costs a look at every node; others are told when somebody asks.
+    private var explainedLimit: Int { min(64, 1 + 4000 / max(1, fleet.present.count)) }
 
     private(set) var state = ClusterState()
     private(set) var now = Timestamp.epoch
@@ -119,7 +119,7 @@ package struct Scheduler: Sendable {
         if let deadline = record.deadline, deadline > now { wake(id, at: deadline) }
         guard nodes.isEmpty else { return run(record, on: nodes) }
         guard isReady(record) else { return }
-        if record.assignment != nil || !record.isTask && explained.count < Self.explainedLimit {
+        if record.assignment != nil || !record.isTask && explained.count < explainedLimit {
             explained.insert(id)
             untold.insert(id)
         }
