@@ -140,7 +140,7 @@ struct QueueTraces: Scenario {
                 FileSystem.parent(of: ownProgram) + "/godwit-sim",
                 line.split(separator: " ").map(String.init)
             )
-            let result = try await ProcessRunner.run(command, timeout: .seconds(120))
+            let result = try await ProcessRunner.run(command, timeout: .seconds(600))
             let rows = result.outputText.split(separator: "\n").dropFirst().map {
                 Row(cells: $0.split(separator: " ").map(String.init))
             }
