@@ -38,6 +38,10 @@ struct ManyJobs: Scenario {
             try await n1.ask { try await $0.job(first).job.state == "completed" ? true : nil }
         }
         try await n2.end(SIGKILL)
+        let array = try await n1.ask { try await $0.submit(document("sweep, array: 2", on: "n1"), folder: "/") }
+        _ = try await run.eventually("the end of the array") {
+            try await n1.ask { try await $0.job(array).job.state == "completed" ? true : nil }
+        }
         try await n1.ask { client in
             try await withThrowingDiscardingTaskGroup { group in
                 for lane in 0..<20 {
@@ -61,7 +65,7 @@ struct ManyJobs: Scenario {
         let again = try await n1.ask { try await $0.submit(document("first", on: "n2"), folder: "/", key: "once") }
         try expect(again == first, "the key of an archived job made the new job \(again)")
         let all = try await n1.ask { try await $0.allJobs().map(\.id) }
-        try expect(all.count == Self.count + 1 && Set(all).count == all.count, "\(all.count) jobs are listed")
+        try expect(all.count == Self.count + 2 && Set(all).count == all.count, "\(all.count) jobs are listed")
         try await expectKnown(cluster, asking: n1, of: run.options.programsBefore)
 
         _ = try await run.eventually("the archive of n2", within: .seconds(60), every: .milliseconds(200)) {
@@ -71,6 +75,8 @@ struct ManyJobs: Scenario {
         let words = try await cluster.done("job list --all", asking: n2).split(separator: " ").map(String.init)
         try expect(words.filter(Set(all).contains) == all, "n2 alone lists other jobs than n1 did")
         try expect(words.count { $0 == "NAME" } == 1, "the list has not one header")
+        let tasks = try await cluster.done("job list --all --tasks-of sweep", asking: n2)
+        try expect(tasks.ranges(of: "sweep[").count == 2, "the tasks of the array: \(tasks)")
         try await expectKnown(cluster, asking: n2)
     }
 
