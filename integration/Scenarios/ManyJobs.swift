@@ -66,11 +66,11 @@ struct ManyJobs: Scenario {
         try expect(again == first, "the key of an archived job made the new job \(again)")
         let all = try await n1.ask { try await $0.allJobs().map(\.id) }
         try expect(all.count == Self.count + 2 && Set(all).count == all.count, "\(all.count) jobs are listed")
-        try await expectKnown(cluster, asking: n1, of: run.options.programsBefore)
 
         _ = try await run.eventually("the archive of n2", within: .seconds(60), every: .milliseconds(200)) {
             try n2.logLines().contains { $0.contains(" archive.fetched") } ? true : nil
         }
+        try await expectKnown(cluster, asking: n1, of: run.options.programsBefore)
         try await n1.end(SIGKILL)
         let words = try await cluster.done("job list --all", asking: n2).split(separator: " ").map(String.init)
         try expect(words.filter(Set(all).contains) == all, "n2 alone lists other jobs than n1 did")
