@@ -83,7 +83,7 @@ struct ManyJobs: Scenario {
     private func expectKnown(_ cluster: AgentCluster, asking agent: AgentProcess, of build: String? = nil) async throws
     {
         for (line, words) in [
-            ("job show first", "exit code 0"), ("job logs first", "user 0"), ("job explain --all j0", "ubmitted"),
+            ("job show first", "exit code 0"), ("job logs first", "user 0"), ("job explain j0 -o json", "sentence"),
             ("job list", "j599"),
         ] {
             let text = try await cluster.done(line, of: build, asking: agent)
