@@ -89,8 +89,7 @@ struct RealTunnelTests {
                 }
                 loop.follow(set, isDraining: false)
             }
-            // polls: adverts are handed around until both ends have a path
-            try await Task.sleep(for: .milliseconds(50))
+            try await Task.sleep(for: .milliseconds(50))  // polls: until both ends have a path
         }
         try #require(loops[1].state.withLock { $0.core.route(to: sites[2]).path } == [1, 0, 2].map { nodes[$0] })
         let devices = sets.map { $0.tunnels.values.first?.device ?? "" }
