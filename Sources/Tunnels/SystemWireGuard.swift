@@ -54,7 +54,7 @@ package struct SystemWireGuard: WireGuard {
         guard let program = WireGuardProgram.path else {
             throw SystemError("make the interface", name, code: EOPNOTSUPP, remedy: WireGuardProgram.remedy)
         }
-        let command = ProgramCommand(program, [name], environment: [], workingDirectory: "/")
+        let command = ProgramCommand(program, [name], environment: [], workingDirectory: "/", startsSession: true)
         _ = try? ProcessControl.waitForChild(ProcessRunner.spawn(command))
         guard try kernel.link(name) == nil else { return }
         throw SystemError("make an interface with", program, code: ENODEV, remedy: "It needs root and /dev/net/tun.")
