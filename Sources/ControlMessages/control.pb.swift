@@ -241,7 +241,7 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
   /// JobSteerRequest -> JobSteerReply
   case jobSteer // = 180
 
-  /// From 100 on: what agents ask each other; messages in peer.proto. Users are refused.
+  /// 100 to 139: what agents ask each other; messages in peer.proto. Users are refused.
   case raft // = 100
 
   /// ProposeRequest -> ProposeReply
@@ -292,11 +292,11 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
   /// TrustFetchRequest -> TrustFetchReply
   case trustFetch // = 120
 
-  /// ArchiveFetchRequest -> ArchiveFetchReply
-  case archiveFetch // = 200
-
   /// PortPassRequest -> PortOpenReply
   case portPass // = 135
+
+  /// ArchiveFetchRequest -> ArchiveFetchReply
+  case archiveFetch // = 136
   case UNRECOGNIZED(Int)
 
   package init() {
@@ -374,6 +374,7 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case 116: self = .checkpointKey
     case 120: self = .trustFetch
     case 135: self = .portPass
+    case 136: self = .archiveFetch
     case 140: self = .networkShow
     case 141: self = .networkSet
     case 150: self = .siteRoutes
@@ -393,7 +394,6 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case 180: self = .jobSteer
     case 190: self = .jobRestart
     case 191: self = .jobGraph
-    case 200: self = .archiveFetch
     default: self = .UNRECOGNIZED(rawValue)
     }
   }
@@ -469,6 +469,7 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case .checkpointKey: return 116
     case .trustFetch: return 120
     case .portPass: return 135
+    case .archiveFetch: return 136
     case .networkShow: return 140
     case .networkSet: return 141
     case .siteRoutes: return 150
@@ -488,7 +489,6 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case .jobSteer: return 180
     case .jobRestart: return 190
     case .jobGraph: return 191
-    case .archiveFetch: return 200
     case .UNRECOGNIZED(let i): return i
     }
   }
@@ -582,8 +582,8 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     .jobEnvironment,
     .checkpointKey,
     .trustFetch,
-    .archiveFetch,
     .portPass,
+    .archiveFetch,
   ]
 
 }
@@ -4154,7 +4154,7 @@ package nonisolated struct WireJobMigration: Sendable {
 fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireMethod: SwiftProtobuf._ProtoNameProviding {
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0METHOD_UNSPECIFIED\0\u{1}METHOD_STATUS\0\u{1}METHOD_NODE_LIST\0\u{1}METHOD_NODE_SHOW\0\u{1}METHOD_NODE_CORDON\0\u{1}METHOD_NODE_DRAIN\0\u{1}METHOD_NODE_UNDRAIN\0\u{1}METHOD_NODE_REMOVE\0\u{1}METHOD_NODE_LEAVE\0\u{1}METHOD_NODE_LOGS\0\u{2}\u{7}METHOD_JOB_SUBMIT\0\u{1}METHOD_JOB_PLAN\0\u{1}METHOD_JOB_LIST\0\u{1}METHOD_JOB_SHOW\0\u{1}METHOD_JOB_WATCH\0\u{1}METHOD_JOB_EXPLAIN\0\u{1}METHOD_JOB_LOGS\0\u{1}METHOD_JOB_CHECKPOINT\0\u{1}METHOD_JOB_RESTORE\0\u{1}METHOD_JOB_RESIZE\0\u{1}METHOD_JOB_CANCEL\0\u{1}METHOD_JOB_MIGRATE\0\u{2}\u{5}METHOD_CLUSTER_MEMBERS\0\u{1}METHOD_CLUSTER_VOTERS\0\u{1}METHOD_CLUSTER_EVENTS\0\u{1}METHOD_KEYRING_LIST\0\u{1}METHOD_KEYRING_ROTATE\0\u{1}METHOD_CERTIFICATE_REVOKE\0\u{1}METHOD_REVOCATION_LIST\0\u{1}METHOD_AUTHORITY_ADD\0\u{1}METHOD_AUTHORITY_REMOVE\0\u{1}METHOD_AUTHORITY_LIST\0\u{1}METHOD_ACCESS_SHOW\0\u{1}METHOD_ACCESS_GATES\0\u{1}METHOD_ACCESS_PATH\0\u{1}METHOD_ACCESS_ACCOUNT\0\u{1}METHOD_ACCESS_VOTERS\0\u{2}\u{2}METHOD_CHECKPOINT_LIST\0\u{1}METHOD_CHECKPOINT_SHOW\0\u{1}METHOD_CHECKPOINT_VERIFY\0\u{1}METHOD_CHECKPOINT_EXPORT\0\u{1}METHOD_CHECKPOINT_IMPORT\0\u{1}METHOD_CHECKPOINT_REMOVE\0\u{2}\u{b}METHOD_ECHO\0\u{2}\u{6}METHOD_SITE_LIST\0\u{1}METHOD_SITE_SHOW\0\u{1}METHOD_SITE_TRACE\0\u{2}\u{3}METHOD_SITE_SET\0\u{2}\u{3}METHOD_PORT_OPEN\0\u{1}METHOD_PORT_CONNECT\0\u{1}METHOD_ACCESS_ADDRESS\0\u{2}\u{14}METHOD_RAFT\0\u{1}METHOD_PROPOSE\0\u{1}METHOD_JOIN\0\u{2}\u{2}METHOD_GOSSIP_EXCHANGE\0\u{1}METHOD_PEER_PING\0\u{1}METHOD_FORWARD\0\u{1}METHOD_RENEW\0\u{1}METHOD_COPY_FETCH\0\u{1}METHOD_COPY_CHECK\0\u{1}METHOD_MIGRATION_FETCH\0\u{1}METHOD_MIGRATION_PAGES\0\u{1}METHOD_MIGRATION_FRAMES\0\u{1}METHOD_COPY_OFFER\0\u{1}METHOD_SEALING_KEY\0\u{1}METHOD_JOB_ENVIRONMENT\0\u{1}METHOD_CHECKPOINT_KEY\0\u{2}\u{4}METHOD_TRUST_FETCH\0\u{2}\u{f}METHOD_PORT_PASS\0\u{2}\u{5}METHOD_NETWORK_SHOW\0\u{1}METHOD_NETWORK_SET\0\u{2}\u{9}METHOD_SITE_ROUTES\0\u{1}METHOD_SITE_LINKS\0\u{1}METHOD_PACKET_TRACE\0\u{2}\u{8}METHOD_SITE_RULE_ADD\0\u{1}METHOD_SITE_RULE_LIST\0\u{1}METHOD_SITE_RULE_REMOVE\0\u{1}METHOD_GUEST_ADD\0\u{1}METHOD_GUEST_LIST\0\u{1}METHOD_GUEST_REMOVE\0\u{2}\u{a}METHOD_SHARES_SHOW\0\u{1}METHOD_ACCOUNT_SET\0\u{1}METHOD_QUEUE_SET\0\u{1}METHOD_QUEUE_RESERVE\0\u{1}METHOD_NODE_LABEL\0\u{1}METHOD_JOB_STEER\0\u{2}\u{a}METHOD_JOB_RESTART\0\u{1}METHOD_JOB_GRAPH\0\u{2}\u{9}METHOD_ARCHIVE_FETCH\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0METHOD_UNSPECIFIED\0\u{1}METHOD_STATUS\0\u{1}METHOD_NODE_LIST\0\u{1}METHOD_NODE_SHOW\0\u{1}METHOD_NODE_CORDON\0\u{1}METHOD_NODE_DRAIN\0\u{1}METHOD_NODE_UNDRAIN\0\u{1}METHOD_NODE_REMOVE\0\u{1}METHOD_NODE_LEAVE\0\u{1}METHOD_NODE_LOGS\0\u{2}\u{7}METHOD_JOB_SUBMIT\0\u{1}METHOD_JOB_PLAN\0\u{1}METHOD_JOB_LIST\0\u{1}METHOD_JOB_SHOW\0\u{1}METHOD_JOB_WATCH\0\u{1}METHOD_JOB_EXPLAIN\0\u{1}METHOD_JOB_LOGS\0\u{1}METHOD_JOB_CHECKPOINT\0\u{1}METHOD_JOB_RESTORE\0\u{1}METHOD_JOB_RESIZE\0\u{1}METHOD_JOB_CANCEL\0\u{1}METHOD_JOB_MIGRATE\0\u{2}\u{5}METHOD_CLUSTER_MEMBERS\0\u{1}METHOD_CLUSTER_VOTERS\0\u{1}METHOD_CLUSTER_EVENTS\0\u{1}METHOD_KEYRING_LIST\0\u{1}METHOD_KEYRING_ROTATE\0\u{1}METHOD_CERTIFICATE_REVOKE\0\u{1}METHOD_REVOCATION_LIST\0\u{1}METHOD_AUTHORITY_ADD\0\u{1}METHOD_AUTHORITY_REMOVE\0\u{1}METHOD_AUTHORITY_LIST\0\u{1}METHOD_ACCESS_SHOW\0\u{1}METHOD_ACCESS_GATES\0\u{1}METHOD_ACCESS_PATH\0\u{1}METHOD_ACCESS_ACCOUNT\0\u{1}METHOD_ACCESS_VOTERS\0\u{2}\u{2}METHOD_CHECKPOINT_LIST\0\u{1}METHOD_CHECKPOINT_SHOW\0\u{1}METHOD_CHECKPOINT_VERIFY\0\u{1}METHOD_CHECKPOINT_EXPORT\0\u{1}METHOD_CHECKPOINT_IMPORT\0\u{1}METHOD_CHECKPOINT_REMOVE\0\u{2}\u{b}METHOD_ECHO\0\u{2}\u{6}METHOD_SITE_LIST\0\u{1}METHOD_SITE_SHOW\0\u{1}METHOD_SITE_TRACE\0\u{2}\u{3}METHOD_SITE_SET\0\u{2}\u{3}METHOD_PORT_OPEN\0\u{1}METHOD_PORT_CONNECT\0\u{1}METHOD_ACCESS_ADDRESS\0\u{2}\u{14}METHOD_RAFT\0\u{1}METHOD_PROPOSE\0\u{1}METHOD_JOIN\0\u{2}\u{2}METHOD_GOSSIP_EXCHANGE\0\u{1}METHOD_PEER_PING\0\u{1}METHOD_FORWARD\0\u{1}METHOD_RENEW\0\u{1}METHOD_COPY_FETCH\0\u{1}METHOD_COPY_CHECK\0\u{1}METHOD_MIGRATION_FETCH\0\u{1}METHOD_MIGRATION_PAGES\0\u{1}METHOD_MIGRATION_FRAMES\0\u{1}METHOD_COPY_OFFER\0\u{1}METHOD_SEALING_KEY\0\u{1}METHOD_JOB_ENVIRONMENT\0\u{1}METHOD_CHECKPOINT_KEY\0\u{2}\u{4}METHOD_TRUST_FETCH\0\u{2}\u{f}METHOD_PORT_PASS\0\u{1}METHOD_ARCHIVE_FETCH\0\u{2}\u{4}METHOD_NETWORK_SHOW\0\u{1}METHOD_NETWORK_SET\0\u{2}\u{9}METHOD_SITE_ROUTES\0\u{1}METHOD_SITE_LINKS\0\u{1}METHOD_PACKET_TRACE\0\u{2}\u{8}METHOD_SITE_RULE_ADD\0\u{1}METHOD_SITE_RULE_LIST\0\u{1}METHOD_SITE_RULE_REMOVE\0\u{1}METHOD_GUEST_ADD\0\u{1}METHOD_GUEST_LIST\0\u{1}METHOD_GUEST_REMOVE\0\u{2}\u{a}METHOD_SHARES_SHOW\0\u{1}METHOD_ACCOUNT_SET\0\u{1}METHOD_QUEUE_SET\0\u{1}METHOD_QUEUE_RESERVE\0\u{1}METHOD_NODE_LABEL\0\u{1}METHOD_JOB_STEER\0\u{2}\u{a}METHOD_JOB_RESTART\0\u{1}METHOD_JOB_GRAPH\0")
 }
 
 nonisolated extension WireFailure: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {

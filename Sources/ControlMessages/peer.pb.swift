@@ -8,7 +8,7 @@
 // For information on using the generated types, please see the documentation:
 //   https://github.com/apple/swift-protobuf/
 
-/// What the agents of a cluster ask each other; the methods are those from 100 on in control.proto.
+/// What the agents of a cluster ask each other; the methods are those from 100 to 139 in control.proto.
 ///
 /// A caller shows the certificate of a node; users are refused. Bounds: a request fits one frame (wire.md), so a delivery carries at most
 /// one Raft message that is larger than half a frame.

@@ -16,6 +16,7 @@ import Transport
 /// An assembled agent answers every method as its declaration says.
 @Suite(.timeLimit(.minutes(5)))
 struct MethodsTests {
+    private static let ofAgents = 100..<140
     /// A forward is the router's own, and a network in memory has no certificates to renew.
     private static let routed = WireMethod.allCases.filter {
         ![.unspecified, .forward, .renew, .trustFetch].contains($0)
@@ -31,7 +32,7 @@ struct MethodsTests {
                     lines.first { $0.hasPrefix("  METHOD_") && $0.contains("= \(number.rawValue);") }
                 )
                 #expect((method.flow != .once) == line.contains("-> stream of"), "\(line)")
-                #expect((method.right == .node) == (number.rawValue >= 100), "\(line)")
+                #expect((method.right == .node) == Self.ofAgents.contains(number.rawValue), "\(line)")
             }
         }
     }
@@ -53,7 +54,8 @@ struct MethodsTests {
     func `A right opens its methods and no other`(right: UserRight) async throws {
         let open =
             right == .admin
-            ? Set(Self.routed.filter { $0.rawValue < 100 }) : right == .submit ? Self.forSubmitters : Self.forReaders
+            ? Set(Self.routed.filter { !Self.ofAgents.contains($0.rawValue) })
+            : right == .submit ? Self.forSubmitters : Self.forReaders
         let user = PeerIdentity.user(cluster: ClusterID(rawValue: "flock"), user: UserID(rawValue: "bo"), right: right)
         try await ClusterBench.with(["a"]) { _, agents in
             for number in Self.routed {
