@@ -34,7 +34,7 @@ extension ClusterState {
         guard let job = jobs(in: .live).first(where: uses)?.specification.name else { return }
         throw Refusal(
             .conflict,
-            "Job '\(job)' uses \(noun) '\(name)'. Let it end, or if it waits say `godwit job update \(job) --\(noun) none`."
+            "Job '\(job)' uses \(noun) '\(name)'. Let it end, or if it waits give `godwit job update \(job)` the option `--\(noun) none`."
         )
     }
 }

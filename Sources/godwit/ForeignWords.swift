@@ -12,11 +12,11 @@ enum ForeignWords {
         "sbatch": "job submit", "qsub": "job submit",
         "stop": "job cancel", "kill": "job cancel", "rm": "job cancel", "delete": "job cancel", "scancel": "job cancel",
         "qdel": "job cancel", "qstat": "job list", "sacct": "job list", "sinfo": "node list",
-        "resume": "job restore", "unpause": "job restore", "uncordon": "node undrain",
+        "unpause": "job resume", "uncordon": "node undrain",
         "inspect": "job show", "describe": "job show", "log": "job logs", "attach": "job watch", "wait": "job watch",
         "stats": "top", "info": "status", "nodes": "node list", "members": "cluster members",
         "checkpoints": "checkpoint list", "events": "cluster events", "srun": "job submit",
-        "dispatch": "job submit", "pause": "job checkpoint", "suspend": "job checkpoint", "hold": "job checkpoint",
+        "dispatch": "job submit", "suspend": "job checkpoint", "qhold": "job hold", "qrls": "job release",
         "evacuate": "node drain",
     ]
 
@@ -27,8 +27,8 @@ enum ForeignWords {
             "stop": "cancel", "kill": "cancel", "rm": "cancel", "delete": "cancel", "remove": "cancel",
             "run": "submit", "start": "submit", "create": "submit", "apply": "submit", "validate": "plan",
             "log": "logs", "tail": "logs", "attach": "watch", "wait": "watch", "history": "explain", "move": "migrate",
-            "scale": "resize", "update": "resize", "resume": "restore", "unpause": "restore", "continue": "restore",
-            "suspend": "checkpoint", "pause": "checkpoint", "hold": "checkpoint", "dispatch": "submit",
+            "scale": "resize", "unpause": "resume", "continue": "restore",
+            "suspend": "checkpoint", "requeue": "restart", "dispatch": "submit",
         ],
         "node": [
             "ls": "list", "inspect": "show", "describe": "show", "get": "show", "status": "show", "rm": "remove",
@@ -85,7 +85,7 @@ enum ForeignWords {
             return isDocument ? " \(oneLine(word ?? ""))" : " FILE"
         }
         // Its container goes, and the job with all its work stays.
-        let option = ["suspend", "pause", "hold"].contains(verb) ? " --stop" : ""
+        let option = verb == "suspend" ? " --stop" : ""
         guard let word, !word.hasPrefix("-"), word.count <= 64, !command.hasSuffix(" list"),
             command.hasPrefix("job ") || command.hasPrefix("node ")
         else { return option }

@@ -163,9 +163,11 @@ struct SignedActsTests {
         try await RightsBench.with { rights in
             _ = try await rights.running("theirs", on: rights.leader)
             let methods = WireMethod.allCases.compactMap { try? rights.leader.assembly.routes.route(of: $0).method }
-            // These name their job in field 1. Two others make one, and the scenario Forwarding tries the ports.
+            // These name their job in field 1. Two others make one, and the scenario Forwarding tries the ports;
+            // SharesTests tries the acts on several jobs.
             let naming = methods.filter {
-                $0.scope == .ownJob && ![.jobSubmit, .checkpointImport, .portOpen, .portConnect].contains($0.number)
+                $0.scope == .ownJob
+                    && ![.jobSubmit, .checkpointImport, .portOpen, .portConnect, .jobSteer].contains($0.number)
             }
             #expect(naming.count >= 8)
             for method in naming {

@@ -17,7 +17,8 @@ struct RemedyTests {
         return names.filter { $0.hasSuffix(".swift") && !$0.hasSuffix(".pb.swift") }.sorted().map { name in
             let text = (try? String(contentsOfFile: "\(folder)/\(name)", encoding: .utf8)) ?? ""
             let code = lines(text).filter { !$0.drop { $0 == " " }.hasPrefix("//") }.joined(separator: "\n")
-            let joined = code.replacing(/"\s*\n\s*\+ "/, with: "").replacing(/\\\n\s*/, with: "")
+            // Foundation's patterns are much faster than the language's over so much text.
+            let joined = code.replacingOccurrences(of: #""\s*\n\s*\+ "|\\\n\s*"#, with: "", options: .regularExpression)
             return (name, withoutInterpolations(joined))
         }
     }()
@@ -167,7 +168,7 @@ struct RemedyTests {
             (["show", "node", "n1"], "godwit show", "node show n1"),
             (["get", "pods", "-o", "wide"], "godwit get", "job list"),
             (["job", "chekpoint", "hello"], "godwit job chekpoint", "job checkpoint hello"),
-            (["job", "pause", "hello"], "godwit job pause", "job checkpoint hello --stop"),
+            (["job", "suspend", "hello"], "godwit job suspend", "job checkpoint hello --stop"),
             (["migrate", "hello", "n2"], "godwit migrate", "job migrate hello --to n2"),
             (["statsu"], "godwit statsu", "status"), (["-o", "json", "ps"], "godwit ps", "job list"),
         ]

@@ -183,9 +183,11 @@ extension JobRecord {
     /// Who has halted it, and how it goes on.
     var haltSentence: String? {
         guard let halt = pause ?? hold, state != .stopping else { return nil }
-        let (done, verb) = isPaused ? ("Paused", "resume") : ("Held", "release")
+
         let name = specification.name.contains("[") ? "'\(specification.name)'" : specification.name
-        return "\(done) by \(halt.by); `godwit job \(verb) \(name)` lets it go on."
+        return isPaused
+            ? "Paused by \(halt.by); `godwit job resume \(name)` lets it go on."
+            : "Held by \(halt.by); `godwit job release \(name)` lets it go on."
     }
 
     func addTerms(to summary: inout WireJobSummary, at time: Timestamp) {

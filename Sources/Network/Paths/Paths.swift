@@ -62,7 +62,9 @@ package actor Paths: NetworkPart, Service {
             return try await filter.replace(SteeringTable.rules(port: configuration.port))
         }
         guard state.nodes.contains(where: { $0.role == .gateway }) else {
-            throw NetworkProblem("Tunnels need one gateway in the cluster: `godwit ca issue --role gateway`.")
+            throw NetworkProblem(
+                "Tunnels need one gateway in the cluster: `godwit ca issue --node NAME --site SITE --role gateway`."
+            )
         }
         let loop = try running?.loop ?? start(relay)
         if !loop.state.withLock({ $0.steering.isIntact }) {
