@@ -118,8 +118,9 @@ extension NodeController {
         var view = JobView(id: record.id, specification: record.specification, submitted: record.submitted)
         view.cpuLimit = record.cpuLimit
         view.pinnedAllocation = record.pinnedAllocation
-        // Where only a node was missing, nothing was said against the deadline.
-        view.hasNoPromise = record.admission.map { $0.verdict == .infeasible && $0.required > $0.available }
+        view.hasNoPromise = record.admission.map {
+            record.specification.objective != nil && [.infeasible, .bestEffort].contains($0.verdict)
+        }
         view.started = record.firstStarted
         view.width = widths[record.id]
         view.consumed = consumed(record)

@@ -41,7 +41,7 @@ package struct JobView: Sendable, Codable, Equatable {
     package var cpuPressure: Double?
     /// What the job is guaranteed now; nil before the first decision.
     package var allocation: VCPUCount?
-    /// Whether its submitter was told that its deadline cannot be kept: no other one is put at risk for it.
+    /// Whether its deadline was not admitted: no other one is put at risk for it.
     package var hasNoPromise: Bool?
     /// Whether its container can use CPU now: not queued, frozen, suspended or between two containers.
     package var isRunning: Bool

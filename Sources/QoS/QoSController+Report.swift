@@ -181,7 +181,7 @@ extension QoSController {
                 "It will miss its deadline\(by): on the \(VCPUCount(work.limit(0.5))) vCPUs that it can use the rest takes"
                 + " \(Duration.seconds(fastest).text), and only \(Duration.seconds(work.left).text) are left."
         } else if memory.isSurrendered, job.hasNoPromise == true {
-            sentence = "It will probably miss its deadline\(by), as was said when it was submitted."
+            sentence = "It will probably miss its deadline\(by); that deadline was not promised."
         } else if memory.isSurrendered {
             sentence =
                 "It will miss its deadline\(by): this node cannot keep all deadlines, and the other jobs weigh more or need less"

@@ -3,6 +3,7 @@ import ClusterState
 import ControlAPI
 import ControlMessages
 import Methods
+import QoS
 import Replication
 import SwiftProtobuf
 import TLS
@@ -115,6 +116,18 @@ struct SharesTests {
             ] { try await control.say(user, .jobSteer, "verb: '\(verb)' \(more)", words) }
             let tasks = try await ["many[1]", "many[17]", "many[50]"].map(control.bench.replica.state.resolve)
             #expect(tasks.allSatisfy { $0.isOnHold && $0.specification.terms.priority == -2 })
+        }
+    }
+
+    @Test func `Only an admitted deadline is a promise`() async throws {
+        try await ControlBench.with { control in
+            let objective = "objective: {cpuTime: 10s, frame: 100s}"
+            try await control.submit("ada", "name: one, \(objective)")
+            try await control.submit("bo", "name: many, array: 2, \(objective)")
+            for (name, hasNoPromise) in [("one", false), ("many[1]", true)] {
+                let record = try await control.bench.replica.state.resolve(name)
+                #expect(await control.bench.controller.view(record).hasNoPromise == hasNoPromise)
+            }
         }
     }
 
