@@ -166,12 +166,15 @@ struct NodeRightsTests {
                     return await heir.replica.votes(heir.node)
                 }
             }
+            // On a busy machine the old leader may win the election again.
+            var news: JobID?
             try await ClusterBench.until {
                 await old.replica.handOver()
-                return await !old.replica.status.isLeader
+                for heir in heirs where await heir.replica.isUpToDate() { news = try await heir.submit("news") }
+                return news != nil
             }
+            let job = try #require(news)
             if !isWitnessThere { await old.kill() }
-            let job = try await rights.bench.leader(among: heirs).submit("news")
             let back = try await rights.bench.agent("w", seeds: ["a"], store: worker.store)
             try await ClusterBench.until { await back.replica.state.job(job) != nil }
         }
