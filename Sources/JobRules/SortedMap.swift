@@ -10,6 +10,7 @@ package struct SortedMap<Key: Comparable & Sendable, Value: Sendable>: Sendable 
 
     /// None is empty.
     private var chunks: [[Entry]] = []
+    /// How many keys have a value.
     package private(set) var count = 0
 
     /// About the root of the largest count.
