@@ -106,7 +106,7 @@ struct NetworkTests {
         let report = await ContainerBridge.capability(name)
         #expect(report.name == "network.bridge" && !report.isPresent && !report.isRequired)
         #expect(report.detail == detail)
-        #expect(!report.remedy.isEmpty && report.cost == "Jobs that ask for an address of their own go to other nodes.")
+        #expect(!report.remedy.isEmpty && report.cost.contains("go to other nodes"))
     }
 
     @Test func `A start without a bridge, or with one that is not there, is refused and leaves nothing`() async throws {

@@ -51,21 +51,24 @@ struct RemedyTests {
     }
 
     private static func mentions(
-        _ pattern: Regex<(Substring, Substring)>,
+        _ pattern: String,
         in part: (String) -> String = { $0 }
-    ) -> [String: String] {
-        let pattern = pattern.matchingSemantics(.unicodeScalar)
+    ) throws -> [String: String] {
+        let pattern = try NSRegularExpression(pattern: pattern)
         var found: [String: String] = [:]
-        for (file, text) in sources {
-            for match in part(text).matches(of: pattern) { found[String(match.1)] = file }
+        for (file, whole) in sources {
+            let text = part(whole)
+            for match in pattern.matches(in: text, range: NSRange(text.startIndex..., in: text)) {
+                if let range = Range(match.range(at: 1), in: text) { found[String(text[range])] = file }
+            }
         }
         return found
     }
 
     // MARK: Commands
 
-    @Test func `Every command that a message names exists, with its flags`() {
-        let commands = Self.mentions(/[`'](godwitd? [^`'\n|]+)/)
+    @Test func `Every command that a message names exists, with its flags`() throws {
+        let commands = try Self.mentions(#"[`'](godwitd? [^`'\n|]+)"#)
         #expect(commands.count > 35, "the sources are not read as they are written")
         for (command, file) in commands.sorted(by: { $0.key < $1.key }) {
             if let problem = Self.problem(with: command) { Issue.record("\(file): '\(command)': \(problem)") }
@@ -119,11 +122,11 @@ struct RemedyTests {
 
     // MARK: Keys
 
-    @Test func `Every key that a message names exists`() {
+    @Test func `Every key that a message names exists`() throws {
         // Back-quoted: one that could be no other word; bare: one that stands in a section of the configuration.
-        let quoted = Self.mentions(/`([a-z]+(?:[A-Z.][A-Za-z]*)+)(?:: [^`\n]*)?`/)
+        let quoted = try Self.mentions(#"`([a-z]+(?:[A-Z.][A-Za-z]*)+)(?:: [^`\n]*)?`"#)
         let sections = Set(ConfigurationSection.allCases.map(\.rawValue))
-        let bare = Self.mentions(/[ (`']([a-z]+[A-Za-z]*\.[a-z][A-Za-z]+)(?=[ ,;:).`'=]|$)/, in: Self.quotedTexts)
+        let bare = try Self.mentions(#"[ (`']([a-z]+[A-Za-z]*\.[a-z][A-Za-z]+)(?=[ ,;:).`'=]|$)"#, in: Self.quotedTexts)
             .filter {
                 sections.contains(String($0.key.prefix { $0 != "." }))
             }
