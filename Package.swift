@@ -414,6 +414,11 @@ let waiting: Set = [
     "godwit", "Agent", "AgentConfiguration", "Certificates", "Cluster", "Containers", "Network", "Secrets", "Tunnels",
 ]
 
+// Tests simulate whole clusters with these, for longer than it takes to optimise them; their assertions stay.
+let simulated: Set = [
+    "ClusterSim", "ClusterState", "JobRules", "NodeRules", "Overlay", "Placement", "QoS", "Queueing", "Raft", "SWIM",
+]
+
 for target in package.targets where target.type != .system {
     target.swiftSettings =
         (target.swiftSettings ?? []) + [
@@ -427,6 +432,9 @@ for target in package.targets where target.type != .system {
         ]
     if !generated.contains(target.name) {
         target.swiftSettings?.append(.strictMemorySafety())
+    }
+    if simulated.contains(target.name) {
+        target.swiftSettings?.append(.unsafeFlags(["-Osize", "-assert-config", "Debug"], .when(configuration: .debug)))
     }
     if waiting.contains(target.name) {
         target.swiftSettings?.append(.unsafeFlags(["-Osize"], .when(configuration: .release)))
