@@ -8,6 +8,8 @@ import Methods
 /// A connection to a container outlives everything that is done to the container.
 struct NetworkedContainers: Scenario {
     static let name = "NetworkedContainers"
+    /// It tells by 50 ms whether a peer had to send again.
+    static let needsWholeMachine = true
     static let promise =
         "a container with an address of its own keeps it and its connections, byte for byte, over checkpoints, moves from node to node and killed "
         + "agents, and leaves no interface behind"
