@@ -288,36 +288,15 @@ extension ControlService {
         }
     }
 
+    @_optimize(none)  // Optimised, it crashes Swift 6.3.1 in "splitting coroutine".
     private func adopt(
         _ archive: any IncomingArchive,
         _ request: WireCheckpointImportRequest,
         _ call: RPCCall,
         _ reply: inout WireCheckpointImportReply
     ) async throws {
-        guard let checkpoints else { return }
         let content = try await archive.finish()
-        let description: ArchiveDescription
-        do {
-            description = try JSONDecoder().decode(ArchiveDescription.self, from: Data(content.description))
-        } catch {
-            throw RPCFailure(.invalid, "this is not a checkpoint that can be imported: its description cannot be read")
-        }
-        guard description.format <= ArchiveDescription.newestFormat else {
-            throw RPCFailure(
-                .invalid,
-                "the tar has format \(description.format), and this agent knows \(ArchiveDescription.newestFormat); upgrade it"
-            )
-        }
-        let taken = content.record
-        guard description.job == taken.job.rawValue, description.generation == taken.generation.rawValue,
-            (0...Int(UInt32.max)).contains(description.completedIterations)
-        else {
-            throw RPCFailure(
-                .invalid,
-                "this is not a checkpoint that can be imported: it says that it is checkpoint \(description.generation) of job "
-                    + "\(description.job), and its index is of checkpoint \(taken.generation) of job \(taken.job)"
-            )
-        }
+        let description = try Self.description(content.description, of: content.record)
         var specification = try documents.jobSpecification(content.document, name: "job.json", baseFolder: "/")
         if !request.name.isEmpty { specification.name = request.name }
         let moment = now()
@@ -340,10 +319,8 @@ extension ControlService {
         } else {
             var generator = SystemRandomNumberGenerator()
             job = JobID.random(using: &generator)
-            let specification = try await settled(imported: specification, call)
-            submission = Submission(id: job, specification: specification, submitter: user(call), time: moment)
+            submission = try await imported(specification, as: job, at: moment, call)
         }
-        if let plain = submission { submission = try await sealed(plain) }
         let record = try await archive.adopt(as: job, generation, incarnation: incarnation)
         let entry = CatalogEntry(
             generation: generation,
@@ -358,23 +335,45 @@ extension ControlService {
             completedIterations: description.completedIterations,
             seal: record.seal
         )
-        do {
-            let imported = CheckpointImport(
-                submission: submission,
-                job: job,
-                entry: entry,
-                by: user(call),
-                time: moment
-            )
-            _ = try await propose(.checkpoint(.importCheckpoint(imported)))
-        } catch {
-            // A refusal is certain; after anything else the files stay until nobody has counted them for a while.
-            if error is Refusal { try? await checkpoints.images.remove(job: job, generation: generation) }
-            throw error
-        }
+        try await enter(CheckpointImport(submission: submission, job: job, entry: entry, by: user(call), time: moment))
         (reply.jobID, reply.generation) = (job.rawValue, generation.rawValue)
         reply.jobName = await replica.state.job(job)?.specification.name ?? specification.name
         reply.message = await replica.state.job(job)?.message ?? ""
+    }
+
+    private static func description(_ bytes: [UInt8], of taken: CheckpointRecord) throws -> ArchiveDescription {
+        let description: ArchiveDescription
+        do {
+            description = try JSONDecoder().decode(ArchiveDescription.self, from: Data(bytes))
+        } catch {
+            throw RPCFailure(.invalid, "this is not a checkpoint that can be imported: its description cannot be read")
+        }
+        guard description.format <= ArchiveDescription.newestFormat else {
+            throw RPCFailure(
+                .invalid,
+                "the tar has format \(description.format), and this agent knows \(ArchiveDescription.newestFormat); upgrade it"
+            )
+        }
+        guard description.job == taken.job.rawValue, description.generation == taken.generation.rawValue,
+            (0...Int(UInt32.max)).contains(description.completedIterations)
+        else {
+            throw RPCFailure(
+                .invalid,
+                "this is not a checkpoint that can be imported: it says that it is checkpoint \(description.generation) of job "
+                    + "\(description.job), and its index is of checkpoint \(taken.generation) of job \(taken.job)"
+            )
+        }
+        return description
+    }
+
+    private func enter(_ imported: CheckpointImport) async throws {
+        do {
+            _ = try await propose(.checkpoint(.importCheckpoint(imported)))
+        } catch let refusal as Refusal {
+            // A refusal is certain; after anything else the files stay until nobody has counted them for a while.
+            try? await checkpoints?.images.remove(job: imported.job, generation: imported.entry.generation)
+            throw refusal
+        }
     }
 
     // MARK: Removing

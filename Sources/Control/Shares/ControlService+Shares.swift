@@ -29,13 +29,14 @@ extension ControlService {
         )
     }
 
-    /// The same for the job of a checkpoint, whose names may be of another user or cluster.
-    func settled(imported: JobSpecification, _ call: RPCCall) async throws -> JobSpecification {
-        var terms = JobTerms()
-        (terms.longestRun, terms.warning) = (imported.terms.longestRun, imported.terms.warning)
-        var specification = imported
-        specification.terms = terms
-        return try await settled(specification, call)
+    /// The job of a checkpoint, without the names that may be of another user or cluster.
+    func imported(_ job: JobSpecification, as id: JobID, at time: Timestamp, _ call: RPCCall) async throws -> Submission
+    {
+        var plain = job
+        plain.terms = JobTerms()
+        (plain.terms.longestRun, plain.terms.warning) = (job.terms.longestRun, job.terms.warning)
+        let specification = try await settled(plain, call)
+        return try await sealed(Submission(id: id, specification: specification, submitter: user(call), time: time))
     }
 
     /// Refuses to let a job grow beyond the quota of its account.
