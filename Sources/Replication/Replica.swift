@@ -170,7 +170,9 @@ package actor Replica {
             }
             for ready in taken { await finish(ready) }
             pump()
-            if wantsSnapshot || pace.isDue(at: applied, packedJobs: state.isLarge ? state.jobCount : 0) {
+            if wantsSnapshot
+                || pace.isDue(at: applied, packedJobs: state.isLarge ? state.jobCount : 0, member: member.rawValue)
+            {
                 await takeSnapshot()
             }
         }

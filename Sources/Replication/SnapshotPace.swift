@@ -18,8 +18,11 @@ struct SnapshotPace {
     }
 
     /// A packed snapshot costs by its jobs, not by its bytes.
-    func isDue(at applied: LogIndex, packedJobs: Int = 0) -> Bool {
-        applied >= index + interval && byteCount.since >= max(min(byteCount.last, Self.longestLog), packedJobs * 256)
+    ///
+    /// Its moment differs by member: while a majority writes one, nobody answers the leader.
+    func isDue(at applied: LogIndex, packedJobs: Int = 0, member: UInt64 = 0) -> Bool {
+        let packed = packedJobs * (256 + Int(member % 251))
+        return applied >= index + interval && byteCount.since >= max(min(byteCount.last, Self.longestLog), packed)
     }
 
     mutating func noteApplied(_ entry: Entry) { byteCount.since += entry.byteCount }

@@ -36,10 +36,19 @@ enum LogTable {
         }
     }
 
-    /// Writes a snapshot and deletes the log up to an index.
+    /// Writes a snapshot and begins to delete the log up to an index.
     static func save(_ snapshot: StoredSnapshot, deletingThrough through: UInt64, to database: Database) throws {
         try write(snapshot, to: database)
-        try delete("position <= ?", through, from: database)
+        _ = try trim(through: through, in: database)
+    }
+
+    /// Deletes some of the oldest entries up to an index, and says whether more may be left.
+    ///
+    /// Tens of thousands at once keep the log from being written for longer than a leader waits.
+    static func trim(through: UInt64, in database: Database) throws -> Bool {
+        let limit = 2000
+        try delete("position <= min(?, (SELECT min(position) FROM log) + \(limit - 1))", through, from: database)
+        return database.changesCount == limit
     }
 
     private static func write(_ snapshot: StoredSnapshot, to database: Database) throws {

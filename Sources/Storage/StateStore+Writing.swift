@@ -31,9 +31,17 @@ extension StateStore {
     /// Joins the batches that wait for the disk; the next transaction takes them all.
     package func commit(_ batch: StateBatch) async throws { try await write(.batch(batch)) }
 
-    /// Waits among the batches, and shares a transaction with them.
+    /// Waits among the batches, and shares a transaction with them; a long log is deleted between later ones.
     package func save(_ snapshot: StoredSnapshot, keeping count: Int) async throws {
         try await write(.compaction(snapshot, keeping: count))
+        let through = snapshot.index - min(snapshot.index, UInt64(max(0, count)))
+        do {
+            while queue.withLock({ $0.range.snapshotIndex == snapshot.index && !$0.isClosed }),
+                try await pool.writeWithoutTransaction({ try LogTable.trim(through: through, in: $0) })
+            {}
+        } catch {
+            throw StorageError.from(error, doing: "write", file: file)
+        }
     }
 
     private func write(_ work: WriteQueue.Work) async throws {

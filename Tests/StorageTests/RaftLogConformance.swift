@@ -150,6 +150,18 @@ import Testing
     // MARK: Compaction
 
     @Test(arguments: StoreKind.allCases)
+    func aCompactionDeletesALongLog(kind: StoreKind) async throws {
+        let store = try await open(kind, holding: 1)
+        try await store.commit(StateBatch(entries: (2...6500).map { entry($0) }))
+        let snapshot = StoredSnapshot(index: 6499, term: term, state: [6])
+        try await store.save(snapshot, keeping: 1)
+        #expect(
+            try await store.load() == StoredState(snapshot: snapshot, retained: [entry(6499)], entries: [entry(6500)])
+        )
+        try await store.close()
+    }
+
+    @Test(arguments: StoreKind.allCases)
     func aCompactionKeepsTheEndOfWhatItReplaces(kind: StoreKind) async throws {
         let store = try await open(kind, holding: 10)
         let first = StoredSnapshot(index: 6, term: term, metadata: [1], state: [6])
