@@ -81,12 +81,17 @@ struct QueueBenchmark: Benchmark {
         }
         ours.list = try await listing(godwit("job", "list"), jobs: waiting, rounds: context.rounds)
         let memory = Double(try ProcessUse.residentBytes(of: processes.pids[0] ?? 0).rawValue) / 1e6
+        say(
+            "  \(waiting) wait in \(figure(memory)) MB: submission \(figure(ours.submissions.median)) ms, "
+                + "list \(figure(ours.list.firstLine)) and \(figure(ours.list.whole)) ms\n"
+        )
         try await inLanes(32, count: waiting) { number, _ in try await user.cancel("w-\(number)") }
         let ended = try await listing(
             godwit("job", "list", "--state", "cancelled"),
             jobs: waiting,
             rounds: context.rounds
         )
+        say("  \(waiting) have ended: list \(figure(ended.firstLine)) and \(figure(ended.whole)) ms\n")
         await user.client.close()
         processes.endAll()
 
