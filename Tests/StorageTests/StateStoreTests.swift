@@ -95,7 +95,8 @@ import Testing
 
     @Test func overwrittenPagesNeverServeOtherBytes() async throws {
         let (store, _) = try await StateStore.open(folder: scratch.path)
-        let entries = (1...300).map { entry($0, String(repeating: "x", count: 200)) }
+        // Enough to outweigh the empty pages of the other tables.
+        let entries = (1...600).map { entry($0, String(repeating: "x", count: 200)) }
         try await store.commit(StateBatch(entries: entries))
         try await store.close()
         let whole = try Data(contentsOf: URL(filePath: scratch.file))
