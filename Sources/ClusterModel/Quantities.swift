@@ -89,7 +89,6 @@ package struct Timestamp: RawRepresentable, Hashable, Comparable, Sendable, Coda
     }
 }
 
-
 extension Int64 {
     func flooredQuotient(by divisor: Int64) -> Int64 {
         self >= 0 ? self / divisor : -((-self + divisor - 1) / divisor)

@@ -59,7 +59,7 @@ package struct WrittenMoment: Sendable, Equatable {
         }
         guard rest.isEmpty, text.last != " " else { return nil }
         let days = CivilDate.days(toYear: year, month: month) + day - 1
-let seconds = days * 86400 + hour * 3600 + minute * 60 + second
+        let seconds = days * 86400 + hour * 3600 + minute * 60 + second
         clock = Timestamp(rawValue: seconds * 1_000_000_000 + nanoseconds)
     }
 }

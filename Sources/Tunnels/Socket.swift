@@ -17,7 +17,11 @@ final class Socket: Sendable {
 
     func connect(to address: [UInt8]) -> Bool {
         unsafe address.withUnsafeBytes {
-            unsafe Glibc.connect(descriptor.rawValue, $0.assumingMemoryBound(to: sockaddr.self).baseAddress, .init($0.count)) == 0
+            unsafe Glibc.connect(
+                descriptor.rawValue,
+                $0.assumingMemoryBound(to: sockaddr.self).baseAddress,
+                .init($0.count)
+            ) == 0
         }
     }
 
@@ -49,14 +53,20 @@ final class Socket: Sendable {
     }
 
     /// `all` is the control messages, the address and the payload.
-    private func withHeader(_ all: inout [UInt8], _ control: Int, _ address: Int, _ call: (inout msghdr) -> Int) -> Int {
+    private func withHeader(_ all: inout [UInt8], _ control: Int, _ address: Int, _ call: (inout msghdr) -> Int) -> Int
+    {
         unsafe all.withUnsafeMutableBytes { all in
             guard let base = all.baseAddress else { return -1 }
             var payload = unsafe iovec(iov_base: base + control + address, iov_len: all.count - control - address)
             return unsafe withUnsafeMutablePointer(to: &payload) { payload in
                 var header = unsafe msghdr(
-                    msg_name: base + control, msg_namelen: socklen_t(address), msg_iov: payload, msg_iovlen: 1,
-                    msg_control: base, msg_controllen: control, msg_flags: 0
+                    msg_name: base + control,
+                    msg_namelen: socklen_t(address),
+                    msg_iov: payload,
+                    msg_iovlen: 1,
+                    msg_control: base,
+                    msg_controllen: control,
+                    msg_flags: 0
                 )
                 return unsafe call(&header)
             }

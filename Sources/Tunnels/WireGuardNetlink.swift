@@ -18,7 +18,10 @@ struct WireGuardNetlink: WireGuardControl {
     let name: String
 
     @discardableResult
-    private func request(isReading: Bool = false, _ fill: (inout NetlinkAttributes) -> Void) throws(SystemError) -> [[UInt8]] {
+    private func request(
+        isReading: Bool = false,
+        _ fill: (inout NetlinkAttributes) -> Void
+    ) throws(SystemError) -> [[UInt8]] {
         let socket = try NetlinkSocket(.generic)
         var device = NetlinkAttributes()
         device.add(Device.name, name)
@@ -39,7 +42,9 @@ struct WireGuardNetlink: WireGuardControl {
             // A peer with many prefixes goes on in the next part.
             let key = told[Peer.key] ?? []
             var peer = peers.last?.key == key ? peers.removeLast() : WireGuardPeer(key: key, allowed: [])
-            if let time: Int64 = told.integer(Peer.handshake), time > 0 { peer.lastHandshake = .init(seconds: Double(time)) }
+            if let time: Int64 = told.integer(Peer.handshake), time > 0 {
+                peer.lastHandshake = .init(seconds: Double(time))
+            }
             for (_, bytes) in told.nested(Peer.allowed).all {
                 let prefix = NetlinkAttributes(parsing: bytes)
                 guard let address = IPAddress(bytes: prefix[Prefix.address] ?? []) else { continue }

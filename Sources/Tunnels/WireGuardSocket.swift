@@ -57,7 +57,9 @@ struct WireGuardSocket: WireGuardControl {
         var answer: [UInt8] = []
         while answer.suffix(2) != [10, 10] {
             let more = (try? socket.descriptor.read(upTo: 65_536)) ?? []
-            guard !more.isEmpty, answer.count < 64 << 20 else { throw SystemError("hear wireguard-go at", path, code: EIO) }
+            guard !more.isEmpty, answer.count < 64 << 20 else {
+                throw SystemError("hear wireguard-go at", path, code: EIO)
+            }
             answer += more
         }
         let found = String(decoding: answer, as: UTF8.self).split(separator: "\n")

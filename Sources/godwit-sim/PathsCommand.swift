@@ -29,12 +29,16 @@ struct PathsCommand: ParsableCommand {
         }
         guard (4...500).contains(gateways) else { throw ValidationError("--gateways must be 4 to 500.") }
         guard (1...1000).contains(failures) else { throw ValidationError("--failures must be 1 to 1000.") }
-        let studies = range.map { PathStudy(gateways: gateways, pairs: gateways, failures: failures, pause: 9000, seed: $0) }
+        let studies = range.map {
+            PathStudy(gateways: gateways, pairs: gateways, failures: failures, pause: 9000, seed: $0)
+        }
         let (times, loops) = (studies.flatMap(\.healingMilliseconds), studies.map(\.loopCount).reduce(0, +))
         func row(_ name: String, _ values: [Double], decimals: Int) -> [String] {
             let sorted = values.sorted()
             return [name, "\(sorted.count)"]
-                + [50, 99, 100].map { sorted.isEmpty ? "-" : sorted[(sorted.count - 1) * $0 / 100].text(decimals: decimals) }
+                + [50, 99, 100].map {
+                    sorted.isEmpty ? "-" : sorted[(sorted.count - 1) * $0 / 100].text(decimals: decimals)
+                }
         }
         switch output {
         case .json: try printJSON(studies)

@@ -12,7 +12,8 @@ struct ProbeSeal {
     private let key: SealingKey
     /// One for all peers, so that no nonce comes again when one is forgotten and learnt anew.
     private var counter: UInt64 = 0
-    private var peers: [NodeID: (key: [UInt8], sealing: AuthenticatedCipher, opening: AuthenticatedCipher, last: UInt64)] = [:]
+    private var peers:
+        [NodeID: (key: [UInt8], sealing: AuthenticatedCipher, opening: AuthenticatedCipher, last: UInt64)] = [:]
 
     init(_ node: NodeID) throws {
         (self.node, key) = (node, try SealingKey(secret: SecureRandom.bytes(SealingKey.byteCount)))
@@ -49,7 +50,12 @@ struct ProbeSeal {
         guard datagram.starts(with: Self.magic), let number: UInt64 = try? datagram.span.readInteger(at: &offset),
             let sender = try? NodeID(rawValue: datagram.span.readShortText("node", limit: 63, at: &offset)),
             let peer = peers[sender], number > peer.last,
-            peer.opening.open(&bytes, from: offset, nonce: Array(datagram[..<12]), additional: Array(datagram[..<offset]))
+            peer.opening.open(
+                &bytes,
+                from: offset,
+                nonce: Array(datagram[..<12]),
+                additional: Array(datagram[..<offset])
+            )
         else { return nil }
         peers[sender]?.last = number
         return PathMessage(Array(bytes[offset...])).map { ($0, sender) }

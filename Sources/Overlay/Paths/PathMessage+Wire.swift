@@ -80,7 +80,12 @@ extension GatewayAdvert {
             endpoints = try reader.list(limit: 4) { try $0.endpoint() }
             keys = try reader.list(limit: 2) { try $0.key() }
             links = try reader.list(limit: 1024) {
-                try Link(node: $0.node(), microseconds: $0.integer(), lostPerMille: $0.integer(), endpoint: $0.endpoint())
+                try Link(
+                    node: $0.node(),
+                    microseconds: $0.integer(),
+                    lostPerMille: $0.integer(),
+                    endpoint: $0.endpoint()
+                )
             }
         } catch { return nil }
     }

@@ -40,7 +40,9 @@ package struct ProbedLink: Sendable {
     mutating func makeProbe(periodMilliseconds: UInt8, now: Duration) -> PathMessage {
         number &+= 1
         var echo: UInt64 = 0
-        if state != .silent, let last { echo = max(1, last.probe.sent &+ UInt64(clamping: (now - last.at).nanoseconds)) }
+        if state != .silent, let last {
+            echo = max(1, last.probe.sent &+ UInt64(clamping: (now - last.at).nanoseconds))
+        }
         let sent = UInt64(clamping: now.nanoseconds)
         return .probe(.init(number: number, periodMilliseconds: periodMilliseconds, sent: sent, echo: echo))
     }

@@ -31,7 +31,9 @@ struct Tunnel: Sendable {
     var indices: [UInt32] { sessions + (initiation.map { [$0.index] } ?? []) }
 
     /// Initiation, response and cookie reply (whitepaper, section 5.4).
-    private static func isHandshake(_ bytes: [UInt8]) -> Bool { [148: 1, 92: 2, 64: 3][bytes.count] == bytes.first ?? 0 }
+    private static func isHandshake(_ bytes: [UInt8]) -> Bool {
+        [148: 1, 92: 2, 64: 3][bytes.count] == bytes.first ?? 0
+    }
 
     private static func index(_ bytes: ArraySlice<UInt8>) -> UInt32 { bytes.reduce(0) { $0 << 8 | UInt32($1) } }
 

@@ -48,7 +48,9 @@ extension Presentation {
     func siteTrace(_ reply: WireSiteTraceReply) -> [String] {
         let whole = reply.roundTripSeconds > 0 ? "\(roundTrip(reply.roundTripSeconds)) from end to end. " : ""
         var lines = hopTable(reply.hops, titles: ("NODE", "ROUND TRIP")) + paragraph(whole + reply.why)
-        if !reply.packetHops.isEmpty { lines += [""] + hopTable(reply.packetHops, titles: ("PACKET AT", "ANSWERED IN")) }
+        if !reply.packetHops.isEmpty {
+            lines += [""] + hopTable(reply.packetHops, titles: ("PACKET AT", "ANSWERED IN"))
+        }
         guard !reply.packetWhy.isEmpty else { return lines }
         return lines + paragraph((reply.packetHops.isEmpty ? "Packets have no way. " : "") + reply.packetWhy)
     }
