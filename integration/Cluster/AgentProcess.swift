@@ -296,14 +296,22 @@ actor AgentProcess {
         }
     }
 
+    /// Kills the processes whose command line has this folder in it; returns how many there were.
+    private static func killProcesses(naming folder: String) -> Int {
+        let found = ((try? FileSystem.list("/proc")) ?? []).compactMap { Int32($0) }.filter {
+            $0 != getpid() && (try? FileSystem.readText("/proc/\($0)/cmdline"))?.contains(folder) == true
+        }
+        for pid in found { kill(pid, SIGKILL) }
+        return found.count
+    }
+
     /// Ends every process, mount and cgroup that belongs to agents below a folder which this process made, or another
     /// that is gone.
     static func endAll(below folder: String, of maker: Int32 = getpid()) async {
-        for name in (try? FileSystem.list("/proc")) ?? [] {
-            guard let pid = Int32(name), pid != getpid(),
-                let words = try? FileSystem.readText("/proc/\(name)/cmdline"), words.contains(folder)
-            else { continue }
-            kill(pid, SIGKILL)
+        // What an agent or a shim starts while the processes are gone through is found the next time.
+        for _ in 0..<100 {
+            guard killProcesses(naming: folder) > 0 else { break }
+            try? await Task.sleep(for: .milliseconds(20))
         }
         for agent in (try? FileSystem.list(folder)) ?? [] {
             let parent = "/godwit-scenario-\(maker)-\(agent)"

@@ -76,7 +76,10 @@ final class ScenarioRun: Sendable {
             try FileSystem.createFolder(folder, mode: 0o700)
             try await scenario.run(self)
             await removeEverything()
-            if !options.keepsFolders { try FileSystem.removeAll(folder) }
+            if !options.keepsFolders {
+                // A thread of a killed process still ends the call that it is in, which may make a file.
+                try await eventually("the removal of \(folder)") { try FileSystem.removeAll(folder) }
+            }
             return Outcome(verdict: .kept)
         } catch {
             await removeEverything()

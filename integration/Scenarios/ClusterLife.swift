@@ -249,11 +249,14 @@ private struct Administration {
         return found
     }
 
+    /// The lasting jobs of a node, one at least: a node that a busy machine held up has lost its own, and gets another.
     private func lasting(on agent: AgentProcess) async throws -> [WireJobSummary] {
-        let jobs = try await cluster.running(asking: n(1))
-        let found = jobs.filter { $0.node == agent.name && $0.name.hasPrefix("lasting-") }
-        try expect(!found.isEmpty, "no lasting job runs on \(agent.name): nothing would be proved")
-        return found
+        try await work.submitLasting(0) { $0.contains(agent.name) }
+        return try await run.eventually("a lasting job on \(agent.name)", every: pause) {
+            let jobs = try await cluster.running(asking: n(1))
+            let found = jobs.filter { $0.node == agent.name && $0.name.hasPrefix("lasting-") }
+            return found.isEmpty ? nil : found
+        }
     }
 
     private func kill(_ agent: AgentProcess) async throws -> Loss {
@@ -334,8 +337,8 @@ private struct Administration {
 
     /// A node is emptied and goes for good.
     private func leave(_ agent: AgentProcess) async throws {
-        try await cluster.refused("node leave \(agent.name)", asking: n(1), because: "still has", "node drain")
         let jobs = try await lasting(on: agent)
+        try await cluster.refused("node leave \(agent.name)", asking: n(1), because: "still has", "node drain")
         let start = ContinuousClock.now
         try await cluster.done("node drain \(agent.name) --now", asking: n(3))
         try await cluster.expectStatus("1 draining", asking: n(1))

@@ -12,9 +12,10 @@ struct NetworkOfASite: NetworkScenario {
     static let layout = ["north:nat"]
     static let settings = ["cluster.voterAfter=10min"]
 
+    /// An interface that vanishes while it is read makes a complaint, and so an inventory that differs.
     private static let inventory = """
         ip -brief link; ip rule; ip -6 rule; ip route show table all | grep -v fe80; nft list tables
-        cd /proc/sys/net; grep . ipv4/ip_forward ipv6/conf/*/forwarding ipv6/conf/*/accept_ra
+        cd /proc/sys/net; grep . ipv4/ip_forward ipv6/conf/*/forwarding ipv6/conf/*/accept_ra 2>&1 || [ $? = 2 ]
         """
 
     func tell(_ sites: ThreeSites) async throws {
