@@ -50,8 +50,11 @@ struct Host: Sendable {
 
     /// A connection over IPv4 that is kept busy.
     func stream(to address: String, port: UInt16 = 7000) async throws -> EchoStream {
-        try await NetworkNamespace.run(at: namespace()) { () throws(SystemError) in
-            try EchoStream(to: address, port: port)
+        try await scenario.eventually("a connection from \(name) to \(address)") { () async throws -> EchoStream? in
+            let stream: EchoStream = try await NetworkNamespace.run(at: namespace()) { () throws(SystemError) in
+                try EchoStream(to: address, port: port)
+            }
+            return stream
         }
     }
 

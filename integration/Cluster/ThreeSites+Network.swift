@@ -36,7 +36,12 @@ extension ThreeSites {
         }[0]
         var host = Host(scenario: run, name: name, address: "") { [cluster] in
             let processes = cluster.agents.flatMap { (try? $0.processes(of: job)) ?? [] }
-            guard let first = processes.min() else { throw NotYet("\(name) has no process") }
+            // Its init stays; others end with their connections, and have lower numbers once those wrap around.
+            let first = processes.first { process in
+                let status = (try? FileSystem.readText("/proc/\(process)/status")) ?? ""
+                return status.contains("\nNSpid:\t\(process)\t1\n")
+            }
+            guard let first else { throw OutOfTime("\(name) has no process") }
             return "/proc/\(first)/ns/net"
         }
         let shown = try await host.run("ip -brief address show dev eth0 scope global")

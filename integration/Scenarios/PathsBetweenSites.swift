@@ -108,7 +108,10 @@ private struct Story {
             try await sites.plug(node)
             try await sites[node].start(within: .seconds(60))
             try await expectTunnels(of: node)
-            try expect(try await left.isDisjoint(with: interfaces(of: node)), "\(node) has kept \(left)")
+            // What west1 knows of its tunnels may be from before its death.
+            try await sites.run.eventually("the end of the old interfaces of \(node)", every: .milliseconds(250)) {
+                guard try await left.isDisjoint(with: interfaces(of: node)) else { throw NotYet("it has \(left)") }
+            }
         }
         try await during("west1 loses its table and its interfaces") {
             let names = try await interfaces(of: "west1").map { "ip link delete \($0) || true;" }
@@ -140,10 +143,15 @@ private struct Story {
 
     func revocation() async throws {
         let node = try await path().last ?? ""
-        let name = try await interfaces(of: node).first ?? ""
-        let key = try await sites.machine(node).run("wg show \(name) public-key")
         let question = "for name in $(ip -brief link | grep -o '^gwt[^ ]*'); do wg show $name peers || true; done"
-        try expect(try await sites.machine("north1").run(question).contains(key), "north1 lacks the key of \(node)")
+        // Either may have started anew a moment ago.
+        let key: String = try await sites.run.eventually("the key of \(node) at north1", every: .milliseconds(250)) {
+            let name = try await interfaces(of: node).first ?? ""
+            let own = try await sites.machine(node).run("wg show \(name) public-key || true")
+            let peers = try await sites.machine("north1").run(question)
+            guard !name.isEmpty, !own.isEmpty, peers.contains(own) else { throw NotYet("'\(own)' is not in \(peers)") }
+            return own
+        }
         try await during("\(node) is revoked") {
             try await sites.cluster.done("ca revoke node/\(node) --reason stolen", asking: sites["west3"])
             let start = ContinuousClock.now

@@ -26,10 +26,11 @@ struct RulesNamesGuests: NetworkScenario {
 
     private func defaults(_ web: Host, _ desk: Host, _ sites: ThreeSites) async throws {
         let plain = try await sites.container("plain", on: "north3", lines: "")
+        let (node, server) = (sites.machine("north3"), sites["north3"].folder + "/run/name-server.pid")
+        try await node.run("until [ -s \(server) ]; do sleep 0.05; done")
         // Both come back by themselves.
-        try await sites.machine("north3").run(
-            "nft flush ruleset; kill -KILL $(cat \(sites["north3"].folder)/run/name-server.pid)"
-        )
+        try await node.run("nft flush ruleset; kill -KILL $(cat \(server))")
+        try await node.run("until nft list table inet godwit-rules >/dev/null 2>&1; do sleep 0.1; done")
         for container in [web, plain] {
             let found = try await find("web", in: container)
             try expect(found == [web.address, web.address6], "\(container.name) finds web at \(found)")
@@ -62,7 +63,7 @@ struct RulesNamesGuests: NetworkScenario {
         let quick = "WG_QUICK_USERSPACE_IMPLEMENTATION=\(WireGuardProgram.path ?? "") wg-quick"
         try await laptop.run("[ $(stat -c %a \(file)) = 600 ]; \(quick) up \(file) >\(file).log 2>&1")
         let gateway = try await ask("south2.south", from: laptop)[0]
-        try await laptop.run("ping -c1 -w20 10.208.0.1")
+        try await laptop.run("until ping -c1 -W1 10.208.0.1 >/dev/null; do sleep 0.1; done")
         try await expectClosed((laptop, web.address, 7000), (laptop, gateway, 7000))
         for site in ["north", "south"] {
             try await say("site rule add --from guest:ada --to site:\(site) --port 7000", sites)
@@ -70,7 +71,10 @@ struct RulesNamesGuests: NetworkScenario {
         for address in [web.address, web.address6, gateway, desk.address] {
             try await sites.expectWay(from: laptop, to: address, bytes: 20_000)
         }
-        try await say("site guest add bob --gateway north2 --until 5s", sites)
+        let line = "site guest add bob --gateway north2 --until 5s"
+        let brief = try await sites.cluster.godwitInTime(line, asking: sites["north1"])
+        try expectInTime(!brief.text.contains("That date is over"), "`godwit \(line)`: \(brief.text)")
+        try expect(brief.status == 0, "`godwit \(line)`: \(brief.text)")
         try await say("site guest remove ada", sites)
         try await awaitClosed(laptop, "10.208.0.1", port: nil)
         try await laptop.run("\(quick) down \(file)")
