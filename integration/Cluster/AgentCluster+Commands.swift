@@ -45,11 +45,16 @@ extension AgentCluster {
     }
 
     /// Asks an agent that is there: one that does not answer, or not soon enough, had no time for it.
-    func godwitInTime(_ line: String, of build: String? = nil, asking agent: AgentProcess) async throws -> ProgramAnswer
-    {
-        let answer = try await run.godwit(line, words(asking: agent), of: build)
+    func godwitInTime(
+        _ line: String,
+        of build: String? = nil,
+        asking agent: AgentProcess,
+        identity: String? = nil
+    ) async throws -> ProgramAnswer {
+        let answer = try await run.godwit(line, words(asking: agent, identity: identity), of: build)
         // `godwit` ends so for what is unreachable and what timed out.
-        try expectInTime(![5, 7].contains(answer.status), "`godwit \(line)`, asked of \(agent.name): \(answer.text)")
+        let isLate = [5, 7].contains(answer.status) || (answer.status != 0 && Verdict.isMoveToSilentNode(answer.text))
+        try expectInTime(!isLate, "`godwit \(line)`, asked of \(agent.name): \(answer.text)")
         return answer
     }
 

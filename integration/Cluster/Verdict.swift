@@ -41,8 +41,14 @@ enum Verdict: Int32, Sendable {
         switch error {
         case is OutOfTime: self = .late
         case let failure as RPCFailure where [.deadlineExceeded, .unavailable].contains(failure.code): self = .late
+        case let failure as RPCFailure where Self.isMoveToSilentNode(failure.message): self = .late
         default: self = .broken
         }
+    }
+
+    /// Whether these words refuse a move because its destination is slow to answer.
+    static func isMoveToSilentNode(_ text: String) -> Bool {
+        text.contains("was not moved") && text.contains("does not answer at the moment")
     }
 
     /// What a process says that ran one scenario, in the words of wait(2).

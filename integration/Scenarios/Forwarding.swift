@@ -114,6 +114,7 @@ struct Forwarding: SitesScenario {
             } catch let failure as RPCFailure { codes.append(failure.code) }
         }
         await gateway.close()
+        try expectInTime(!codes.contains(.unavailable) && !codes.contains(.deadlineExceeded), "the answers: \(codes)")
         try expect(codes == [nil, .conflict, .forbidden], "a request, the same again, and a gateway's pass: \(codes)")
     }
 

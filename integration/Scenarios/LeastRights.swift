@@ -48,7 +48,7 @@ struct LeastRights: Scenario {
             "{name: theirs, image: {rootfs: \(try await run.makeRoot())}, command: [/counter, '0'], constraints: {node: n1}}"
         _ = try await worker.ask { try await $0.submit(document, folder: "/") }
         for line in ["node cordon n1", "ca revoke user/tester", "job cancel theirs", "job logs theirs"] {
-            let answer = try await cluster.godwit(line, asking: worker, identity: key)
+            let answer = try await cluster.godwitInTime(line, asking: worker, identity: key)
             try expect(
                 answer.status != 0 && answer.text.contains("godwit ca issue --right"),
                 "`godwit \(line)` with a worker's key: \(answer.text)"
@@ -59,7 +59,7 @@ struct LeastRights: Scenario {
         let (authority, ada) = (run.folder + "/ca", run.folder + "/ada.pem")
         try leader.authority.save(to: authority)
         _ = try await run.godwit("ca issue --right admin --user ada --folder \(authority) --out \(ada)")
-        let cordon = try await cluster.godwit("node cordon n1", asking: worker, identity: ada)
+        let cordon = try await cluster.godwitInTime("node cordon n1", asking: worker, identity: ada)
         try expect(cordon.status == 0, "ada cannot cordon: \(cordon.text)")
         try await cluster.done("node leave n2", asking: worker)
         for (filter, words) in [

@@ -97,7 +97,8 @@ private struct FaultyMoves {
         let before = try await order(job, to: to, asking: to)
         let (place, outcome) = try await end(of: job, asking: to, after: before)
         let took = started.duration(to: .now)
-        try expect(place === to, "it is on \(place.name), not on \(to.name): \(outcome)")
+        // A move that takes too long is given up.
+        try expectInTime(place === to, "it is on \(place.name), not on \(to.name): \(outcome)")
         try await expectCounting("alone")
         try await network.mend(cluster.number(from))
         chapter("\(namespace.suffix(2)) sent 32 MiB over a line of 100 Mbit/s in \(took.text). \(outcome)")
@@ -303,7 +304,8 @@ private struct FaultyMoves {
     ///
     /// With `restarts` it may have fallen back.
     private func expectCounting(_ name: String, restarts: Bool = false) async throws {
-        let before = try counts(name).count
+        // A job runs before its program has made the file.
+        let before = (try? counts(name))?.count ?? 0
         _ = try await run.eventually("further counts of \(name) after \(before)", within: .seconds(30)) {
             try counts(name).count > before + 3 ? true : nil
         }

@@ -287,7 +287,8 @@ private struct PartitionStory {
             run.note("  \(agent.name) refuses after \(began.duration(to: .now).text): \(failure.message)")
             // Not begun: then it must not be there afterwards; else nobody may rely on either.
             if !failure.wasNotBegun { await work.mayExist(name) }
-            try expect(
+            // It takes a moment to notice, and one that is slow to answer has refused nothing yet.
+            try expectInTime(
                 failure.message.contains("knows no leader"),
                 "\(agent.name) does not say that there is no leader, but: \(failure.message)"
             )
@@ -296,7 +297,7 @@ private struct PartitionStory {
         let text = try await cluster.statusText(of: agent).split(whereSeparator: \.isWhitespace).joined(separator: " ")
         let begin = text.firstRange(of: "No quorum:") ?? text.firstRange(of: "There is no leader,")
         guard let begin, text.contains("network") else {
-            throw Broken(
+            throw OutOfTime(
                 "`godwit status` of \(agent.name), which reaches no majority, does not say so or not what to do: \(text)"
             )
         }

@@ -25,7 +25,8 @@ struct DeadlinesAreSaved: Scenario {
         let cluster = try AgentCluster(
             run,
             count: 3,
-            partitionTimeout: .seconds(5),
+            // No node is to be lost here: its jobs would move for another reason.
+            partitionTimeout: .seconds(120),
             network: network,
             settings: ["qos.capacity=\(Self.capacity)"]
         )

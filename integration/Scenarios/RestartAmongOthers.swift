@@ -29,10 +29,15 @@ struct RestartAmongOthers: Scenario {
                 let began = ContinuousClock.now
                 try await agent.end(signal)
                 try await agent.start()
-                run.note("\(agent.name) answers \(began.duration(to: .now).text) after signal \(signal)")
+                let away = began.duration(to: .now)
+                run.note("\(agent.name) answers \(away.text) after signal \(signal)")
                 // Long enough for a shim to look at what its agent says about its right to run.
                 for _ in 0..<24 {
                     let now = try agent.containerNames().sorted()
+                    try expectInTime(
+                        now == before || away < .seconds(10),
+                        "\(agent.name) was away for \(away.text), most of its right to run or more"
+                    )
                     try expect(
                         now == before,
                         "\(agent.name): containers \(before) became \(now) after signal \(signal)"

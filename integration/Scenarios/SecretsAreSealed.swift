@@ -109,7 +109,7 @@ struct SecretsAreSealed: Scenario {
             try agent.users.issueUser(UserID(rawValue: "rita"), right: .read, now: WallClock.now()).save(to: reader)
         }
         for identity in [reader, nil] {
-            let text = try await cluster.godwit("job show keeper -o json", asking: agent, identity: identity).text
+            let text = try await cluster.godwitInTime("job show keeper -o json", asking: agent, identity: identity).text
             try expect(
                 text.contains("TOKEN") && text.contains(Self.value) == (identity == nil),
                 "\(identity ?? "an administrator") is shown \(text)"

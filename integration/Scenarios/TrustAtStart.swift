@@ -105,7 +105,7 @@ struct TrustAtStart: Scenario {
             _ = try await cluster.godwit("job list", asking: honest, identity: bob)
             return FileSystem.exists(bob + ".revoked") ? true : nil
         }
-        let answer = try await cluster.godwit("job list", asking: revoked, identity: bob)
+        let answer = try await cluster.godwitInTime("job list", asking: revoked, identity: bob)
         try expect(answer.status == 6, "a user who had heard of it still asked n4: \(answer.text)")
         // The agent knows of its own revocation, and would say so.
         try await cluster.done("ca revocations --disbelieve n2 --disbelieve n4", asking: honest)
