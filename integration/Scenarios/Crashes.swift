@@ -28,7 +28,7 @@ struct RestartOfTheAgent: Scenario {
                 return state == "running" || state == "completed" ? true : nil
             }
         }
-        let before = try agent.processes(of: long).sorted()
+        let before = try await agent.counting(long)
         await client.close()
         try await agent.end(SIGTERM)
         _ = try await run.eventually("the end of the short job, unseen") {

@@ -70,6 +70,10 @@ struct ManyJobs: Scenario {
         _ = try await run.eventually("the archive of n2", within: .seconds(60), every: .milliseconds(200)) {
             try n2.logLines().contains { $0.contains(" archive.fetched") } ? true : nil
         }
+        try await run.eventually("as many waiting jobs at n2 as at n1", every: .milliseconds(200)) {
+            let views = try await cluster.views(of: [n1, n2])
+            guard views[0].view.jobs[1] == views[1].view.jobs[1] else { throw NotYet("n2 sees \(views[1].view)") }
+        }
         try await expectKnown(cluster, asking: n1, of: run.options.programsBefore)
         try await n1.end(SIGKILL)
         let words = try await cluster.done("job list --all", asking: n2).split(separator: " ").map(String.init)
@@ -86,8 +90,13 @@ struct ManyJobs: Scenario {
             ("job show first", "exit code 0"), ("job logs first", "user 0"), ("job explain j0 -o json", "sentence"),
             ("job list", "j599"),
         ] {
-            let text = try await cluster.done(line, of: build, asking: agent)
-            try expect(text.contains(words), "`godwit \(line)` at \(agent.name) lacks '\(words)': \(text.prefix(500))")
+            // Output is on the node that ran the job, which is left out when it does not answer within two seconds.
+            try await cluster.run.eventually("'\(words)' in `godwit \(line)` at \(agent.name)") {
+                let text = try await cluster.done(line, of: build, asking: agent)
+                let complaint = "`godwit \(line)` at \(agent.name) lacks '\(words)': \(text.prefix(500))"
+                if line.hasPrefix("job logs"), !text.contains(words) { throw NotYet(complaint) }
+                try expect(text.contains(words), complaint)
+            }
         }
     }
 }

@@ -51,8 +51,10 @@ private struct MigrationStory {
             _ = try await run.eventually("the end of all containers of \(agent.name)") {
                 try agent.containerNames().isEmpty ? true : nil
             }
-            let left = try scratch(of: agent)
-            try expect(left.isEmpty, "\(agent.name) keeps \(left) in memory")
+            try await run.eventually("nothing of moves in memory at \(agent.name)") {
+                let left = try scratch(of: agent)
+                guard left.isEmpty else { throw NotYet("there is \(left)") }
+            }
         }
         chapter("the job is cancelled, and nothing of it is left on any node")
         for agent in cluster.agents { try await agent.end(SIGTERM) }
@@ -269,8 +271,11 @@ private struct MigrationStory {
             return try shown.job.runs() && shown.job.node != from.name && !shown.hasMigration ? true : nil
         }
         try await expectCounting(job)
-        let shown = try await cluster.done("node show \(from.name)", asking: asked)
-        try expect(shown.contains("no job is left"), "`node show` does not say that the node is empty: \(shown)")
+        // The node itself answers, which may be behind the job's new one.
+        try await run.eventually("word of `node show` that the node is empty", every: .milliseconds(200)) {
+            let shown = try await cluster.done("node show \(from.name)", asking: asked)
+            guard shown.contains("no job is left") else { throw NotYet(shown) }
+        }
         try await cluster.done("node undrain \(from.name)", asking: asked)
         chapter("\(from.name) was drained; the job moved by itself and lost nothing")
     }

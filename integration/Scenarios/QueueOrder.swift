@@ -45,9 +45,18 @@ struct QueueOrder: Scenario {
         try agent.credentials().identity.save(to: identity)
         let node = try await agent.ask { try await $0.call(.nodeShow).node.name }
         func says(_ line: String, _ words: String...) async throws {
-            let text = try await cluster.godwit(line, asking: agent, identity: identity).text
-
-            try expect(words.allSatisfy(text.contains), "`\(line)` on \(agent.name) lacks \(words): \(text)")
+            let text = try await cluster.godwitInTime(line, asking: agent, identity: identity).text
+            let isSaid = words.allSatisfy { text.contains($0) }
+            // A node that is slow to answer is another reason to wait.
+            try expectInTime(isSaid || !text.contains("not answer"), "`\(line)` on \(agent.name): \(text)")
+            try expect(isSaid, "`\(line)` on \(agent.name) lacks \(words): \(text)")
+        }
+        // Who overtook whom only the leader of that moment knows, and a story is told by the job's node.
+        func comesToSay(_ line: String, _ words: String...) async throws {
+            try await run.eventually("\(words) in `\(line)` on \(agent.name)", every: .milliseconds(250)) {
+                let text = try await cluster.godwit(line, asking: agent, identity: identity).text
+                guard words.allSatisfy({ text.contains($0) }) else { throw NotYet(text) }
+            }
         }
         func file(_ name: String, cpus: Double, _ keys: String, command: String = "/ends") throws -> String {
             let path = "\(run.folder)/\(agent.name)-\(name).yaml"
@@ -73,9 +82,9 @@ struct QueueOrder: Scenario {
         try await says("job submit " + file("short", cpus: 0.2, "longestRun: 5m"))
         try await job("short", is: "completed")
         try await says("job submit " + file("urgent", cpus: 0.4, "longestRun: 1h, priority: 5"), "position 1")
-        try await says("job explain wide", "position 2", "overtaken by urgent")
+        try await comesToSay("job explain wide", "position 2", "overtaken by urgent")
         try await fault()
-        try await says("job list", "POSITION", "START")
+        try await comesToSay("job list", "POSITION", "START")
         let wait = try await job("long", is: "queued").estimate.startUnixSeconds - first.startedUnixSeconds
         try expect(abs(wait - 3 * 3600) < 1, "long is to start \(wait) s after first, not after three hours")
 
@@ -86,7 +95,11 @@ struct QueueOrder: Scenario {
         try await job("urgent", is: "queued")
         try await says("queue unreserve repair")
         try await job("first", is: "running")
-        try await says("job explain --all first", "Reservation 'repair' needs its room", "Restored from checkpoint")
+        try await comesToSay(
+            "job explain --all first",
+            "Reservation 'repair' needs its room",
+            "Restored from checkpoint"
+        )
         try await agent.ask { try await $0.cancel("first") }
         var last = 0.0
         for name in ["urgent", "wide", "long"] {

@@ -25,10 +25,14 @@ struct Shares: Scenario {
         let first = try await cluster.agreedLeader(of: cluster.agents).agent
         let (second, asked) = (cluster.others(than: first)[0], cluster.others(than: first)[1])
         func done(_ lines: String...) async throws { for line in lines { try await cluster.done(line, asking: asked) } }
-        func job(_ name: String, is state: String) async throws -> WireJobSummary {
-            try await run.eventually("\(name) being \(state)") {
+        func job(_ name: String, is state: String, halt: String? = nil) async throws -> WireJobSummary {
+            try await run.eventually("\(name) being \(halt ?? state)") {
                 let job = try await asked.ask { try await $0.job(name).job }
-                guard job.state == state else { throw NotYet(job.message) }
+                guard job.state == state, halt == nil || job.halt == halt else { throw NotYet(job.message) }
+                if halt != nil {
+                    let later = try await asked.ask { try await $0.job(name).job }
+                    guard later.runSeconds == job.runSeconds else { throw NotYet("its run time still grows") }
+                }
                 return job
             }
         }
@@ -53,7 +57,8 @@ struct Shares: Scenario {
         try await cluster.refused("job migrate long --to \(second.name)", asking: asked, because: "queue fast")
 
         try await done("job pause long")
-        let paused = try await job("long", is: "running")
+        // The job's node answers, which may be behind the leader.
+        let paused = try await job("long", is: "running", halt: "paused")
         let (before, used) = (try await usage(asked), try first.cgroup(of: paused.id).makeSampler().sample().cpuTime)
         try await first.end(SIGKILL)
         _ = try await cluster.agreedLeader(of: [second, asked])
@@ -66,10 +71,14 @@ struct Shares: Scenario {
         try expect(try await job("long", is: "running").runSeconds == paused.runSeconds, "the pause was counted")
 
         try await done("node label \(second.name) disk=ssd", "job migrate long --to \(second.name)", "job pause long")
-        let moved = try await job("long", is: "running")
-        try expect(moved.runSeconds > paused.runSeconds && moved.halt == "paused", "after the move: \(moved)")
+        let moved = try await job("long", is: "running", halt: "paused")
+        try expect(moved.runSeconds > paused.runSeconds, "after the move: \(moved)")
         try await done("job update long --longest-run \(moved.runSeconds + 6)s", "job release next", "job resume long")
-        try await run.eventually("the thaw") { try second.cgroup(of: moved.id).isFrozen() ? nil : () }
+        try await run.eventually("the thaw") {
+            let hasProcesses = try !second.processes(of: moved.id).isEmpty
+            try expectInTime(hasProcesses, "its time was over before its agent could be killed")
+            if try second.cgroup(of: moved.id).isFrozen() { throw NotYet("it is frozen") }
+        }
         try await second.end(SIGKILL)
         try await run.eventually("the end without an agent") { try second.processes(of: moved.id).isEmpty ? () : nil }
         try await second.start()
