@@ -28,6 +28,9 @@ package struct IPv4Address: Sendable, Hashable, Comparable, CustomStringConverti
 
     package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
 
+    /// Of the container that has it; locally administered, for one interface (IEEE 802): `02:67:` and the four bytes.
+    package var hardwareAddress: [UInt8] { [0x02, 0x67] + bytes }
+
     /// Whether an interface can have it: neither 0.0.0.0/8, loopback, multicast nor what is above.
     package var isForInterfaces: Bool { (1...223).contains(rawValue >> 24) && rawValue >> 24 != 127 }
 }
@@ -170,6 +173,6 @@ package struct ContainerNetwork: Sendable, Codable, Hashable {
     /// The hardware address, which follows from the address: peers on the same bridges need not learn another one after
     /// a move.
     ///
-    /// Locally administered, for one interface (IEEE 802): `02:67:` and the four bytes.
-    package var hardwareAddress: [UInt8] { [0x02, 0x67] + address.address.bytes }
+    /// That of its address.
+    package var hardwareAddress: [UInt8] { address.address.hardwareAddress }
 }

@@ -52,7 +52,9 @@ extension ClusterState {
 
     /// With what the node offers, if it begins a job and has no bridge that was made by hand.
     func addressed(_ command: JobCommand) -> JobCommand {
-        guard case .begin(let job, let node, let time, let named) = command, named == nil || named?.isRouted == true
+        // Every site would route an address with a prefix of 32 bits to whoever names it.
+        guard case .begin(let job, let node, let time, let named) = command,
+            named == nil || named?.isRouted == true || named?.subnet.length == 32
         else { return command }
         return .begin(job: job, node: node, time: time, network: network.offer(of: node))
     }

@@ -17,7 +17,7 @@ extension Machine {
             else { continue }
             // Those of the cluster's own network: links between agents must not depend on what they carry.
             let interface = unsafe String(cString: entry.pointee.ifa_name)
-            guard !interface.hasPrefix("godwit"), !interface.hasPrefix("gwt") else { continue }
+            guard !["godwit", "gwt", "gwg"].contains(where: { interface.hasPrefix($0) }) else { continue }
             let family = unsafe Int32(address.pointee.sa_family)
             let length =
                 family == AF_INET

@@ -43,12 +43,16 @@ package struct Firewall: Sendable, Equatable {
     private var sets: [String] {
         let (settings, lans) = (plan.settings, plan.sites.flatMap(\.lans))
         let here = Set(plan.containers.filter { $0.node == plan.own.node }.map(\.address) + expected).sorted()
+        let nodes = plan.members.map { IPPrefix($0.underlay) }
+        let senders = here.map { "\(Self.text($0.hardwareAddress)) . \(settings.ipv6($0))" }
+        let elements = senders.isEmpty ? "" : "elements = { \(senders.joined(separator: ", ")) }\n"
         return [
+            "set senders {\ntype ether_addr . ipv6_addr\n\(elements)}\n",
             set("containers", plan.sites.flatMap { settings.both($0.subnet) }),
             set("here", here.flatMap { settings.both($0) }),
             set("cluster", plan.containerNetworks),
             set("routed", plan.containerNetworks + lans),
-            set("guarded", plan.containerNetworks + lans + Self.privateNetworks),
+            set("guarded", plan.containerNetworks + lans + nodes + Self.privateNetworks),
             set("tunnelled", plan.containerNetworks + plan.sites.filter { $0.site != plan.own.site }.flatMap(\.lans)),
             set("neighbours", plan.members(of: plan.own.site).map { IPPrefix($0.underlay) }),
         ]
@@ -58,9 +62,8 @@ package struct Firewall: Sendable, Equatable {
     private var turns: [String] {
         let turning = "iifname \"\(NetworkMember.link)\" oifname \"\(NetworkMember.link)\""
         guard plan.own.isGateway else { return ["\(turning) counter drop"] }
-        return plan.gateways(of: plan.own.site).filter { $0 != plan.own }.map { gateway in
-            let sender = gateway.hardwareAddress.map { String(0x100 + Int($0), radix: 16).dropFirst() }
-            return "\(turning) ether saddr \(sender.joined(separator: ":")) counter drop"
+        return plan.gateways(of: plan.own.site).filter { $0 != plan.own }.map {
+            "\(turning) ether saddr \(Self.text($0.hardwareAddress)) counter drop"
         }
     }
 
@@ -101,6 +104,8 @@ package struct Firewall: Sendable, Equatable {
             chain(
                 "inner",
                 both { "iifname \"\(RoutedNetwork.bridge)\" \($0) saddr != @here_\($0) counter drop" },
+                // IPV6_FREEBIND takes no capability; another hardware address would.
+                ["iifname \"\(RoutedNetwork.bridge)\" ether saddr . ip6 saddr != @senders counter drop"],
                 // Under its node's address, a container could write any packet into the site.
                 both { "\(sitePort) \($0) daddr != @cluster_\($0) drop" },
                 ["goto judge"]
@@ -194,6 +199,10 @@ package struct Firewall: Sendable, Equatable {
     private static func list(_ prefixes: [IPPrefix], _ family: String) -> String? {
         let words = prefixes.filter { $0.address.isIPv6 == (family == "ip6") }.map(\.description)
         return words.isEmpty ? nil : "{ \(words.joined(separator: ", ")) }"
+    }
+
+    private static func text(_ hardwareAddress: [UInt8]) -> String {
+        hardwareAddress.map { String(0x100 + Int($0), radix: 16).dropFirst() }.joined(separator: ":")
     }
 
     private func both(_ line: (String) -> String) -> [String] { ["ip", "ip6"].map(line) }

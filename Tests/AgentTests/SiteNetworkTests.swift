@@ -9,6 +9,7 @@ import Storage
 import Testing
 import Tunnels
 
+@testable import Agent
 @testable import Telemetry
 
 @Suite(.timeLimit(.minutes(5)))
@@ -97,5 +98,10 @@ struct SiteNetworkTests {
             try await NetworkNamespace.run(in: name) { () throws(SystemError) in try kernel.removeAll() }
         }
         #expect(try await sh(inventory + "; ip netns delete \(name)") == before)
+    }
+
+    @Test func `A name of the loopback is no address for other nodes`() throws {
+        #expect(throws: (any Error).self) { try underlay(of: "localhost") }
+        #expect(try underlay(of: "127.0.0.1") == IPAddress("127.0.0.1"))
     }
 }

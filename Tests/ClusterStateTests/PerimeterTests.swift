@@ -112,4 +112,11 @@ struct PerimeterTests {
             ]
         )
     }
+
+    @Test func `A node's public address needs a rule`() throws {
+        let machine = Firewall.Machine(interfaces: [], sitePort: 1, tunnelPort: 2, unforwarded: [])
+        let text = Firewall(try #require(state.networkPlan(of: Self.node)), rules: [], expected: [], on: machine).text
+        let guarded = text.split(separator: "\n").drop { $0 != "set guarded_ip {" }.prefix { $0 != "}" }
+        #expect(guarded.joined().contains("192.0.2.1/32"))
+    }
 }

@@ -30,4 +30,12 @@ struct GuestTests {
         let result = await execute("site", "guest", "add", "ada", agent: agent)
         #expect(result.output.isEmpty && result.diagnostics.contains("more than addresses"))
     }
+
+    @Test func `The network of an IPv6 endpoint stays outside the tunnel`() async {
+        let reply = WireGuestAddReply.with {
+            ($0.endpoint, $0.networks) = ("[fd01::1]:7421", ["10.208.0.0/12", "fd01::/64"])
+        }
+        let output = await execute("site", "guest", "add", "ada", agent: ScriptedAgent().answer(reply)).output
+        #expect(output.split(separator: "\n").contains("AllowedIPs = 10.208.0.0/12"))
+    }
 }

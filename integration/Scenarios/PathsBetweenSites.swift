@@ -160,7 +160,9 @@ private struct Story {
                     throw NotYet("\(other) has it")
                 }
             }
-            sites.chapter("its key is gone after \(start.duration(to: .now).text)")
+            let took = start.duration(to: .now)
+            sites.chapter("its key is gone after \(took.text)")
+            try expectInTime(took < .seconds(2), "the key of \(node) stayed for \(took.text)")
             try await path { !$0.contains(node) }
         }
     }

@@ -48,7 +48,21 @@ struct RulesNamesGuests: NetworkScenario {
         try await say("site rule add --from containers --to job:web --port 7001 --deny", sites)
         try await awaitClosed(plain, web.address6, port: 7001)
         try await sites.expectWay(from: plain, to: web.address6)
+        try await expectOwnAddressOnly(web, sites)
         sites.chapter("containers find and reach each other, and a site's machines only by a rule")
+    }
+
+    /// A neighbour that sends under a container's IPv6 address is dropped, and counted.
+    private func expectOwnAddressOnly(_ web: Host, _ sites: ThreeSites) async throws {
+        let other = try await sites.container("other", on: "north3")
+        let gateway = try await find("north3.north", in: other)[1]
+        try await other.run("ip address add \(web.address6)/128 dev eth0 nodad")
+        try await sites.run.eventually("a dropped packet under the address of web") {
+            try await other.run("ping -c 1 -W 0.2 -I \(web.address6) \(gateway) || true")
+            let line = try await sites.machine("north3").run("nft list chain inet godwit-rules inner | grep @senders")
+            guard !line.contains("packets 0 ") else { throw NotYet(line) }
+        }
+        try await say("job cancel other --grace 0s", sites)
     }
 
     private func guests(_ web: Host, _ desk: Host, _ sites: ThreeSites) async throws {

@@ -33,9 +33,23 @@ extension Parts {
             parts: [paths, guests, NamePart(boundaries.nameServer)]
         ) {
             guard let host = cluster.advertised?.host else { return nil }
-            return try SocketAddress.makeAddressResolvingHost(host, port: 0).ipAddress.flatMap { IPAddress($0) }
+            return try underlay(of: host)
         }
         // The tunnels stop last: until then this gateway may hold the address of its site.
         return (service, [.paths(paths), .network(service), .perimeter(replica: base.replica, now: base.now)])
     }
+}
+
+/// The address that other nodes send a node's packets to, by the host that it advertises.
+func underlay(of host: String) throws -> IPAddress? {
+    let found = try SocketAddress.makeAddressResolvingHost(host, port: 0).ipAddress.flatMap { IPAddress($0) }
+    // Debian's /etc/hosts gives a machine's own name a loopback address, which is another machine to each node.
+    if IPAddress(host) == nil, let found, found.ipv4?.isForInterfaces == false || found == IPAddress("::1") {
+        throw LoopbackName(description: "\(host) is \(found) on this machine, where no other node finds it")
+    }
+    return found
+}
+
+private struct LoopbackName: Error, CustomStringConvertible {
+    var description: String
 }

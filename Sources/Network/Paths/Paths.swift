@@ -52,7 +52,9 @@ package actor Paths: NetworkPart, Service {
     package func follow(_ plan: NetworkPlan, _ state: ClusterState) async throws {
         guard let relay, !orders.withLock(\.isStopping) else { return }
         let others = Set(plan.members.map(\.site)).subtracting([plan.own.site])
-        if isGateway != plan.own.isGateway && !plan.own.isGateway || others.isEmpty && running != nil { await remove() }
+        // Before the first plan, tunnels may be left of the agent before.
+        let mayHaveTunnels = plan.own.isGateway ? running != nil || isGateway == nil : isGateway != false
+        if mayHaveTunnels, !plan.own.isGateway || others.isEmpty { await remove() }
         isGateway = plan.own.isGateway
         guard plan.own.isGateway else { return }
         sites = Dictionary(uniqueKeysWithValues: others.map { ($0, sites[$0] ?? ProbeLoop.now) })

@@ -150,7 +150,7 @@ private struct PerimeterDesk: Sendable {
             if state.network.attachment(of: gateway) == nil
                 || state.perimeter.entrance(at: gateway)?.key != guest.entrance.key
             {
-                $0.problem = "its gateway has left or has a new key: remove and add the guest"
+                $0.problem = "its gateway has left, is none any more or has a new key: remove and add the guest"
             } else if state.node(gateway)?.state.isLive == false {
                 $0.problem = "its gateway is lost"
             }

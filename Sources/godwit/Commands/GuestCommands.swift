@@ -72,7 +72,8 @@ struct GuestAdd: GodwitCommand {
             }
             reply.endpoint = endpoint ?? reply.endpoint
             // The way to the gateway cannot lead through the tunnel.
-            if let host = IPAddress(String(reply.endpoint.prefix { $0 != ":" })) {
+            let port = reply.endpoint.lastIndex(of: ":") ?? reply.endpoint.endIndex
+            if let host = IPAddress(String(reply.endpoint[..<port].filter { !"[]".contains($0) })) {
                 reply.networks.removeAll { IPPrefix($0)?.contains(host) == true }
             }
             reply.configuration = try text(reply, secret: secret)
