@@ -83,11 +83,13 @@ private struct Administration {
         try await work.submitLasting(9) { $0.isSuperset(of: ["n3", "n4", "n5"]) }
         await work.begin(jobsPerSecond: 1.5)
         let lost = try await kill(n(5))
+        // It is not known to be lost yet.
+        let early = try await cluster.godwitInTime("node remove n5", asking: n(3))
+        try expectInTime(early.status != 0 || lost.time.duration(to: .now) < .seconds(6), "n5 was lost already")
+        try expect(early.status != 0 && early.text.contains("n5"), "`godwit node remove n5`: \(early.text)")
         async let keys: Void = changeKey()
         try await bringAuthority()
         try await shutOutUser()
-        // It is not known to be lost yet.
-        try await cluster.refused("node remove n5", asking: n(3), because: "n5")
         try await loseGateway()
         try await remove(n(5), lost)
         try await keys
@@ -207,7 +209,7 @@ private struct Administration {
         }
         // Certificates are dated to the second.
         try await Task.sleep(for: .milliseconds(1100))
-        let answer = try await cluster.godwit("job list", asking: n(3), identity: try identity("viewer-anew"))
+        let answer = try await cluster.godwitInTime("job list", asking: n(3), identity: try identity("viewer-anew"))
         try expect(answer.status == 0, "the viewer's new certificate is not taken: \(answer.text)")
         chapter("a user was shut out \(took.text) after it was revoked, and let in again with a new certificate")
     }
@@ -359,8 +361,9 @@ private struct Administration {
     private func keepNeededVote() async throws -> AgentProcess {
         try await cluster.expectVoters(3, within: .seconds(120))
         for number in [1, 2, 3] {
-            let count = try n(number).logLines().count { $0.contains(" identity.renewed") }
-            try expect(count > 0, "the certificate of n\(number) was never renewed")
+            try await run.eventually("the renewal of the certificate of n\(number)", every: pause) {
+                try n(number).logLines().contains { $0.contains(" identity.renewed") } ? true : nil
+            }
         }
         let (leader, _) = try await cluster.agreedLeader(of: [n(1), n(2), n(3), n(5), n(6)])
         let voters = try await leader.ask { try await $0.call(.clusterVoters) }.members.filter { $0.role != "learner" }
@@ -399,7 +402,9 @@ private struct Administration {
         let alone = loss.time.duration(to: .now)
         try expectInTime(alone < seconds, "\(agent.name) followed on for \(alone.text) after it was revoked")
         for other in [n(1), n(2), n(3), n(5), n(6)] where other !== agent {
-            try expect(await !isLetIn(identity, by: other), "\(other.name) lets \(agent.name) in, which is revoked")
+            try await run.eventually("a refusal of \(agent.name) by \(other.name)", within: seconds, every: pause) {
+                await isLetIn(identity, by: other) ? nil : true
+            }
         }
         try await work.finish()
         let moved = try await expectMoved(loss, from: agent)

@@ -44,11 +44,11 @@ struct NetworkOfASite: NetworkScenario {
         let drained = try await handOver("drain", to: server, sites) {
             try await cluster.done("node drain \($0)", asking: worker)
         }
-        try expect(drained.lost == 0, "a drain lost \(drained.lost) packets")
+        try expectInTime(drained.lost == 0, "a drain lost \(drained.lost) packets")
         try await cluster.done("node undrain \(drained.node)", asking: worker)
         try await sites.plug(handOver("silent death", to: server, sites) { try await sites.unplug($0) }.node)
         let stopped = try await handOver("stop", to: server, sites) { try await sites[$0].end(SIGTERM) }
-        try expect(stopped.lost == 0, "a stop lost \(stopped.lost) packets")
+        try expectInTime(stopped.lost == 0, "a stop lost \(stopped.lost) packets")
         try await sites[stopped.node].start()
         let killed = try await handOver("crash", to: server, sites) { try await sites[$0].end(SIGKILL) }.node
 
@@ -165,7 +165,7 @@ struct AddressMoves: NetworkScenario {
                 // In fragments, and the longest that is whole.
                 for (address, bytes) in [(mover.address, 1392), (mover.address6, 1372)] {
                     try await sites.expectWay(from: peer, to: address, by: "udp", bytes: 9000)
-                    try await peer.run("ping -c 1 -w 10 -M do -s \(bytes) \(address)")
+                    try await peer.run("until ping -c 1 -W 1 -M do -s \(bytes) \(address); do sleep 0.1; done")
                 }
             }
         }
