@@ -100,7 +100,10 @@ extension ControlService {
     ) async throws -> WireJobSubmitReply? {
         guard !key.isEmpty, let record = try await replica.job(submittedBy: user, withKey: key), record.state.isFinal
         else { return nil }
-        guard record.specification.withoutValues() == specification.withoutValues() else {
+        var wanted = specification.withoutValues()
+        // `job update` and other defaults change these.
+        wanted.terms = record.specification.terms
+        guard record.specification.withoutValues() == wanted else {
             throw Refusal(
                 .conflict,
                 "The idempotency key '\(key)' was used for job '\(record.specification.name)' with another "

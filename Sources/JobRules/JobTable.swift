@@ -134,6 +134,12 @@ extension JobTable {
 }
 
 extension JobTable {
+    /// Bytes that commands and environments of all records may take together.
+    static var textLimit: Int { 256 << 20 }
+
+    /// Whether no further record should be made.
+    var isFull: Bool { liveJobCount >= limits.liveJobs || records.textByteCount >= Self.textLimit }
+
     /// Runs a change on a copy of a record and takes it over when it was not refused.
     mutating func change(
         _ id: JobID,
@@ -215,7 +221,7 @@ extension JobTable {
         }
         if let network = submission.specification.network { try requireFree(network) }
         // Half of the largest snapshot that a member takes.
-        guard !cluster.archivesJobs || records.textByteCount < 256 << 20 else {
+        guard !cluster.archivesJobs || records.textByteCount < Self.textLimit else {
             throw Refusal(
                 .exhausted,
                 "The commands and environments of all jobs take 256 MiB, and the cluster holds no more. Wait for jobs "

@@ -156,4 +156,32 @@ struct SharesTests {
             try await control.submit("ada", "name: b, resources: {gpus: {model: H100}}", "too few GPUs of model H100")
         }
     }
+
+    @Test func `A reservation that is over hinders no restart, and an array promises nothing`() async throws {
+        try await ControlBench.with { control in
+            let now = control.bench.time.now.seconds
+            let times = "start_unix_seconds: \(now + 50) end_unix_seconds: \(now + 99)"
+            try await control.submit("bo", "name: many, array: 2, objective: {cpuTime: 10s, frame: 100s}")
+            try await control.say("root", .queueReserve, "reservation {name: 'r' accounts: 'ada' \(times)} all_nodes: true")
+            try await control.submit("ada", "name: a, array: 2, reservation: r")
+            try await control.say("ada", .jobCancel, "job {name_or_id: 'a'}")
+            try await control.say("root", .queueReserve, "reservation {name: 'r'} remove: true")
+            try await control.say("ada", .jobRestart, "job {name_or_id: 'a'} only_failed: true")
+        }
+    }
+
+    @Test func `An update reaches the jobs of a workflow, and leaves a key valid`() async throws {
+        try await ControlBench.with { control in
+            let job = "image: {rootfs: /r}, command: [work], constraints: {node: elsewhere}"
+            try await control.say("root", .accountSet, "account {name: 'lab' members: 'ada' highest_priority: 3}")
+            let workflow = "document {content: '{workflow: w, jobs: [{name: a, \(job)}]}'} allow_infeasible: true"
+            try await control.say("ada", .jobSubmit, workflow)
+            try await control.say("ada", .jobSteer, "verb: 'update' jobs: 'w' priority: 3", "changed: \"w.a\"")
+            let once = "document {content: '{name: k, \(job)}'} idempotency_key: 'k' allow_infeasible: true"
+            try await control.say("ada", .jobSubmit, once)
+            try await control.say("ada", .jobSteer, "verb: 'update' jobs: 'k' priority: -5")
+            try await control.say("ada", .jobCancel, "job {name_or_id: 'k'}")
+            try await control.say("ada", .jobSubmit, once)
+        }
+    }
 }

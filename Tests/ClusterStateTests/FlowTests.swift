@@ -189,4 +189,40 @@ struct FlowTests {
         try run("s[1][1]")
         try expect(ready: "", "s", says: "completed: Turns: 1 done")
     }
+
+    @Test mutating func aFailureOutsideFailsAWorkflow() throws {
+        submit(try submission("x"))
+        var workflow = try submission("w")
+        workflow.flow?.steps = [.init(job: Bench.id(3), name: "a")]
+        submit(workflow)
+        var job = try submission("a", after: [("x", .success)])
+        job.flow?.parent = workflow.id
+        submit(job)
+        try run("x", code: 1)
+        try expect(ready: "", "w", says: "failed: Jobs: 0 done, 1 failed")
+    }
+
+    @Test mutating func namedTasksCountAgainstTheLimit() throws {
+        submit(try submission("a") { $0.array = .init(indices: .init(count: 100)) })
+        var limits = StateLimits()
+        limits.liveJobs = 5
+        bench.apply(.job(.configure(limits)))
+        let hold = Steering(.hold, by: Bench.user, time: time)
+        #expect(bench.refusal(.steer(.steer(hold, jobs: [try self["a[50]"].id])))?.code == .exhausted)
+        bench.apply(.steer(.steer(hold, jobs: [Bench.id(1)])))
+    }
+
+    @Test mutating func aHeldArrayRetriesNoTask() throws {
+        submit(
+            try submission("a") {
+                ($0.array, $0.retries.limit, $0.retries.backoff) = (.init(indices: .init(count: 2)), 1, .zero)
+            }
+        )
+        try run("a[0]", code: nil)
+        bench.apply(.steer(.steer(Steering(.hold, by: Bench.user, time: time), jobs: [Bench.id(1)])))
+        try run("a[0]", code: 1)
+        #expect(try self["a[0]"].isOnHold)
+        bench.apply(.steer(.steer(Steering(.release, by: Bench.user, time: time), jobs: [Bench.id(1)])))
+        try expect(ready: "a[0] a[1]", "a", says: "2 left")
+    }
 }

@@ -117,4 +117,12 @@ struct ShareTests {
         )
         #expect(bench.state.usage.accounts.isEmpty && bench.state.objection(to: .job(.submit(job))) != nil)
     }
+
+    @Test func aNewReservationInheritsNoJobs() {
+        let name = ReservationID(rawValue: "r")
+        var bench = Bench.running { $0.terms.reservation = name }
+        let new = Reservation(name: name, start: Bench.at(50), end: Bench.at(99), nodes: [Bench.node])
+        let refusal = bench.refusal(.share(.reserve(new, by: Bench.user, time: Bench.at(9))))
+        #expect(refusal?.message.contains("uses reservation") == true)
+    }
 }

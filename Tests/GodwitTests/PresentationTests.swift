@@ -22,7 +22,7 @@ struct PresentationTests {
 
     @Test func momentsThatNoCalendarHoldsDoNotTrap() {
         let style = Presentation.reader()
-        for value in [Double.nan, .infinity, -.infinity, 1e300, -1e300] {
+        for value in [Double.nan, .infinity, -.infinity, 1e300, -1e300, 9.5e9] {
             _ = style.moment(value)
             #expect(style.length(value) == "–")
         }

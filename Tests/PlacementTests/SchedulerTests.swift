@@ -180,4 +180,20 @@ struct SchedulerTests {
             }
         }
     }
+
+    @Test mutating func anUpdatedTaskLendsItsTermsToNoOther() throws {
+        let lab = ShareAccount(name: AccountID(rawValue: "lab"), members: [Bench.user])
+        bench.limit(jobs: 1)
+        bench.apply(.share(.setAccountShare(lab, by: Bench.user, time: Bench.at(0))))
+        var array = JobSpecification(name: "a", kind: .batch, image: .rootFolder(path: "/r"))
+        (array.array, array.resources.cpus) = (.init(indices: try TaskIndices(text: "1-80")), 0.5)
+        var job = Submission(id: Bench.id(1), specification: array, submitter: Bench.user, time: Bench.at(0))
+        job.flow = Flow()
+        bench.apply(.flow(.submitTogether(first: job, others: [])))
+        var update = Steering(.update, by: Bench.user, time: Bench.at(0))
+        update.account = lab.name
+        bench.apply(.steer(.steer(update, jobs: [try bench.state.resolve("a[1]").id])))
+        bench.plan()
+        #expect(bench.state.activeJobs.count == 2)
+    }
 }

@@ -89,6 +89,11 @@ extension ControlService {
         } else {
             job = try await unsealed(record)
         }
+        // Once its reservation is over, a job is like any other.
+        let shares = await replica.state.shares
+        if job.terms.reservation.flatMap(shares.reservation).map({ $0.end > now() }) != true {
+            job.terms.reservation = nil
+        }
         var result = submission(of: job, by: record.submitter)
         // What the owner may do now counts; an administrator gives the job no more than it had.
         result.account = try await admit(job, restart.call) ?? record.account

@@ -18,12 +18,16 @@ extension ControlService {
         let (steering, state) = (try steering(request, call), await replica.state)
         var reply = WireJobSteerReply()
         var jobs: [(id: JobID, name: String)] = []
-        for job in try await chosen(by: request, call, state) {
+        // A workflow has no terms of its own.
+        let all = try await chosen(by: request, call, state).flatMap { job -> [JobRecord] in
+            steering.verb == .update && job.flow?.steps != nil ? Array(state.jobs(in: .children(of: job.id))) : [job]
+        }
+        for job in all {
             do {
                 try state.check(steering, for: job)
                 jobs.append((job.id, job.specification.name))
             } catch {
-                if request.jobs.count == 1 { throw error }
+                if request.jobs.count == 1, all.count == 1 { throw error }
                 reply.refusedCount += 1
                 guard reply.refusals.count < Self.toldLimit else { continue }
                 let name = "'\(job.specification.name)'"

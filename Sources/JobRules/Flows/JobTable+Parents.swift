@@ -29,6 +29,12 @@ extension JobTable {
         into acceptance: inout Acceptance
     ) {
         guard let parent = child.parent.flatMap({ records[$0] }), !parent.state.isFinal else { return }
+        if parent.hold != nil, child.hold == nil, child.state == .queued, child.stateSince == time, !child.onlyWaits {
+            // It ran when its parent was held, and would now begin again.
+            var change = JobChange(child, at: time, in: cluster)
+            change.record.hold = parent.hold
+            take(change, into: &acceptance)
+        }
         if child.isTask, child.isOnHold, child.onlyWaits, !child.isThrottled {
             // It would keep the place of one that can run.
             var change = JobChange(child, at: time, in: cluster)
@@ -113,7 +119,10 @@ extension JobRecord {
             guard flow?.steps?[position].end == nil else { return }
             flow?.steps?[position].cause = child.flow?.awaited?.first { $0.isBroken && $0.on == .success }?.name
             flow?.steps?[position].end = child.state
-            flow?.steps?[position].isSkipped = child.flow?.awaited?.contains(where: \.isBroken) ?? false
+            // A failure within the workflow is counted where it happened, one outside here.
+            let (broken, own) = (child.flow?.awaited?.filter(\.isBroken) ?? [], flow?.steps?.map(\.name) ?? [])
+            flow?.steps?[position].isSkipped =
+                !broken.isEmpty && !broken.contains { $0.on == .success && !own.contains($0.name) }
         }
     }
 }

@@ -37,8 +37,10 @@ extension JobTable {
         }
     }
 
-    /// At most one turn waits for another; later ones stay due meanwhile.
-    private func takesTurns(_ job: JobRecord) -> Bool { job.mayBeget && count(of: .throttled(by: job.id)) == 0 }
+    /// At most one turn waits for another; later ones stay due meanwhile, as do all while the cluster is full.
+    private func takesTurns(_ job: JobRecord) -> Bool {
+        job.mayBeget && !isFull && count(of: .throttled(by: job.id)) == 0
+    }
 
     mutating func takeTurn(
         of id: JobID,

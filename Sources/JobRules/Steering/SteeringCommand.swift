@@ -116,6 +116,10 @@ extension JobTable {
         var refusals: [Refusal] = []
         for job in jobs {
             do throws(Refusal) {
+                // A task that is named gets a whole record.
+                if records[job] == nil, isFull {
+                    throw Refusal(.exhausted, "The cluster holds no more jobs. Act on the whole array.")
+                }
                 let one = try change(job, at: steering.time, in: cluster) { (change) throws(Refusal) in
                     try change.steer(steering, shares: shares)
                 }

@@ -70,7 +70,10 @@ extension Scheduler {
             starts.append(start)
             // The next task stands in line before it has a record, so that nothing overtakes it.
             var ticket = offer.ticket
-            guard let array = ticket.array else { continue }
+            // A task that was updated by itself says nothing of the others.
+            guard let array = ticket.array, let whole = state.job(array),
+                whole.specification.terms == record.specification.terms, whole.demand == record.demand
+            else { continue }
             if upcoming[array]?.isEmpty != false {
                 let taken = upcoming[array]?.endIndex ?? 0
                 upcoming[array] = state.upcomingTasks(of: array, limit: 2 * taken + 1).dropFirst(taken)

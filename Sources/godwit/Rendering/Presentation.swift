@@ -66,7 +66,7 @@ struct Presentation: Sendable {
 
     /// A length of time: `9.0 s`, `3 min 20 s`.
     func length(_ seconds: Double) -> String {
-        guard seconds.isFinite, abs(seconds) < 1e10 else { return unknown }
+        guard seconds.isFinite, abs(seconds) < 9e9 else { return unknown }
         return Duration.nanoseconds(Int64((seconds * 1e6).rounded()) * 1000).text
     }
 
