@@ -96,4 +96,13 @@ struct NetworkTableTests {
         #expect(bench.state.nodes.map { $0.network?.keeps(address) } == [true, false, true])
         expectRefusals([(Self.set("south", subnet: "10.42.0.0/24"), "network.subnet of node n2")])
     }
+
+    @Test mutating func `A node cannot name an address that all sites would route to it`() throws {
+        bench.submit(Bench.specification { $0.network = .init() })
+        bench.assign(to: 1)
+        let other = try #require(IPv4Prefix("10.2.0.7/32"))
+        let named = NodeNetwork(subnet: other, range: IPv4Range(other.address, other.address))
+        bench.apply(.job(.begin(job: Bench.id(1), node: Bench.node, time: Bench.at(1), network: named)))
+        #expect(bench.state.job(Bench.id(1))?.address?.description == "10.208.16.1/32")
+    }
 }
