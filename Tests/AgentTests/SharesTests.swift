@@ -162,7 +162,11 @@ struct SharesTests {
             let now = control.bench.time.now.seconds
             let times = "start_unix_seconds: \(now + 50) end_unix_seconds: \(now + 99)"
             try await control.submit("bo", "name: many, array: 2, objective: {cpuTime: 10s, frame: 100s}")
-            try await control.say("root", .queueReserve, "reservation {name: 'r' accounts: 'ada' \(times)} all_nodes: true")
+            try await control.say(
+                "root",
+                .queueReserve,
+                "reservation {name: 'r' accounts: 'ada' \(times)} all_nodes: true"
+            )
             try await control.submit("ada", "name: a, array: 2, reservation: r")
             try await control.say("ada", .jobCancel, "job {name_or_id: 'a'}")
             try await control.say("root", .queueReserve, "reservation {name: 'r'} remove: true")
