@@ -66,6 +66,7 @@ let package = Package(
             ]
         ),
         .target(name: "Queueing", dependencies: ["ClusterModel"]),
+        .target(name: "Elasticity", dependencies: ["ClusterModel", "Queueing"]),
         .target(name: "Placement", dependencies: ["ClusterModel", "QoS", "Queueing", "ClusterState"]),
         .target(name: "SWIM", dependencies: ["ClusterModel", "WireFormat"]),
         .target(name: "Raft", dependencies: ["ClusterModel", "WireFormat"]),
@@ -254,15 +255,15 @@ let package = Package(
         .target(
             name: "ClusterSim",
             dependencies: [
-                "ClusterModel", "Checkpointing", "ClusterState", "Placement", "QoS", "Raft", "SWIM",
-                "WireFormat",
-                "Overlay",
+                "ClusterModel", "Checkpointing", "ClusterState", "Placement", "QoS", "Queueing", "Elasticity", "Raft",
+                "SWIM", "WireFormat", "Overlay",
             ]
         ),
         .executableTarget(
             name: "godwit-sim",
             dependencies: [
-                "ClusterState", "Placement", "Queueing", "ClusterSim", "ClusterModel", "QoS", argumentParser,
+                "ClusterState", "Placement", "Queueing", "Elasticity", "ClusterSim", "ClusterModel", "QoS",
+                argumentParser,
             ]
         ),
         .executableTarget(
@@ -285,6 +286,7 @@ let package = Package(
             exclude: ["Stored"]
         ),
         .testTarget(name: "QueueingTests", dependencies: ["Queueing", "ClusterModel"]),
+        .testTarget(name: "ElasticityTests", dependencies: ["Elasticity", "Queueing", "ClusterModel"]),
         .testTarget(
             name: "PlacementTests",
             dependencies: ["Placement", "Queueing", "QoS", "ClusterState", "ClusterModel"]
@@ -362,7 +364,7 @@ let package = Package(
         ),
         .testTarget(
             name: "ClusterSimTests",
-            dependencies: ["ClusterSim", "ClusterModel", "QoS", "Raft", "Overlay"],
+            dependencies: ["ClusterSim", "ClusterModel", "QoS", "Queueing", "Elasticity", "Raft", "Overlay"],
             exclude: ["Histories"]
         ),
         .testTarget(name: "IntegrationTests", dependencies: ["integration", "Transport"]),
@@ -416,7 +418,8 @@ let waiting: Set = [
 
 // Tests simulate whole clusters with these, for longer than it takes to optimise them; their assertions stay.
 let simulated: Set = [
-    "ClusterSim", "ClusterState", "JobRules", "NodeRules", "Overlay", "Placement", "QoS", "Queueing", "Raft", "SWIM",
+    "ClusterSim", "ClusterState", "Elasticity", "JobRules", "NodeRules", "Overlay", "Placement", "QoS", "Queueing",
+    "Raft", "SWIM",
 ]
 
 for target in package.targets where target.type != .system {

@@ -47,9 +47,7 @@ package struct Forecast: Sendable {
             pools = rehearsal.line.pools.map(\.nodes)
             estimates.reserveCapacity(rehearsal.line.waitingCount)
         }
-        while count < limit, rehearsal.line.waitingCount + rehearsal.rests.count + rehearsal.arrivals.count > 0,
-            let starts = rehearsal.step()
-        {
+        while count < limit, !rehearsal.isOver, let starts = rehearsal.step() {
             for start in starts { note(start.ticket, start: start.time, isRough: rehearsal.hasGuessed) }
             if let wanted, estimates[wanted] != nil { return }
         }

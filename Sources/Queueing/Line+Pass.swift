@@ -232,6 +232,7 @@ extension Line {
             now: now
         ) {
             found.append(next)
+            if packs { break }
         }
         return found.isEmpty ? nil : Pass.Offer(ticket: ticket, nodes: found)
     }

@@ -41,6 +41,8 @@ package struct Line: Sendable {
     package var halfLife = 7.0 * 86400
     /// What shares are parts of.
     package var capacity = Room() { didSet { capacity.jobs = 0 } }
+    /// Whether a job is offered only the first node that has room, so that the last ones fall idle.
+    package var packs = false
     /// Jobs that wait.
     package private(set) var waitingCount = 0
     var nodes: [Timeline] = []
@@ -84,6 +86,32 @@ package struct Line: Sendable {
         for shape in shapes.indices where shapes[shape].key.pool == number { shapes[shape].roomy = pool.nodes }
     }
 
+    /// Lets the jobs of these pools start on a node, without a look at their other nodes.
+    package mutating func open(_ node: Int, to numbers: [Int]) {
+        var kind = nodes[node].capacity
+        kind.millis = Room.unlimited.millis
+        for number in numbers where !pools[number].nodes[node] {
+            pools[number].nodes[node] = true
+            pools[number].capacity += nodes[node].capacity
+            if !pools[number].kinds.contains(kind) { pools[number].kinds.append(kind) }
+        }
+        for shape in shapes.indices where pools[shapes[shape].key.pool].nodes[node] { shapes[shape].roomy[node] = true }
+    }
+
+    /// Lets no job start on a node any more; those that run there stay.
+    package mutating func close(_ node: Int) {
+        for number in pools.indices where pools[number].nodes[node] {
+            pools[number].nodes[node] = false
+            pools[number].capacity -= nodes[node].capacity
+        }
+        for shape in shapes.indices { shapes[shape].roomy[node] = false }
+    }
+
+    /// Whether a job of one of these pools waits.
+    package func hasWaiting(in numbers: [Int]) -> Bool {
+        shapes.contains { $0.count > 0 && numbers.contains($0.key.pool) }
+    }
+
     /// Adds an account, and gives its number.
     @discardableResult
     package mutating func addAccount(weight: Double = 1, quota: Room = .unlimited) -> Int {
@@ -104,7 +132,8 @@ package struct Line: Sendable {
     /// How long a job is taken to run that does not say: an hour, until one of its account has ended.
     func guess(for account: Int) -> Double { accounts[account].usual ?? 3600 }
 
-    func expected(of ticket: Ticket) -> Double {
+    /// Seconds that a job is taken to run.
+    package func expected(of ticket: Ticket) -> Double {
         ticket.expected == Ticket.unknownLength ? guess(for: ticket.account) : ticket.expected
     }
 

@@ -49,6 +49,9 @@ package struct Rehearsal: Sendable {
         events = Heap(ends + [Event(time: now)])
     }
 
+    /// Whether no job waits and none is to come.
+    package var isOver: Bool { line.waitingCount + rests.count + arrivals.count == 0 }
+
     /// Lets a job join the line later.
     package mutating func expect(_ ticket: Ticket, at time: Double) {
         arrivals[ticket.id] = ticket

@@ -13,7 +13,7 @@ struct GodwitSim: ParsableCommand {
         subcommands: [
             ClusterCommand.self, GossipCommand.self, LeaderCommand.self, PathsCommand.self, QoSCommand.self,
             LinpackCommand.self,
-            PassCommand.self, QueueCommand.self, TraceCommand.self,
+            PassCommand.self, QueueCommand.self, ReplayCommand.self, TraceCommand.self,
         ]
     )
 }

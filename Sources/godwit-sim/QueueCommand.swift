@@ -2,7 +2,6 @@ import ArgumentParser
 import ClusterModel
 import ClusterSim
 import ClusterState
-import FoundationEssentials
 import Placement
 import Queueing
 
@@ -138,9 +137,7 @@ private struct QueueReplay: ParsableCommand {
         commandName: "replay",
         abstract: "Replay a trace of jobs, and print them in the order of their starts.",
         discussion: """
-            The file is a table with commas that begins with one of these lines:
-              \(JobTrace.jobColumns)
-              \(JobTrace.blockColumns)
+            `godwit-sim help replay trace` lists the formats; of a job, its class, vCPUs, memory and times are read.
             The jobs of a block take a whole node each. A job's longest run is a minute more than it takes.
             """
     )
@@ -174,13 +171,10 @@ private struct QueueReplay: ParsableCommand {
     }
 
     func run() throws {
-        guard let text = try? String(contentsOfFile: file, encoding: .utf8) else {
-            throw ValidationError("Cannot read \(file): check that it exists, is readable and is UTF-8 text.")
-        }
         let classes = nodes.split(separator: ",").map(String.init)
-        let trace = try JobTrace(text: text, nodeCount: classes.count, seed: seed).jobs.dropFirst(Int(skip)).prefix(
-            Int(jobs)
-        )
+        var whole = try readFile(file) { try JobTrace(text: $0, seed: seed) }
+        for index in whole.jobs.indices.prefix(classes.count) { whole.jobs[index].length += whole.setup }
+        let trace = whole.jobs.dropFirst(Int(skip)).prefix(Int(jobs))
         guard trace.reduce(0, { $0 + $1.length + ($1.pause ?? 0) }) / speed < 3e9 else {
             throw ValidationError("The jobs of \(file) take a century together; raise --speed.")
         }
@@ -197,7 +191,7 @@ private struct QueueReplay: ParsableCommand {
             }
             if let time = traced.submitted { try cluster.run(until: (time - (trace.first?.submitted ?? 0)) / speed) }
             // No container starts in less.
-            let mebibytes = max(16, Int64(traced.megabytes / shrink))
+            let mebibytes = max(16, Int64(min(1e9, traced.megabytes) / shrink))
             let (cpus, length) = ((traced.cpus ?? vcpus) / shrink, traced.length / speed)
             var job = JobSpecification(name: traced.name, kind: .batch, image: .rootFolder(path: "/r"))
             (job.resources.cpus, job.resources.memory) = (VCPUCount(cpus), .mebibytes(mebibytes))

@@ -1,0 +1,56 @@
+import Elasticity
+
+/// An elastic cluster of which a paper tells; its trace and its classes are in `integration/traces`.
+package struct PublishedRun: Sendable {
+    /// Of its files.
+    package var name: String
+    /// What the paper reports.
+    package var result: String
+    /// The nearest to what decided there.
+    package var policy: ScalingPolicy
+    /// Changes of the classes that are worth a replay of their own.
+    package var variants: [String] = []
+
+    /// Data analytics on Mesos, medical imaging, and audio on a hybrid cluster.
+    package static let all = [
+        PublishedRun(name: "data-analytics-20-jobs", result: "longest queue 1", policy: .reactive),
+        PublishedRun(
+            name: "medical-imaging-40-jobs",
+            result: "longest queue 10, all done after about 2 h",
+            policy: .serial,
+            variants: ["large.spare=1", "large.maximum=3"]
+        ),
+        PublishedRun(
+            name: "hybrid-audio-3676-jobs",
+            result: "all done after 5 h 20 min, 66 % of the paid time with a job",
+            policy: .serial
+        ),
+    ]
+
+    /// By the published policy, by Godwit's with its own idle times, and then with each variant.
+    package func replay(_ trace: JobTrace, _ table: ClassTable) throws(TableProblem) -> [(String, ReplayReport)] {
+        var runs = [(policy.rawValue, try ElasticReplay(trace, classes: table.classes(), policy: policy).run())]
+        for variant in [nil] + variants {
+            var table = table
+            try table.set("*.idle=")
+            if let variant { try table.set(variant) }
+            runs.append((variant ?? "godwit", try ElasticReplay(trace, classes: table.classes()).run()))
+        }
+        return runs
+    }
+
+    /// For a trace of blocks: when all is done if every machine is started at once and never lacks a job while one
+    /// waits; nil for other traces.
+    package static func earliestEnd(of trace: JobTrace, on classes: [SimulatedClass]) -> Double? {
+        guard trace.jobs.allSatisfy({ $0.submitted == nil }) else { return nil }
+        var (seconds, count) = (trace.jobs.reduce(0) { $0 + $1.length }, 0.0)
+        for simulated in classes {
+            let settings = simulated.settings
+            let booted = settings.maximum - max(simulated.initial, settings.minimum)
+            seconds += Double(booted) * ((settings.wake ?? settings.boot) - simulated.spread)
+            seconds += Double(settings.maximum) * trace.setup
+            count += Double(settings.maximum)
+        }
+        return seconds / count + trace.jobs.reduce(0) { $0 + ($1.pause ?? 0) }
+    }
+}

@@ -1,0 +1,82 @@
+import Elasticity
+import Queueing
+
+/// Who decides about machines in a replay.
+package enum ScalingPolicy: String, Sendable, CaseIterable {
+    /// The product's own.
+    case godwit
+    /// As the published systems: machines for the jobs that have waited for 5 s, whatever ends meanwhile.
+    case reactive
+    /// The same through an orchestrator that starts one machine at a time.
+    case serial
+    /// Every machine is always on.
+    case fixed
+}
+
+/// The policy of the published systems, with their default times; it knows no spare machines and no budgets.
+struct ReactivePolicy {
+    /// Seconds that a job waits before a machine is started.
+    static var threshold: Double { 5 }
+    /// Seconds after an order in which no machine is stopped.
+    static var coolDown: Double { 300 }
+    /// Seconds without a job after which a machine goes, unless its class says otherwise.
+    static var idle: Double { 1200 }
+
+    let isSerial: Bool
+    private var lastOrder = -Double.infinity
+    private var waitingSince: Double?
+
+    init(isSerial: Bool) { self.isSerial = isSerial }
+
+    mutating func look(at demand: Demand, _ fleet: inout Fleet, now: Double) -> Plan {
+        var plan = Plan()
+        fleet.enforceLimits(&plan, now: now)
+        waitingSince = demand.line.waitingCount > 0 ? waitingSince ?? now : nil
+        var booting = fleet.machines.indices.filter { fleet.machines[$0].power == .booting }
+        for machine in wanted(demand, fleet, booting: booting, now: now) where !isSerial || booting.isEmpty {
+            plan.orders.append(fleet.start(machine, because: .asked, now: now))
+            booting.append(machine)
+            lastOrder = now
+        }
+        let calm = lastOrder + Self.coolDown
+        for (kind, settings) in fleet.classes.enumerated() {
+            var count = fleet.machines(of: kind).count { fleet.machines[$0].power == .on }
+            for machine in fleet.machines(of: kind).reversed() where count > settings.minimum {
+                guard fleet.machines[machine].power == .on, fleet.machines[machine].jobCount == 0 else { continue }
+                let since = fleet.machines[machine].lastUsed
+                let end = max(calm, since + (settings.idle ?? Self.idle))
+                if end > now {
+                    plan.deadline = min(plan.deadline, end)
+                } else {
+                    plan.orders.append(fleet.stop(machine, because: .idle(now - since), now: now))
+                    count -= 1
+                }
+            }
+        }
+        if let waitingSince {
+            let due = waitingSince + Self.threshold
+            plan.deadline = min(plan.deadline, due > now ? due : now + 60)
+        }
+        if !plan.orders.isEmpty { plan.deadline = min(plan.deadline, now + 60) }
+        return plan
+    }
+
+    /// The machines that the minimum lacks, and those on which a job would start if they and all that boot were on.
+    private func wanted(_ demand: Demand, _ fleet: Fleet, booting: [Int], now: Double) -> [Int] {
+        var (free, found) = ([Int](), Set<Int>())
+        for (kind, settings) in fleet.classes.enumerated() where !fleet.isPaused(kind, now: now) {
+            let unpaid = fleet.machines(of: kind).filter { !fleet.machines[$0].power.isPaid }
+            found.formUnion(unpaid.prefix(max(0, settings.minimum - (settings.maximum - unpaid.count))))
+            free += unpaid
+        }
+        guard let waitingSince, now >= waitingSince + Self.threshold, !free.isEmpty else { return found.sorted() }
+        var rehearsal = Rehearsal(demand.line, now: now)
+        for (machines, isNew) in [(booting, false), (free, true)] {
+            for machine in machines { rehearsal.line.open(machine, to: demand.pools[fleet.machines[machine].kind]) }
+            rehearsal.wake(at: now)
+            let nodes = (rehearsal.step() ?? []).map(\.node)
+            if isNew { found.formUnion(Set(nodes).intersection(free)) }
+        }
+        return found.sorted()
+    }
+}

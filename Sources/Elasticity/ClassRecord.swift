@@ -1,0 +1,67 @@
+/// What has been learnt about a class, and spent on it.
+struct ClassRecord: Sendable {
+    /// What is spent of one budget.
+    struct Spending {
+        let budget: Budget
+        var amount = 0.0
+        /// Of the present period.
+        var end = -Double.infinity
+        var hasWarned = false
+
+        var left: Double { budget.amount - amount }
+    }
+
+    /// Seconds; pauses grow no further, unless the class's first one is longer.
+    static var pauseLimit: Double { 900 }
+    /// A machine that is lost within so many seconds of joining flaps.
+    static var probation: Double { 3600 }
+
+    /// The numbers of its machines.
+    let machines: Range<Int>
+    var boot: Double
+    var wake: Double
+    /// What the jobs on its machines hold, in thousandths of a vCPU.
+    var heldMillis: Int64 = 0
+    var paidCount = 0
+    var spendings: [Spending]
+    var pausedUntil = -Double.infinity
+    /// Rounds of failed starts since a machine last joined.
+    var failureCount = 0
+    /// Rounds of machines lost on probation since one last went in order.
+    var flapCount = 0
+    private var lastFailure = -Double.infinity
+    private var chargedUntil: Double
+
+    init(_ settings: MachineClass, machines: Range<Int>, now: Double) {
+        (self.machines, boot, wake, chargedUntil) = (machines, settings.boot, settings.wake ?? settings.boot, now)
+        spendings = settings.budgets.map { Spending(budget: $0) }
+    }
+
+    /// Adds what the machines have cost since the last time; due before their number changes.
+    mutating func charge(price: Double, until now: Double) {
+        for index in spendings.indices {
+            let period = spendings[index].budget.period
+            if now >= spendings[index].end {
+                let end = ((now / period).rounded(.down) + 1) * period
+                spendings[index] = Spending(budget: spendings[index].budget, end: end)
+            }
+            let seconds = now - max(chargedUntil, spendings[index].end - period)
+            spendings[index].amount += Double(paidCount) * price * seconds / 3600
+        }
+        chargedUntil = now
+    }
+
+    /// Pauses the class; machines that were asked for before its last failure belong to that round.
+    mutating func fail(isFlap: Bool, since: Double, pause: Double, now: Double) {
+        guard since > lastFailure else { return }
+        if isFlap { flapCount += 1 } else { failureCount += 1 }
+        let doublings = min(failureCount + flapCount - 1, 30)
+        (lastFailure, pausedUntil) = (now, now + min(pause * Double(1 << doublings), max(pause, Self.pauseLimit)))
+    }
+
+    /// Takes the time of a start: the newest counts for a third.
+    mutating func learn(_ seconds: Double, wasSuspended: Bool) {
+        if wasSuspended { wake += (seconds - wake) / 3 } else { boot += (seconds - boot) / 3 }
+        failureCount = 0
+    }
+}

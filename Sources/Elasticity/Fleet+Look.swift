@@ -1,0 +1,185 @@
+import ClusterModel
+import Queueing
+
+// Which machines to start and to stop.
+extension Fleet {
+    /// While jobs wait, the fleet is looked at after so many seconds at the latest: jobs outlast what was expected.
+    static var patience: Double { 60 }
+    /// The share of a budget after which administrators are told.
+    static var warningShare: Double { 0.8 }
+
+    /// Decides all that is due; to be called after news, after changes of the queue, and at the plan's deadline.
+    ///
+    /// The orders count as given. Whoever carries them out closes the nodes of machines that are no longer on.
+    package mutating func look(at demand: Demand, now: Double) -> Plan {
+        var plan = Plan()
+        enforceLimits(&plan, now: now)
+        let allowances = classes.indices.map { keepBudget(of: $0, &plan, now: now) }
+        let (chosen, outlook) = forecast(demand, allowances: allowances, now: now)
+        for arrival in chosen {
+            let starts = outlook.served[arrival.machine] ?? []
+            let reason = Order.Reason.jobs(
+                first: starts[0].ticket.id.rawValue,
+                count: starts.count,
+                ready: arrival.time - now
+            )
+            plan.orders.append(start(arrival.machine, because: reason, now: now))
+        }
+        for kind in classes.indices {
+            let allowance = allowances[kind] - chosen.count { $0.kind == kind }
+            level(kind, allowance: allowance, outlook, &plan, now: now)
+            if isPaused(kind, now: now) { plan.deadline = min(plan.deadline, records[kind].pausedUntil) }
+            planBudget(of: kind, &plan, now: now)
+        }
+        if demand.line.waitingCount > 0 || !plan.orders.isEmpty {
+            plan.deadline = min(plan.deadline, now + Self.patience)
+        }
+        for (_, time) in demand.upcoming {
+            for lead in records.flatMap({ [$0.boot, $0.wake] }) where time - pace - lead > now {
+                plan.deadline = min(plan.deadline, time - pace - lead + pace / 2)
+            }
+        }
+        return plan
+    }
+
+    /// Seconds: jobs that come later than this change nothing now.
+    package var foresight: Double { 2 * (records.map { max($0.boot, $0.wake) }.max() ?? 0) + Self.patience + pace }
+
+    // MARK: What the jobs need
+
+    private func forecast(
+        _ demand: Demand,
+        allowances: [Int],
+        now: Double
+    ) -> (chosen: [Growth.Arrival], outlook: Growth.Outlook) {
+        var (sources, coming, horizon) = ([Growth.Source](), [Growth.Arrival](), -Double.infinity)
+        for kind in classes.indices where demand.concerns(kind) {
+            for power in [Machine.Power.suspended, .off] where allowances[kind] > 0 {
+                let numbers = machines(of: kind).filter { machines[$0].power == power }
+                let ready = now + lead(of: kind, isSuspended: power == .suspended)
+                if !numbers.isEmpty { sources.append(.init(kind: kind, machines: numbers, ready: ready)) }
+            }
+            for number in machines(of: kind) {
+                if machines[number].power == .booting {
+                    let due = machines[number].since + lead(of: kind, isSuspended: machines[number].suspends)
+                    coming.append(.init(machine: number, kind: kind, time: max(due, now + pace)))
+                } else if idleEnd(of: number) <= now {
+                    horizon = max(horizon, now + comeback(of: kind))
+                }
+            }
+        }
+        // With nothing to start or to keep, the queue need not be asked.
+        guard !sources.isEmpty || horizon > now else { return ([], .init()) }
+        var rehearsal = Rehearsal(demand.line, now: now)
+        // A look earlier than they come, so that the look which finds them waiting is in time.
+        for (ticket, time) in demand.upcoming { rehearsal.expect(ticket, at: max(now, time - pace)) }
+        horizon = (sources.map(\.ready) + coming.map(\.time)).reduce(horizon, max)
+        return Growth(classes: classes, pools: demand.pools, rehearsal: rehearsal, horizon: horizon)
+            .choose(from: sources, allowances: allowances, beside: coming)
+    }
+
+    /// Seconds after which a machine that is stopped now could take a job again.
+    private func comeback(of kind: Int) -> Double { lead(of: kind, isSuspended: classes[kind].wake != nil) }
+
+    /// When a machine has been without a job for long enough; infinity unless it is on and has none.
+    ///
+    /// Waiting as long as coming back takes never costs more than twice the best choice (Karlin, Manasse, Rudolph and
+    /// Sleator's rule for renting skis).
+    private func idleEnd(of number: Int) -> Double {
+        guard machines[number].power == .on, machines[number].jobCount == 0 else { return .infinity }
+        let kind = machines[number].kind
+        return machines[number].lastUsed + (classes[kind].idle ?? max(60, comeback(of: kind)))
+    }
+
+    // MARK: Minimum, spare and idle machines
+
+    private mutating func level(
+        _ kind: Int,
+        allowance: Int,
+        _ outlook: Growth.Outlook,
+        _ plan: inout Plan,
+        now: Double
+    ) {
+        let (minimum, numbers) = (classes[kind].minimum, machines(of: kind))
+        var count = numbers.count { machines[$0].power == .on || machines[$0].power == .booting }
+        let wanted = max(minimum, spareLevel(of: kind, outlook))
+        if count < wanted, !isPaused(kind, now: now) {
+            let free =
+                numbers.filter { machines[$0].power == .suspended } + numbers.filter { machines[$0].power == .off }
+            for number in free.prefix(max(minimum - count, min(allowance, wanted - count))) {
+                plan.orders.append(start(number, because: count < minimum ? .minimum : .spare, now: now))
+                count += 1
+            }
+        }
+        // The last ones first: jobs go to the first.
+        for number in numbers.reversed() where count > wanted {
+            let end = idleEnd(of: number)
+            if end > now {
+                plan.deadline = min(plan.deadline, end)
+            } else if outlook.firstUse[number, default: .infinity] <= now + comeback(of: kind) {
+                plan.deadline = min(plan.deadline, now + Self.patience)
+            } else {
+                plan.orders.append(stop(number, because: .idle(now - machines[number].lastUsed), now: now))
+                count -= 1
+            }
+        }
+    }
+
+    /// How many machines hold the jobs of a class and what it keeps spare; 0 when it keeps nothing.
+    private func spareLevel(of kind: Int, _ outlook: Growth.Outlook) -> Int {
+        let settings = classes[kind]
+        guard settings.spare > 0 || settings.spareMillis > 0 else { return 0 }
+        var (busy, millis) = (0, records[kind].heldMillis + settings.spareMillis)
+        for number in machines(of: kind) {
+            let starts = outlook.served[number] ?? []
+            if machines[number].jobCount > 0 || !starts.isEmpty { busy += 1 }
+            millis += min(settings.room.millis, starts.reduce(0) { $0 + $1.ticket.size.millis })
+        }
+        return max(busy + settings.spare, Int((millis + settings.room.millis - 1) / settings.room.millis))
+    }
+
+    // MARK: Budgets
+
+    /// Drains what a class cannot pay for; returns how many machines it may start for jobs now.
+    private mutating func keepBudget(of kind: Int, _ plan: inout Plan, now: Double) -> Int {
+        let settings = classes[kind]
+        records[kind].charge(price: settings.price, until: now)
+        var allowance = isPaused(kind, now: now) ? 0 : settings.maximum - records[kind].paidCount
+        guard settings.price > 0, let left = records[kind].spendings.map(\.left).min() else { return allowance }
+        // Each machine must be able to boot, and to work for as long again.
+        let payable = left / (settings.price * 2 * max(60, records[kind].boot) / 3600)
+        allowance = min(allowance, Int(max(0, min(payable, 1e9))) - records[kind].paidCount)
+        var kept = 0
+        for number in machines(of: kind) where machines[number].power == .on || machines[number].power == .draining {
+            kept += 1
+            if left > 0 || kept <= settings.minimum {
+                guard machines[number].power == .draining else { continue }
+                change(number, to: .on, now: now)
+                plan.orders.append(Order(machine: number, action: .undrain, reason: .budgetRenewed))
+            } else if machines[number].jobCount == 0 {
+                plan.orders.append(stop(number, because: .budgetSpent, now: now))
+            } else if machines[number].power == .on {
+                change(number, to: .draining, now: now)
+                plan.orders.append(Order(machine: number, action: .drain, reason: .budgetSpent))
+            }
+        }
+        return max(0, allowance)
+    }
+
+    /// Warns of budgets that near their end, and asks for a look when one does, ends or is renewed.
+    private mutating func planBudget(of kind: Int, _ plan: inout Plan, now: Double) {
+        let rate = Double(records[kind].paidCount) * classes[kind].price / 3600
+        for (index, spending) in records[kind].spendings.enumerated() where spending.amount > 0 || rate > 0 {
+            let toWarning = Self.warningShare * spending.budget.amount - spending.amount
+            if toWarning <= 0, !spending.hasWarned {
+                records[kind].spendings[index].hasWarned = true
+                plan.warnings.append(
+                    "\(classes[kind].name) has spent \(spending.amount.text(decimals: 2)) of its budget of "
+                        + "\(spending.budget.amount.text(decimals: 2)), which has to last \(text(spending.end - now)) more."
+                )
+            }
+            let next = toWarning > 0 ? toWarning : spending.left
+            plan.deadline = min(plan.deadline, spending.end, rate > 0 && next > 0 ? now + next / rate : .infinity)
+        }
+    }
+}

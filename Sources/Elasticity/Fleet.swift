@@ -1,0 +1,131 @@
+package import Queueing
+
+/// All machines of all classes, with their power states.
+///
+/// Moments are seconds. Machines are numbered from 0, those of the cheapest vCPUs first; a machine's number is also that
+/// of its node in the `Line`, which so fills the cheap ones first.
+package struct Fleet: Sendable {
+    package let classes: [MachineClass]
+    package private(set) var machines: [Machine] = []
+    var records: [ClassRecord] = []
+
+    /// No machine is on; those of a class that suspends exist.
+    package init(_ classes: [MachineClass], now: Double) {
+        self.classes = classes
+        var ranges = classes.map { _ in 0..<0 }
+        func price(_ kind: Int) -> Double { classes[kind].price / Double(classes[kind].room.millis) }
+        for kind in classes.indices.sorted(by: { (price($0), $0) < (price($1), $1) }) {
+            ranges[kind] = machines.count..<machines.count + classes[kind].maximum
+            machines += (0..<classes[kind].maximum).map {
+                Machine(
+                    name: "\(classes[kind].name)-\($0 + 1)",
+                    kind: kind,
+                    power: classes[kind].wake == nil ? .off : .suspended
+                )
+            }
+        }
+        records = zip(classes, ranges).map { ClassRecord($0, machines: $1, now: now) }
+    }
+
+    /// The numbers of a class's machines.
+    package func machines(of kind: Int) -> Range<Int> { records[kind].machines }
+
+    /// Seconds that should lie between two looks; a large fleet gathers more news for one.
+    package var pace: Double { max(1, Double(machines.count) / 500) }
+
+    /// Whether a class starts no machine now, since one has failed.
+    package func isPaused(_ kind: Int, now: Double) -> Bool { records[kind].pausedUntil > now }
+
+    /// Takes a machine that was on before anybody asked for it.
+    package mutating func adopt(_ machine: Int, now: Double) {
+        change(machine, to: .on, now: now)
+        machines[machine].lastUsed = now
+    }
+
+    /// Takes note that a job has begun on a machine, or with `count` -1 that it has ended.
+    package mutating func hold(_ size: Room, count: Int = 1, on machine: Int, now: Double) {
+        let kind = machines[machine].kind
+        records[kind].heldMillis += Int64(count) * min(size.millis, classes[kind].room.millis)
+        machines[machine].jobCount += count
+        machines[machine].lastUsed = now
+    }
+
+    /// Takes news, and says what follows at once; news that comes late or twice changes nothing.
+    package mutating func receive(_ news: Machine.News, of number: Int, now: Double) -> Order? {
+        let machine = machines[number]
+        let (kind, pause) = (machine.kind, classes[machine.kind].pause)
+        switch (news, machine.power) {
+        case (.joined, .booting):
+            records[kind].learn(now - machine.since, wasSuspended: machine.suspends)
+            adopt(number, now: now)
+        case (.refused, .booting):
+            records[kind].fail(isFlap: false, since: machine.since, pause: pause, now: now)
+            change(number, to: machine.suspends ? .suspended : .off, now: now)
+        case (.lost, .on), (.lost, .draining):
+            if now - machine.since < ClassRecord.probation {
+                records[kind].fail(isFlap: true, since: machine.since, pause: pause, now: now)
+            } else {
+                records[kind].flapCount = 0
+            }
+            return destroy(number, because: .lost, now: now)
+        case (.stopped, .stopping): change(number, to: machine.suspends ? .suspended : .off, now: now)
+        default: break
+        }
+        return nil
+    }
+
+    /// Starts a machine that is off or suspended.
+    package mutating func start(_ machine: Int, because reason: Order.Reason, now: Double) -> Order {
+        precondition(!machines[machine].power.isPaid, "\(machines[machine]) cannot be started")
+        machines[machine].suspends = machines[machine].power == .suspended
+        change(machine, to: .booting, now: now)
+        return Order(machine: machine, action: machines[machine].suspends ? .wake : .start, reason: reason)
+    }
+
+    /// Stops a machine that has no job, in the way of its class.
+    package mutating func stop(_ machine: Int, because reason: Order.Reason, now: Double) -> Order {
+        precondition(machines[machine].jobCount == 0, "\(machines[machine]) has jobs")
+        let kind = machines[machine].kind
+        records[kind].flapCount = 0
+        return end(machine, suspends: classes[kind].wake != nil, because: reason, now: now)
+    }
+
+    /// Gives up the machines that have not joined in time, and repeats orders to stop that were not carried out.
+    package mutating func enforceLimits(_ plan: inout Plan, now: Double) {
+        for number in machines.indices where machines[number].power == .booting || machines[number].power == .stopping {
+            let (machine, settings) = (machines[number], classes[machines[number].kind])
+            let limit = machine.power == .booting ? settings.effectiveBootLimit : settings.shutdownLimit
+            if now < machine.since + limit {
+                plan.deadline = min(plan.deadline, machine.since + limit)
+                continue
+            }
+            if machine.power == .booting {
+                records[machine.kind].fail(isFlap: false, since: machine.since, pause: settings.pause, now: now)
+                plan.orders.append(destroy(number, because: .notJoined(limit), now: now))
+            } else {
+                plan.orders.append(end(number, suspends: machine.suspends, because: .notStopped(limit), now: now))
+            }
+        }
+    }
+
+    /// Seconds until a machine that is started now takes jobs, by what was learnt.
+    func lead(of kind: Int, isSuspended: Bool) -> Double { isSuspended ? records[kind].wake : records[kind].boot }
+
+    /// What has failed is not suspended: it would wake as it is.
+    private mutating func destroy(_ machine: Int, because reason: Order.Reason, now: Double) -> Order {
+        end(machine, suspends: false, because: reason, now: now)
+    }
+
+    private mutating func end(_ machine: Int, suspends: Bool, because reason: Order.Reason, now: Double) -> Order {
+        machines[machine].suspends = suspends
+        change(machine, to: .stopping, now: now)
+        return Order(machine: machine, action: suspends ? .suspend : .destroy, reason: reason)
+    }
+
+    mutating func change(_ machine: Int, to power: Machine.Power, now: Double) {
+        let kind = machines[machine].kind
+        records[kind].charge(price: classes[kind].price, until: now)
+        records[kind].paidCount += (power.isPaid ? 1 : 0) - (machines[machine].power.isPaid ? 1 : 0)
+        (machines[machine].power, machines[machine].since) = (power, now)
+    }
+}

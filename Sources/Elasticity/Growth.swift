@@ -1,0 +1,108 @@
+import ClusterModel
+import Queueing
+
+/// Finds the machines with which jobs start earlier, by rehearsing the queue with and without them.
+struct Growth {
+    /// A machine that is ready at some moment.
+    struct Arrival {
+        var machine: Int
+        var kind: Int
+        var time: Double
+    }
+
+    /// Machines of one class that can be started now, and take equally long.
+    struct Source {
+        var kind: Int
+        /// Ascending.
+        var machines: [Int]
+        var ready: Double
+    }
+
+    /// What a rehearsal has shown.
+    struct Outlook {
+        /// By machine: the jobs that start on it the moment it is ready.
+        var served: [Int: [Rehearsal.Start]] = [:]
+        /// By machine: when it first gets a job.
+        var firstUse: [Int: Double] = [:]
+        /// By source: the rehearsal when its machines would be ready, if a job waits then.
+        var moments: [Int: Rehearsal] = [:]
+    }
+
+    let classes: [MachineClass]
+    let pools: [[Int]]
+    let rehearsal: Rehearsal
+    /// Nothing after this moment is rehearsed.
+    let horizon: Double
+
+    /// Chooses machines to come beside those that do, no more of each class than `allowances` says.
+    ///
+    /// Each of them has jobs in the outlook, which would wait on without it.
+    func choose(
+        from sources: [Source],
+        allowances: [Int],
+        beside coming: [Arrival]
+    ) -> (chosen: [Arrival], outlook: Outlook) {
+        var (sources, allowances, chosen) = (sources, allowances, [Arrival]())
+        var outlook = rehearse(coming, sources)
+        // A source has a turn for its full machines and one for the rest; what is left over waits for the next look.
+        for _ in 0..<4 * sources.count {
+            let bids = sources.indices.map { bid(of: sources[$0], outlook.moments[$0], outlook, allowances) }
+            func rank(_ source: Int) -> (Double, Double) { (bids[source][0], sources[source].ready) }
+            let ranking = sources.indices.filter { !bids[$0].isEmpty }.sorted { rank($0) < rank($1) }
+            guard let best = ranking.first else { break }
+            let rival = ranking.dropFirst().first.map { bids[$0][0] } ?? .infinity
+            let (count, source) = (bids[best].count { $0 <= rival }, sources[best])
+            chosen += source.machines.prefix(count).map { Arrival(machine: $0, kind: source.kind, time: source.ready) }
+            sources[best].machines.removeFirst(count)
+            allowances[source.kind] -= count
+            outlook = rehearse(coming + chosen, sources)
+        }
+        // Quick machines that were chosen later may have done the work of slow ones before these are ready.
+        return (chosen.filter { outlook.served[$0.machine] != nil }, outlook)
+    }
+
+    /// For each machine of a source that would get jobs, what a vCPU in use costs on it; ascending.
+    private func bid(of source: Source, _ moment: Rehearsal?, _ outlook: Outlook, _ allowances: [Int]) -> [Double] {
+        guard var trial = moment, allowances[source.kind] > 0 else { return [] }
+        // A job whose machine is on its way waits for that, unless only an earlier one keeps its deadline.
+        for start in outlook.served.values.joined() where start.time > source.ready {
+            let latest = start.ticket.deadline - trial.line.expected(of: start.ticket)
+            if start.time <= latest || source.ready > latest { trial.line.remove(start.ticket.id) }
+        }
+        let machines = source.machines.prefix(allowances[source.kind])
+        for machine in machines { trial.line.open(machine, to: pools[source.kind]) }
+        trial.wake(at: source.ready)
+        var used: [Int: Int64] = [:]
+        for start in trial.step() ?? [] { used[start.node, default: 0] += start.ticket.size.millis }
+        let settings = classes[source.kind]
+        return machines.compactMap { used[$0] }.map { settings.price / Double(max(1, min($0, settings.room.millis))) }
+            .sorted()
+    }
+
+    /// Runs the queue up to the horizon, with machines that join on the way.
+    private func rehearse(_ arrivals: [Arrival], _ sources: [Source]) -> Outlook {
+        var (rehearsal, outlook) = (rehearsal, Outlook())
+        let joining = Dictionary(grouping: arrivals, by: \.time)
+        func advance(to moment: Double) -> [Rehearsal.Start] {
+            rehearsal.wake(at: moment)
+            var all: [Rehearsal.Start] = []
+            repeat { all += rehearsal.step() ?? [] } while rehearsal.now < moment && !rehearsal.isOver
+            for start in all where outlook.firstUse[start.node] == nil { outlook.firstUse[start.node] = start.time }
+            return all
+        }
+        for moment in Set(joining.keys).union(sources.map(\.ready) + [horizon]).sorted() where !rehearsal.isOver {
+            _ = advance(to: moment)
+            if let joined = joining[moment], !rehearsal.isOver {
+                for arrival in joined { rehearsal.line.open(arrival.machine, to: pools[arrival.kind]) }
+                let numbers = Set(joined.map(\.machine))
+                for start in advance(to: moment) where numbers.contains(start.node) {
+                    outlook.served[start.node, default: []].append(start)
+                }
+            }
+            for source in sources.indices where sources[source].ready == moment && rehearsal.line.waitingCount > 0 {
+                outlook.moments[source] = rehearsal
+            }
+        }
+        return outlook
+    }
+}

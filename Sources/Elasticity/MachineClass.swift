@@ -1,0 +1,55 @@
+package import Queueing
+
+/// Machines that are alike, and the rules by which they come and go.
+///
+/// Lengths are seconds. Prices and budgets are in any one currency.
+package struct MachineClass: Sendable, Equatable {
+    /// Its machines are `NAME-1`, `NAME-2`, and so on.
+    package var name: String
+    /// What one machine has; it has some vCPUs.
+    package var room: Room
+    /// So many are on, whatever that costs.
+    package var minimum = 0
+    /// No more are paid for at any moment.
+    package var maximum: Int
+    /// So many more than the jobs need are kept on.
+    package var spare = 0
+    /// So many vCPUs more than the jobs need are kept on, in thousandths.
+    package var spareMillis: Int64 = 0
+    /// A machine goes after so long without a job; nil: after as long as it takes to come back, a minute at least.
+    package var idle: Double?
+    /// From the order until a new machine takes jobs; holds until one has been timed.
+    package var boot: Double
+    /// The same for one that was suspended; nil: machines are destroyed, not suspended.
+    package var wake: Double?
+    /// A machine that has not joined after so long has failed; nil: three times `boot`, ten minutes at least.
+    package var bootLimit: Double?
+    /// An order to stop that is not carried out after so long is given again.
+    package var shutdownLimit = 300.0
+    /// No machine is started for so long after a failure; twice as long after each further one.
+    package var pause = 30.0
+    /// Of one machine for an hour, from the order to start until it has stopped.
+    package var price = 0.0
+    /// What all its machines may cost together.
+    package var budgets: [Budget] = []
+
+    package init(name: String, room: Room, maximum: Int, boot: Double) {
+        (self.name, self.room, self.maximum, self.boot) = (name, room, maximum, boot)
+    }
+
+    /// How long a machine may take to join.
+    package var effectiveBootLimit: Double { bootLimit ?? max(600, 3 * boot) }
+
+    /// Whether a job of this size can run on one of its machines, if need be on fewer vCPUs than it can use.
+    package func holds(_ size: Room) -> Bool { Room(bytes: size.bytes, gpus: size.gpus).fits(room) }
+}
+
+/// So much money for each period.
+package struct Budget: Sendable, Equatable {
+    /// For each period anew; what is left of one is lost.
+    package var amount: Double
+    /// Seconds; periods begin at the multiples of this.
+    package var period: Double
+
+    package init(amount: Double, period: Double) { (self.amount, self.period) = (amount, period) }
+}

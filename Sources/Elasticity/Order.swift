@@ -1,0 +1,70 @@
+import ClusterModel
+
+/// What is to be done with one machine, and why.
+package struct Order: Sendable, Equatable {
+    /// Each can be carried out twice without harm.
+    package enum Action: String, Sendable {
+        case start, wake, suspend, destroy
+        /// It gets no more jobs.
+        case drain
+        /// It gets jobs again.
+        case undrain
+    }
+
+    /// Lengths are seconds.
+    package enum Reason: Sendable, Equatable {
+        /// So many jobs start on it the moment it is ready, after so long.
+        case jobs(first: String, count: Int, ready: Double)
+        case minimum, spare
+        case idle(Double)
+        case notJoined(Double)
+        case lost
+        case notStopped(Double)
+        case budgetSpent, budgetRenewed
+        /// Somebody else has decided.
+        case asked
+    }
+
+    /// By its number in the fleet.
+    package var machine: Int
+    package var action: Action
+    package var reason: Reason
+}
+
+/// What a look at the fleet came to.
+package struct Plan: Sendable {
+    /// None waits for another.
+    package var orders: [Order] = []
+    /// Sentences for administrators; each is said once.
+    package var warnings: [String] = []
+    /// When to look again although nothing has happened; infinity when there is no need.
+    package var deadline = Double.infinity
+
+    package init() {}
+}
+
+extension Fleet {
+    /// An order with its reason and its price, as one sentence.
+    package func sentence(for order: Order) -> String {
+        let (machine, settings) = (machines[order.machine], classes[machines[order.machine].kind])
+        let why =
+            switch order.reason {
+            case .jobs(let first, let count, let ready):
+                "\(first)\(count > 1 ? " and \(count - 1) more" : "") would still wait when it is ready, in \(text(ready))"
+            case .minimum: "\(settings.name) has a minimum of \(settings.minimum)"
+            case .spare: "\(settings.name) keeps room spare"
+            case .idle(let seconds): "it has had no job for \(text(seconds))"
+            case .notJoined(let seconds): "it has not joined within \(text(seconds))"
+            case .lost: "it is lost"
+            case .notStopped(let seconds): "it has not stopped within \(text(seconds))"
+            case .budgetSpent: "the budget of \(settings.name) is spent"
+            case .budgetRenewed: "\(settings.name) may pay for it again"
+            case .asked: "that was asked for"
+            }
+        let verb = order.action.rawValue
+        let price = settings.price > 0 ? " (\(settings.price.documentText) an hour)" : ""
+        return "\(verb.prefix(1).uppercased())\(verb.dropFirst()) \(machine.name)\(price): \(why)."
+    }
+
+    func text(_ seconds: Double) -> String { Duration.seconds(seconds).text }
+}
