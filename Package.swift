@@ -435,6 +435,9 @@ for target in package.targets where target.type != .system {
         ]
     if !generated.contains(target.name) {
         target.swiftSettings?.append(.strictMemorySafety())
+    } else {
+        // It checks an access for each field of each message; debug builds still do.
+        target.swiftSettings?.append(.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release)))
     }
     if simulated.contains(target.name) {
         target.swiftSettings?.append(.unsafeFlags(["-Osize", "-assert-config", "Debug"], .when(configuration: .debug)))

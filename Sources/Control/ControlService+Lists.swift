@@ -35,13 +35,19 @@ extension ControlService {
         reply.ageSeconds = await age()
         let state = await replica.state
         var records: [JobRecord] = []
+        // A record is large: an array that grows copies each of them again.
+        if isPaged { records.reserveCapacity(2 * limit) }
         func isWanted(_ job: JobRecord) -> Bool {
             // An array speaks for its tasks that have no container.
             states.contains(job.shownState)
                 && (array.map { job.parent == $0 } ?? (!job.isTask || job.state.mayHaveContainer || job.isOnHold))
         }
         func add(_ group: JobGroup, limit: Int) {
-            records += state.jobs(in: group, after: mark).lazy.filter(isWanted).prefix(limit)
+            let before = records.count
+            for job in state.jobs(in: group, after: mark) where isWanted(job) {
+                records.append(job)
+                if records.count - before == limit { break }
+            }
         }
         add(array.map(JobGroup.children) ?? .active, limit: limit)
         if array == nil, states.contains(.queued) { add(.waiting, limit: isPaged ? limit : Self.unpagedLimit) }
