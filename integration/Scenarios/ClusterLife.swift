@@ -361,7 +361,7 @@ private struct Administration {
     private func keepNeededVote() async throws -> AgentProcess {
         try await cluster.expectVoters(3, within: .seconds(120))
         for number in [1, 2, 3] {
-            try await run.eventually("the renewal of the certificate of n\(number)", every: pause) {
+            _ = try await run.eventually("the renewal of the certificate of n\(number)", every: pause) {
                 try n(number).logLines().contains { $0.contains(" identity.renewed") } ? true : nil
             }
         }
@@ -402,7 +402,7 @@ private struct Administration {
         let alone = loss.time.duration(to: .now)
         try expectInTime(alone < seconds, "\(agent.name) followed on for \(alone.text) after it was revoked")
         for other in [n(1), n(2), n(3), n(5), n(6)] where other !== agent {
-            try await run.eventually("a refusal of \(agent.name) by \(other.name)", within: seconds, every: pause) {
+            _ = try await run.eventually("a refusal of \(agent.name) by \(other.name)", within: seconds, every: pause) {
                 await isLetIn(identity, by: other) ? nil : true
             }
         }
