@@ -50,7 +50,7 @@ extension Fleet {
         let why =
             switch order.reason {
             case .jobs(let first, let count, let ready):
-                "\(first)\(count > 1 ? " and \(count - 1) more" : "") would still wait when it is ready, in \(text(ready))"
+                "job \(first)\(count > 1 ? " and \(count - 1) more" : "") would still wait when it is ready, in \(text(ready))"
             case .minimum: "\(settings.name) has a minimum of \(settings.minimum)"
             case .spare: "\(settings.name) keeps room spare"
             case .idle(let seconds): "it has had no job for \(text(seconds))"

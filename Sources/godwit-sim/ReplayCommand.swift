@@ -16,27 +16,37 @@ struct ReplayCommand: ParsableCommand {
 extension ScalingPolicy: ExpressibleByArgument {}
 
 private struct ReplayTrace: ParsableCommand {
+    private static let columns = ClassTable.columns.map { name, meaning in
+        "  \(name)\(String(repeating: " ", count: 16 - name.count))\(meaning)"
+    }.joined(separator: "\n")
+
     static let configuration = CommandConfiguration(
         commandName: "trace",
         abstract: "Replay a trace of your own, and compare classes or policies.",
         discussion: """
-              godwit-sim replay jobs.csv --classes classes.csv --compare large.maximum=+2 --compare fixed
+              godwit-sim replay jobs.csv --classes classes.csv \\
+                  --compare large.maximum=+2 --compare fixed
 
             The trace is one of these; times are seconds, or have units:
-              jobs    a table with submit_s and run_s, and any of job, class, cpus, memory_mb, gpus, limit_s (how long it
-                      says that it runs), deadline_s (after its submission), account, scheduled (yes: known beforehand)
-              blocks  a table with block, jobs, run_s_min, run_s_max, delay_after_block_s, first_job_on_a_node_extra_s;
-                      each block is submitted when the one before is done, and each job takes a whole machine
-              Slurm   sacct -aXP --format JobID,Submit,Elapsed,AllocCPUS,NNodes,ReqMem,Timelimit,Partition,Account
+              jobs    a table with submit_s and run_s, and any of job, class, cpus,
+                      memory_mb, gpus, account, limit_s (how long it says that it runs),
+                      deadline_s (after its submission), scheduled (yes: known before)
+              blocks  a table with block, jobs, run_s_min, run_s_max,
+                      delay_after_block_s, first_job_on_a_node_extra_s; each block comes
+                      when the one before is done, and each job takes a whole machine
+              Slurm   what sacct -aXP prints with the --format
+                      JobID,Submit,Elapsed,AllocCPUS,NNodes,ReqMem,Timelimit,Account
+                      and Partition, if classes have the names of partitions
               SWF     the Standard Workload Format of the Parallel Workloads Archive
 
-            The classes are a table with the first four of these columns, and any of the others:
-            \(ClassTable.columns.map { "  " + ($0.name + String(repeating: " ", count: 15)).prefix(16) + $0.meaning }.joined(separator: "\n"))
+            The classes are a table with the first four of these columns at least:
+            \(columns)
 
             Policies:
               godwit    starts a machine only if a job then starts earlier
-              reactive  starts machines for the jobs that have waited 5 s; stops none within 5 min of that, nor before it has
-                        been idle for its class's time or 20 min; knows no spare machines and no budgets
+              reactive  starts machines for the jobs that have waited 5 s; stops none
+                        within 5 min of that, nor before it has been idle for its
+                        class's time or 20 min; knows no spare machines and no budgets
               serial    the same, one machine at a time
               fixed     all machines are always on
 

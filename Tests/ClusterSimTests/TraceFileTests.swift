@@ -57,6 +57,7 @@ struct TraceFileTests {
         ("submit_s,run_s", "no job"), ("submit_s,run_s\n\n1,", "line 3, run_s: it is empty"),
         ("submit_s,run_s\nnan,1", "write a number from 0"), ("submit_s,run_s\n1,5,5", "line 2 has 3 cells"),
         ("submit_s;run_s\n1;1.200", "write 1200 or 1.2000"), ("submit_s,run_s,run_s\n1,1,1", "twice"),
+        ("job,submit_s,run_s\na,1,1\nTotal,1,1", "row of sums"),
         ("submit_s,run_s\n1,\u{1B}[2J", "\\u001b"), ("JobID|Submit\n1|2", "call sacct with"),
         ("1 0 5 100 1 -1 -1 1 1 1 1 3\n2 0", "line 2, field 11"),
     ])

@@ -11,7 +11,7 @@ struct GrowthTests {
         #expect(yard.look() == "start a-1, start a-2, start a-3")
         #expect(
             yard.fleet.sentence(for: yard.plan.orders[1])
-                == "Start a-2 (0.5 an hour): j2 would still wait when it is ready, in 1 min 40 s."
+                == "Start a-2 (0.5 an hour): job j2 would still wait when it is ready, in 1 min 40 s."
         )
         #expect(yard.look(at: 50) == "")
         yard.submit(5)

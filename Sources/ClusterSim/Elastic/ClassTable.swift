@@ -28,17 +28,17 @@ package struct ClassTable: Sendable {
         ("class", "a name of letters, digits, - and _"),
         ("cpus", "vCPUs of a machine"),
         ("maximum", "the most machines"),
-        ("boot", "from the order until a new machine takes jobs, such as 90s or 10m"),
+        ("boot", "until a new machine takes jobs, such as 90s or 10m"),
         ("memory", "such as 64GiB; default: no limit"),
         ("gpus", "default: 0"),
         ("price", "of a machine for an hour"),
         ("minimum", "machines that are always on"),
         ("spare", "machines kept on beyond what the jobs need"),
         ("spare_cpus", "the same in vCPUs"),
-        ("idle", "a machine goes after so long without a job; default: as long as it takes to come back, 1m at least"),
-        ("wake", "machines are suspended instead of destroyed, and wake in so long"),
-        ("boot_limit", "a start has failed after so long; default: three times boot, 10m at least"),
-        ("shutdown_limit", "an order to stop is given again after so long; default: 5m"),
+        ("idle", "until an unused machine goes; default: boot or wake, or 1m"),
+        ("wake", "machines are suspended, not destroyed, and wake in so long"),
+        ("boot_limit", "until a start has failed; default: 3 times boot, or 10m"),
+        ("shutdown_limit", "until an order to stop is given again; default: 5m"),
         ("pause", "after a failure; doubles up to 15m; default: 30s"),
         ("budget_day", "for all machines of the class"),
         ("budget_month", "the same for 30 days"),
@@ -47,7 +47,7 @@ package struct ClassTable: Sendable {
         ("shutdown", "how long stopping takes"),
         ("quota", "the provider refuses more machines"),
         ("failures", "the share of orders that fail without a word, 0 to 0.99"),
-        ("lifetime", "machines vanish after so long on average, and their jobs begin anew"),
+        ("lifetime", "machines vanish after so long on average, with their jobs"),
     ]
     /// Of all classes together.
     package static let machineLimit = 100_000
@@ -59,7 +59,7 @@ package struct ClassTable: Sendable {
         guard let table = TextTable(text, isHeader: { $0.contains("class") }) else {
             throw TableProblem("no line names the columns; begin with class,cpus,maximum,boot.")
         }
-        for column in table.columns where !["", "note", "notes", "comment"].contains(column) {
+        for column in table.columns where !["", "note", "notes", "comment", "remarks"].contains(column) {
             try Self.require(column)
         }
         try table.forEachRow { rows.append($0) }

@@ -98,7 +98,10 @@ package struct JobTrace: Sendable {
         note(table, beside: "job submit_s class cpus memory_mb gpus limit_s deadline_s account scheduled \(length)")
         try table.forEachRow { row throws(TableProblem) in
             let moment = row["submit_s"].flatMap { WrittenMoment(text: $0) }.map { ($0.moment ?? $0.clock).seconds }
-            let submitted = moment == nil ? try row.number("submit_s", in: 0...1e10) : moment
+            guard !["total", "sum"].contains(row["job"]?.lowercased()) else {
+                throw row.problem("job", "this looks like a row of sums; remove it, or rename the job")
+            }
+            let submitted = moment == nil ? try row.seconds("submit_s", most: 1e10) : moment
             guard let submitted else { throw row.missing("submit_s") }
             guard let seconds = try row.seconds(length) else { throw row.missing(length) }
             var job = Job(name: row["job"] ?? "job-\(jobs.count + 1)", submitted: submitted, length: seconds)

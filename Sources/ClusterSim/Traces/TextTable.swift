@@ -70,9 +70,9 @@ struct TextTable {
             return Int(value)
         }
 
-        /// Seconds, or a length with units, of ten years at most; nil for an empty cell.
-        func seconds(_ name: String, least: Double = 0) throws(TableProblem) -> Double? {
-            try number(name, in: least...3.2e8) { try Duration(text: $0).inSeconds }
+        /// Seconds, or a length with units, by default of ten years at most; nil for an empty cell.
+        func seconds(_ name: String, least: Double = 0, most: Double = 3.2e8) throws(TableProblem) -> Double? {
+            try number(name, in: least...most) { try Duration(text: $0).inSeconds }
         }
     }
 
