@@ -62,7 +62,7 @@ struct RulesNamesGuests: NetworkScenario {
             let line = try await sites.machine("north3").run("nft list chain inet godwit-rules inner | grep @senders")
             guard !line.contains("packets 0 ") else { throw NotYet(line) }
         }
-        try await say("job cancel other --grace 0s", sites)
+        try await say("job cancel other --grace 1ms", sites)
     }
 
     private func guests(_ web: Host, _ desk: Host, _ sites: ThreeSites) async throws {
