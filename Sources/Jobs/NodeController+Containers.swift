@@ -274,6 +274,8 @@ extension NodeController {
             )
         )
         let outcomes = await report(commands)
+        // This agent stops. The next one learns of the end from the container's folder, or would run the job again.
+        guard !outcomes.isEmpty else { return }
         if let refusal = outcomes.last?.refusal, refusal.code != .stale {
             logger.debug("container.exit.refused", metadata: ["container": "\(key)", "reason": "\(refusal)"])
         }

@@ -434,7 +434,7 @@ package actor NodeController {
     /// Proposes until it is durable: for what has happened and cannot be taken back.
     ///
     /// A disk that is full or broken keeps this waiting; what happened is also on record in the container's folder, so
-    /// that an agent that is restarted finds it.
+    /// that an agent that is restarted finds it. Gives no outcomes when it is cancelled before that.
     @discardableResult
     func report(_ commands: [Command]) async -> [Outcome] {
         var wait = settings.writeRetry.first

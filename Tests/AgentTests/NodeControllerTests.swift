@@ -512,6 +512,19 @@ struct NodeControllerTests {
         await bench.stop()
     }
 
+    @Test func anEndThatWasNotWrittenIsLeftForTheNextAgent() async throws {
+        let bench = try await Bench.started()
+        let id = try await bench.running()
+        await bench.quiet()
+        let watch = try #require(await bench.controller.containers[id]?.watch)
+        bench.store.fail(with: Array(repeating: StorageError(.full, "no space left on the disk"), count: 100_000))
+        bench.host.end(bench.key(id), .exited(code: 0))
+        while await bench.controller.containers[id]?.exit == nil { await Task.yield() }
+        await bench.stop()
+        await watch.value
+        #expect(bench.host.container(bench.key(id)) != nil)
+    }
+
     @Test func aDiskThatCannotBeWrittenIsToldAndNothingIsLost() async throws {
         let bench = try await Bench.started()
         let id = try await bench.running()

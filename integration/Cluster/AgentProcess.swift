@@ -46,7 +46,7 @@ actor AgentProcess {
     private let arguments: [String]
     private let namespace: String?
     /// Where its program and that of its containers are; another folder is another build.
-    private var programs: String
+    private(set) var programs: String
     private var buildSettings: [String] = []
     private var environment: [String] = []
     private var pid: Int32?

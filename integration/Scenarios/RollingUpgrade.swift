@@ -4,6 +4,7 @@ import ControlMessages
 import Glibc
 import LinuxSystem
 import Methods
+import Synchronization
 
 /// A new release comes to one node after the other, is taken back, and comes again, while everybody works.
 struct RollingUpgrade: Scenario {
@@ -42,6 +43,18 @@ struct RollingUpgrade: Scenario {
     }
 }
 
+/// When agents of an earlier release were stopped: 0.1.0 forgets the end of a job that it could not report by then.
+private final class OldStops: Sendable {
+    private let moments = Mutex<[Int64]>([])
+
+    func add() { moments.withLock { $0.append(BootClock.nanoseconds()) } }
+
+    /// Whether a life ended within the five seconds before one of them.
+    func mayHaveLost(_ life: WitnessLife) -> Bool {
+        moments.withLock { moments in moments.contains { (0...5_000_000_000).contains($0 - life.last) } }
+    }
+}
+
 /// The chapters of ``RollingUpgrade``, in order.
 private struct UpgradeStory {
     /// What only the newest version of the state knows of `godwit job restore`.
@@ -55,6 +68,7 @@ private struct UpgradeStory {
     /// Whether they know only an older version of the state.
     let changesForm: Bool
     let began = ContinuousClock.now
+    let oldStops = OldStops()
 
     private var new: String { run.programs }
 
@@ -101,8 +115,12 @@ private struct UpgradeStory {
 
         try await work.settle()
         try await cluster.expectEqualViews(within: .seconds(60))
-        let again = try await work.expectNoneRanTwiceAtOnce()
-        try expect(again == 0, "\(again) jobs began anew, though no node was away")
+        try await work.expectNoneRanTwiceAtOnce()
+        for job in await work.acknowledged {
+            for life in try work.record(of: job.name).lives.dropLast() {
+                try expect(oldStops.mayHaveLost(life), "\(job.name) began anew, though no node was away")
+            }
+        }
         try await cluster.stop()
     }
 
@@ -120,6 +138,7 @@ private struct UpgradeStory {
         func processes() throws -> Set<Int32> { Set(try lasting.flatMap { try agent.processes(of: $0.id) }) }
         let before = try processes()
         try await agent.end(SIGTERM)
+        if await agent.programs != new { oldStops.add() }
         await agent.use(programs: programs, settings: programs == new ? [AgentCluster.votesSoon] : [])
         try await agent.start(within: .seconds(60))
         try await expectAllPresent()
