@@ -262,8 +262,7 @@ let package = Package(
         .executableTarget(
             name: "godwit-sim",
             dependencies: [
-                "ClusterState", "Placement", "Queueing", "Elasticity", "ClusterSim", "ClusterModel", "QoS",
-                argumentParser,
+                "ClusterState", "Placement", "Queueing", "ClusterSim", "ClusterModel", "QoS", argumentParser,
             ]
         ),
         .executableTarget(

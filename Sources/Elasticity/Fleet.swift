@@ -2,8 +2,8 @@ package import Queueing
 
 /// All machines of all classes, with their power states.
 ///
-/// Moments are seconds. Machines are numbered from 0, those of the cheapest vCPUs first; a machine's number is also that
-/// of its node in the `Line`, which so fills the cheap ones first.
+/// Moments are seconds. Machines are numbered from 0, those of the cheapest vCPUs first; a machine's number is also
+/// that of its node in the `Line`, which so fills the cheap ones first.
 package struct Fleet: Sendable {
     package let classes: [MachineClass]
     package private(set) var machines: [Machine] = []

@@ -27,6 +27,7 @@ package struct Machine: Sendable {
         case stopped
     }
 
+    /// Its class's name and a number from 1.
     package let name: String
     /// The number of its class.
     package let kind: Int
@@ -37,6 +38,6 @@ package struct Machine: Sendable {
     var since = 0.0
     /// When it last had a job, or joined.
     package internal(set) var lastUsed = 0.0
-    /// While it boots: whether it was suspended. While it stops: whether it will be.
+    /// While it boots, whether it was suspended; while it stops, whether it will be.
     var suspends = false
 }

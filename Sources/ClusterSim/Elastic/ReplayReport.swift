@@ -2,6 +2,7 @@
 package struct ReplayReport: Sendable, Codable, Equatable {
     /// What the machines of one class did.
     package struct ClassUse: Sendable, Codable, Equatable {
+        /// As the table has it.
         package var name: String
         /// From the orders to start until they had stopped; for those that stay on, until the last job ended.
         package var paidSeconds = 0.0
@@ -9,6 +10,7 @@ package struct ReplayReport: Sendable, Codable, Equatable {
         package var lateSeconds = 0.0
         /// In which they had a job.
         package var busySeconds = 0.0
+        /// Of the paid seconds.
         package var cost = 0.0
         /// Orders to start or to wake.
         package var starts = 0
@@ -22,6 +24,7 @@ package struct ReplayReport: Sendable, Codable, Equatable {
 
     /// How things stand from one moment on.
     package struct Sample: Sendable, Codable, Equatable {
+        /// It holds until the next one.
         package var time = 0.0
         /// Jobs; the most since this moment where samples were joined.
         package var waiting = 0

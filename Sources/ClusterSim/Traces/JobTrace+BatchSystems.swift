@@ -66,16 +66,14 @@ extension JobTrace {
 
     /// Whether its first line that is no comment has numbers between spaces.
     static func isStandardWorkload(_ text: String) -> Bool {
-        let lines = text[...].utf8.split(separator: UInt8(ascii: "\n"), maxSplits: 10_000)
-        guard let first = lines.lazy.map(fields).first(where: { !$0.isEmpty }) else { return false }
+        guard let first = text.lines(limit: 2000).lazy.map(fields).first(where: { !$0.isEmpty }) else { return false }
         return first.count >= 12 && first.prefix(5).allSatisfy { Double(Substring($0)) != nil }
     }
 
     /// Reads the Standard Workload Format: 18 numbers for each job, -1 for what is not known.
     mutating func readStandardWorkload(_ text: String) throws(TableProblem) {
         var idle = 0
-        let lines = text[...].utf8.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
-        for (index, line) in lines.enumerated() {
+        for (index, line) in text.lines().enumerated() {
             let fields = Self.fields(of: line)
             if fields.isEmpty { continue }
             /// Fields count from 1, as the format's description has them.

@@ -34,7 +34,7 @@ struct TextTable {
 
         func missing(_ column: String) -> TableProblem { problem(column, "it is empty; fill it in") }
 
-        /// A number within a range; nil for an empty cell. `unit` reads what is no plain number.
+        /// A number within a range, or what `unit` makes of another text; nil for an empty cell.
         func number(
             _ names: String...,
             in range: ClosedRange<Double>,
@@ -83,12 +83,11 @@ struct TextTable {
 
     /// Takes the first of fifty lines whose names are those of a header; nil when there is none.
     init?(_ text: String, isHeader: ([String]) -> Bool) {
-        let lines = text[...].utf8.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
-        for (index, line) in lines.prefix(50).enumerated() {
+        for (index, line) in text.lines(limit: 50).enumerated() {
             for separator in ",;\t|".utf8 {
                 let names = Self.cells(of: line, separator).map { String($0.lowercased().map { $0 == " " ? "_" : $0 }) }
                 guard isHeader(names) else { continue }
-                (columns, self.separator, self.lines) = (names, separator, lines[(index + 1)...])
+                (columns, self.separator, self.lines) = (names, separator, text.lines()[(index + 1)...])
                 return
             }
         }
@@ -139,5 +138,17 @@ struct TextTable {
         }
         finish()
         return cells
+    }
+}
+
+extension String {
+    /// Its first lines, empty ones too; by bytes, since a trace may have millions.
+    func lines(limit: Int = .max) -> [Substring.UTF8View] {
+        let lines = self[...].utf8.split(
+            separator: UInt8(ascii: "\n"),
+            maxSplits: limit,
+            omittingEmptySubsequences: false
+        )
+        return Array(lines.prefix(limit))
     }
 }
