@@ -212,6 +212,8 @@ package final class ContainerRuntime: Sendable {
             // The shim of one that was refused after its launch still writes into the folder.
             if (try? cgroup(of: id).processes())?.isEmpty == true { _ = await watches.withLock { $0[id] }?.value }
             _ = try? await deleteRuntimeState(id)
+            // A runc that was killed before it wrote its state knows nothing of the cgroup that it made.
+            _ = try? await cgroup(of: id).remove()
             _ = try? await removeNetwork(of: id)
             _ = try? folder.remove()
             watches.withLock { $0[id] = nil }
