@@ -97,13 +97,15 @@ struct FenceTests {
         }
     }
 
-    @Test func `A runc that hangs keeps nothing running that it has started`() async throws {
+    @Test(arguments: [true, false])
+    func `A runc that hangs keeps nothing running that it has started`(hasState: Bool) async throws {
         try await TestNode.run { node in
             // Starts the container and never comes back, as on a machine whose disk hangs.
+            let forgetting = hasState ? "" : #"rm -r "$2/a-1"; "#
             let script = """
                 #!/bin/sh
                 case "$*" in
-                *' run '*) runc "$@"; : >\(node.folder)/started; sleep 60;;
+                *' run '*) runc "$@"; \(forgetting): >\(node.folder)/started; sleep 60;;
                 *) exec runc "$@";;
                 esac
 
@@ -124,6 +126,7 @@ struct FenceTests {
             #expect(error?.code == .fenced)
             #expect(!process.isAlive)
             #expect(try FileSystem.list("\(node.folder)/state/containers").isEmpty)
+            #expect(try !runtime.cgroup(of: request.id).exists)
         }
     }
 
