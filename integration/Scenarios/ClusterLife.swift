@@ -32,6 +32,7 @@ struct ClusterLife: Scenario {
             membership.site = [1, 3].contains(number) ? Administration.east : Administration.west
             membership.role = number <= 2 ? .gateway : .worker
             membership.users = central
+            membership.settings = ["cluster.voterAfter=15s"]
             if number < 6 { membership.lifetime = Administration.certificateLife }
             if number == 1 { membership.issuer = issuer }
             agents.append(try AgentProcess(run, name: "n\(number)", membership: membership))
@@ -79,6 +80,8 @@ private struct Administration {
 
     func tell() async throws {
         try await cluster.start(first: 5)
+        // Who votes is said, here and later: votes that are given by the clock would change under the chapters.
+        try await cluster.done("access voters n1", asking: n(1))
         chapter("two sites of a gateway each, with one and two workers, are members")
         try await work.submitLasting(9) { $0.isSuperset(of: ["n3", "n4", "n5"]) }
         await work.begin(jobsPerSecond: 1.5)
@@ -359,6 +362,7 @@ private struct Administration {
     ///
     /// - Returns: a voter beside the leader that nothing happened to.
     private func keepNeededVote() async throws -> AgentProcess {
+        try await cluster.done("access voters n1 n2 n3", asking: n(1))
         try await cluster.expectVoters(3, within: .seconds(120))
         for number in [1, 2, 3] {
             _ = try await run.eventually("the renewal of the certificate of n\(number)", every: pause) {
@@ -366,27 +370,21 @@ private struct Administration {
             }
         }
         let (leader, _) = try await cluster.agreedLeader(of: [n(1), n(2), n(3), n(5), n(6)])
-        let voters = try await leader.ask { try await $0.call(.clusterVoters) }.members.filter { $0.role != "learner" }
-        let others = voters.compactMap { cluster[$0.node] }.filter { $0 !== leader }
-        let worker: AgentProcess? = [n(3), n(6), n(5)].first { agent in others.contains { $0 === agent } }
-        guard let needed = worker else {
-            throw Broken("no worker votes, but \(voters.map(\.node))")
-        }
-        chapter("\(voters.count) vote, \(leader.name) leads; certificates have renewed themselves")
-        // Leader, the needed one and so many more are a majority; whoever votes beside them is killed.
-        let dead = others.filter { $0 !== needed }.dropFirst(voters.count / 2 - 1)
-        for agent in dead { try await agent.end(SIGKILL) }
+        try expectInTime(leader === n(1), "n1 was held up, and \(leader.name) leads")
+        chapter("three vote; certificates have renewed themselves")
+        let (needed, dead) = (n(3), n(2))
+        try await dead.end(SIGKILL)
         _ = try await run.eventually("a need of every vote that is left", every: pause) {
             let health = try await leader.ask { try await $0.call(.status) }.health
             return health.votersAnswering == health.voterCount / 2 + 1 ? true : nil
         }
         try await cluster.refused("ca revoke node/\(needed.name)", asking: leader, because: "votes", "--force")
         try await cluster.expectStatus("but do", "not answer", "one more and the cluster stops", asking: leader)
-        for agent in dead { try await agent.start() }
+        try await dead.start()
         _ = try await run.eventually("answers of all voters", every: pause) {
             try await leader.ask { try await $0.call(.status) }.health.silentVoters.isEmpty ? true : nil
         }
-        chapter("\(needed.name) was not shut out while \(dead.map(\.name)) did not answer")
+        chapter("\(needed.name) was not shut out while \(dead.name) did not answer")
         return needed
     }
 
