@@ -97,6 +97,7 @@ let package = Package(
             dependencies: ["CLZ4", "COpenSSL", "Checkpointing", "ClusterModel", "LinuxSystem"]
         ),
         .target(name: "Tunnels", dependencies: ["ClusterModel", "LinuxSystem", "Overlay"]),
+        .target(name: "Providers", dependencies: ["ClusterModel", "LinuxSystem"]),
         .target(name: "GPU", dependencies: ["CNVML", "LinuxSystem", "ResourceSamples", "ClusterModel"]),
 
         // MARK: What capabilities are made of
@@ -326,6 +327,7 @@ let package = Package(
             dependencies: ["GPU", "LinuxSystem", "ResourceSamples", "ClusterModel"],
             exclude: ["Stub"]
         ),
+        .testTarget(name: "ProvidersTests", dependencies: ["Providers", "ClusterModel", "LinuxSystem"]),
         .testTarget(
             name: "NetworkTests",
             dependencies: ["Network", "Tunnels", "Overlay", "LinuxSystem", "ClusterModel"]

@@ -1,0 +1,47 @@
+import ClusterModel
+
+/// The text with which cloud-init makes a new machine a node.
+package enum CloudInit {
+    /// The option of a class that names the URL of Godwit's Debian package; without it the image must have it.
+    package static let packageOption = "package"
+    /// The option with that package's SHA-256 in hexadecimal digits.
+    package static let digestOption = "packageSha256"
+
+    /// User data for a machine; it holds `launch.identity`, so it is a secret.
+    ///
+    /// `noticeAddress` is where its agent reads that a spot machine is taken back; empty for other machines.
+    package static func text(name: String, _ launch: Launch, noticeAddress: String = "") -> String {
+        var settings = ["GODWIT_CLUSTER_JOIN=\(launch.seeds.joined(separator: ","))", "GODWIT_CLUSTER_VOTER=never"]
+        if !noticeAddress.isEmpty { settings.append("GODWIT_MACHINES_NOTICE_ADDRESS=\(noticeAddress)") }
+        let files = [
+            ("/etc/godwit/node.pem", launch.identity),
+            ("/etc/godwit/machine.env", settings.map { $0 + "\n" }.joined()),
+            (
+                "/etc/systemd/system/godwitd.service.d/machine.conf",
+                "[Service]\nEnvironmentFile=/etc/godwit/machine.env\n"
+            ),
+        ]
+        var lines = ["#cloud-config", "hostname: \(jsonString(name))", "write_files:"]
+        for (path, content) in files where !content.isEmpty {
+            lines += ["  - path: \(path)", "    permissions: \"0600\"", "    content: |"]
+            lines += content.split(separator: "\n").map { "      \($0)" }
+        }
+        lines.append("runcmd:")
+        if let url = launch.options[packageOption] {
+            // As arguments, so that nothing in them is a command.
+            lines.append(command("sh", "-ec", installation, "install", url, launch.options[digestOption] ?? ""))
+        }
+        lines += [command("systemctl", "daemon-reload"), command("systemctl", "enable", "--now", "godwitd")]
+        return lines.map { $0 + "\n" }.joined()
+    }
+
+    private static let installation = [
+        "cd /var/tmp", #"curl -fsSL --retry 5 -o godwit.deb -- "$1""#,
+        #"[ -z "$2" ] || echo "$2  godwit.deb" | sha256sum -c"#, "apt-get update",
+        "DEBIAN_FRONTEND=noninteractive apt-get install -y ./godwit.deb", "/usr/lib/godwit/install-criu",
+    ].joined(separator: "; ")
+
+    private static func command(_ words: String...) -> String {
+        "  - [\(words.map(jsonString).joined(separator: ", "))]"
+    }
+}

@@ -1,0 +1,32 @@
+/// The twin of a provider: machines that are entries of a table.
+package actor InMemoryProvider: Provider {
+    /// With what each was made.
+    package private(set) var machines: [MachineMark: (condition: FoundMachine.Condition, launch: Launch)] = [:]
+    private var failure: ProviderError?
+
+    package init() {}
+
+    /// Lets every start fail from now on; nil ends that.
+    package func failStarts(with error: ProviderError?) { failure = error }
+
+    /// Changes a machine as somebody at the provider would; nil removes it.
+    package func set(_ machine: MachineMark, to condition: FoundMachine.Condition?) {
+        machines[machine] = condition.map { ($0, machines[machine]?.launch ?? Launch(className: "")) }
+    }
+
+    package func start(_ machine: MachineMark, _ launch: Launch) throws(ProviderError) {
+        if let failure { throw failure }
+        guard machines[machine] != nil || !launch.isWaking else {
+            throw ProviderError(.refused, "machine \(machine.name) is not there to be woken")
+        }
+        machines[machine] = (.running, machines[machine]?.launch ?? launch)
+    }
+
+    package func suspend(_ machine: MachineMark) { machines[machine]?.condition = .suspended }
+
+    package func destroy(_ machine: MachineMark) { machines[machine] = nil }
+
+    package func list(of owner: String) -> [FoundMachine] {
+        machines.filter { $0.key.owner == owner }.map { FoundMachine($0.key, $0.value.condition) }
+    }
+}

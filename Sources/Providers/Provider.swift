@@ -1,0 +1,100 @@
+/// Starts and stops machines somewhere.
+///
+/// Every call can be made twice, also by two agents at once, with the effect of once. None waits for a machine to
+/// boot or to stop: ``list(of:)`` tells how far it is.
+package protocol Provider: Sendable {
+    /// Makes a machine, or wakes it if it is suspended; one that runs is left as it is.
+    func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError)
+
+    /// Stops a machine and keeps its disk; one that is not there is no error.
+    func suspend(_ machine: MachineMark) async throws(ProviderError)
+
+    /// Removes a machine; one that is not there, or has another token, is no error and is left alone.
+    func destroy(_ machine: MachineMark) async throws(ProviderError)
+
+    /// All machines that carry this owner's mark and are not gone; a new one may be missing for a while.
+    func list(of owner: String) async throws(ProviderError) -> [FoundMachine]
+}
+
+/// What a machine is known by at its provider; it is chosen before the machine is asked for.
+package struct MachineMark: Sendable, Hashable {
+    /// Tells this cluster from all others, also from one of the same name: at most 50 of a-z, 0-9 and `-`.
+    package var owner: String
+    /// That of its node: a DNS label.
+    package var name: String
+    /// Tells this machine from earlier and later ones of its name: 16 hexadecimal digits.
+    ///
+    /// Empty in what a provider lists that keeps no marks; such a machine is never taken for an orphan.
+    package var token: String
+
+    package init(owner: String, name: String, token: String) {
+        (self.owner, self.name, self.token) = (owner, name, token)
+    }
+}
+
+/// What a machine is made of.
+package struct Launch: Sendable, Equatable {
+    /// The name of its class.
+    package var className: String
+    /// Of its class; what they mean is the provider's matter.
+    package var options: [String: String]
+    /// That its class promises.
+    package var vcpus: Double
+    /// Bytes that its class promises.
+    package var memory: Int64
+    /// Agents to join through, as `HOST:PORT`.
+    package var seeds: [String]
+    /// PEM with a private key: the identity file that its agent begins with; empty when it has its own.
+    package var identity: String
+    /// Whether it is known to exist and only to be woken; then none is made.
+    package var isWaking: Bool
+
+    package init(
+        className: String,
+        options: [String: String] = [:],
+        vcpus: Double = 1,
+        memory: Int64 = 1 << 30,
+        seeds: [String] = [],
+        identity: String = "",
+        isWaking: Bool = false
+    ) {
+        (self.className, self.options, self.vcpus, self.memory) = (className, options, vcpus, memory)
+        (self.seeds, self.identity, self.isWaking) = (seeds, identity, isWaking)
+    }
+}
+
+/// A machine as its provider sees it.
+package struct FoundMachine: Sendable, Equatable {
+    /// How far it is.
+    package enum Condition: Sendable, Equatable {
+        /// It boots or runs.
+        case running
+        /// It is on its way to being suspended or gone, and may still cost money.
+        case stopping
+        case suspended
+        /// It will never run, in the provider's words; it is there until it is destroyed.
+        case failed(String)
+    }
+
+    package var mark: MachineMark
+    package var condition: Condition
+
+    package init(_ mark: MachineMark, _ condition: Condition) { (self.mark, self.condition) = (mark, condition) }
+}
+
+/// Why a provider has not done what it was asked.
+package struct ProviderError: Error, Sendable, Equatable, CustomStringConvertible {
+    /// What follows from it.
+    package enum Kind: Sendable, Equatable {
+        /// Nothing was done, and asking again at once would not help: quota, capacity, price, a wrong option.
+        case refused
+        /// It may have been done or not; the same call is made again later.
+        case uncertain
+    }
+
+    package var kind: Kind
+    /// One line with the remedy, where there is one; never a secret.
+    package var description: String
+
+    package init(_ kind: Kind, _ description: String) { (self.kind, self.description) = (kind, description) }
+}
