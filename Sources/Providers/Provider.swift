@@ -14,6 +14,14 @@ package protocol Provider: Sendable {
 
     /// All machines that carry this owner's mark and are not gone; a new one may be missing for a while.
     func list(of owner: String) async throws(ProviderError) -> [FoundMachine]
+
+    /// Whether ``list(of:)`` can be asked; if not, a stop that succeeds counts as finished and no orphans are found.
+    var canList: Bool { get }
+}
+
+extension Provider {
+    /// Most can.
+    package var canList: Bool { true }
 }
 
 /// What a machine is known by at its provider; it is chosen before the machine is asked for.

@@ -1,0 +1,79 @@
+internal import ClusterModel
+internal import LinuxSystem
+
+/// What one run of an administrator's program is told: its argument, its variables, and files with its secrets.
+struct ExecCall {
+    let action: String
+    let arguments: [String]
+    /// By their names after `MACHINE_`.
+    private var variables: [String: String]
+    private var secrets: [(variable: String, file: String, text: String)] = []
+    /// Names its maker, so that what a killed agent has left can be told from what another is using.
+    private let secretsName = "\(Self.prefix)\(ProcessControl.id)-\(UInt64.random(in: .min ... .max))"
+
+    private static let prefix = ".call-"
+
+    init(_ action: String, _ machine: MachineMark) throws(ProviderError) {
+        try machine.requireName()
+        (self.action, arguments) = (action, [machine.name])
+        variables = ["NAME": machine.name, "TOKEN": machine.token, "OWNER": machine.owner]
+    }
+
+    init(listing owner: String) { (action, arguments, variables) = ("list", [], ["OWNER": owner]) }
+
+    /// Tells what the machine is made of.
+    mutating func add(_ launch: Launch, name: String) throws(ProviderError) {
+        variables["CLASS"] = launch.className
+        // Whole numbers, since a shell has no others.
+        variables["VCPUS"] = launch.vcpus.rounded(.up).documentText
+        variables["MEMORY"] = String(launch.memory)
+        variables["SEEDS"] = launch.seeds.joined(separator: ",")
+        for (key, value) in launch.options.sorted(by: { $0.key < $1.key }) {
+            let variable = "OPTION_" + Self.variable(of: key)
+            guard variables.updateValue(value, forKey: variable) == nil else {
+                throw ProviderError(.refused, "two options of the class would be MACHINE_\(variable); rename one")
+            }
+        }
+        secrets = [
+            ("IDENTITY_FILE", "node.pem", launch.identity),
+            ("CLOUD_INIT_FILE", "user-data", CloudInit.text(name: name, launch)),
+        ]
+    }
+
+    /// Writes the secrets; returns all variables as `KEY=VALUE`.
+    func prepare(in folder: String) throws(ProviderError) -> [String] {
+        var variables = variables
+        (variables["ACTION"], variables["FOLDER"]) = (action, folder)
+        do throws(SystemError) {
+            if !secrets.isEmpty { try FileSystem.createFolder("\(folder)/\(secretsName)", mode: 0o700) }
+            for (variable, file, text) in secrets {
+                let path = "\(folder)/\(secretsName)/\(file)"
+                try FileSystem.create(path, mode: 0o600).write(Array(text.utf8), path: path)
+                variables[variable] = path
+            }
+        } catch {
+            throw ProviderError(.refused, error.description)
+        }
+        return variables.map { "MACHINE_\($0.key)=\($0.value)" }.sorted()
+    }
+
+    /// Removes its secrets, and those of agents that were killed during a call.
+    func removeSecrets(in folder: String) {
+        try? FileSystem.removeAll("\(folder)/\(secretsName)")
+        for name in (try? FileSystem.list(folder)) ?? [] where name.hasPrefix(Self.prefix) {
+            guard let maker = Int32(name.dropFirst(Self.prefix.count).prefix { $0 != "-" }) else { continue }
+            if !FileSystem.exists("/proc/\(maker)") { try? FileSystem.removeAll("\(folder)/\(name)") }
+        }
+    }
+
+    /// `diskSize` and `disk-size` become `DISK_SIZE`.
+    private static func variable(of key: String) -> String {
+        var (name, followsLowercase) = ("", false)
+        for character in key {
+            if character.isUppercase && followsLowercase { name += "_" }
+            name += character.isASCII && (character.isLetter || character.isNumber) ? character.uppercased() : "_"
+            followsLowercase = character.isLowercase || character.isNumber
+        }
+        return name
+    }
+}

@@ -1,0 +1,155 @@
+package import ClusterModel
+internal import LinuxSystem
+
+/// Starts and stops machines with the administrator's own programs.
+///
+/// It remembers nothing: the next call may be another leader's, so what one agent had noted would soon be wrong.
+/// Keeping the promises of ``Provider`` about repeated calls and tokens is therefore the programs' part.
+package struct ExecProvider: Provider {
+    /// The keys of its file, for ``DocumentReader``.
+    package static let keys = ["kind", "start", "stop", "list", "timeout", "folder"]
+    /// The exit status that says "refused, nothing was done": EX_UNAVAILABLE of sysexits(3).
+    package static let refusalStatus: Int32 = 69
+    /// Programs that run at once; further calls wait, and their time begins with their turn.
+    package static let programLimit = 64
+    /// How long a program may run unless the file says otherwise.
+    package static let defaultTimeout = Duration.seconds(120)
+
+    private let startProgram: String
+    private let stopProgram: String
+    private let listProgram: String?
+    private let timeout: Duration
+    private let folder: String
+    private let environment: [String]
+    private let turns = Turns(limit: programLimit)
+
+    /// Takes absolute paths; touches nothing yet.
+    package init(
+        start: String,
+        stop: String,
+        list: String? = nil,
+        timeout: Duration = defaultTimeout,
+        folder: String,
+        environment: [String] = ProcessRunner.environment
+    ) {
+        (startProgram, stopProgram, listProgram, self.timeout, self.folder) = (start, stop, list, timeout, folder)
+        self.environment = Programs.environment(from: environment)
+    }
+
+    /// Reads a mapping that was opened with ``keys``; nil when it has told the reader of a problem.
+    ///
+    /// Without `defaultFolder` the file must name a folder.
+    package init?(_ settings: DocumentMapping, reader: inout DocumentReader, defaultFolder: String? = nil) {
+        let problemCount = reader.problems.count
+        let start = reader.program("start", of: settings, example: "/usr/local/sbin/start-machine")
+        let stop = reader.program("stop", of: settings, example: "/usr/local/sbin/stop-machine")
+        let list = reader.program("list", of: settings)
+        let timeout = settings["timeout"].flatMap {
+            reader.duration($0, path: settings.path("timeout"), in: .seconds(1) ... .seconds(3600))
+        }
+        let example = defaultFolder == nil ? "/var/lib/godwit-exec" : nil
+        let folder = reader.absolutePath("folder", of: settings, example: example) ?? defaultFolder
+        guard let start, let stop, let folder, reader.problems.count == problemCount else { return nil }
+        self.init(start: start, stop: stop, list: list, timeout: timeout ?? Self.defaultTimeout, folder: folder)
+    }
+
+    package var canList: Bool { listProgram != nil }
+
+    package func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {
+        var call = try ExecCall(launch.isWaking ? "wake" : "start", machine)
+        try call.add(launch, name: machine.name)
+        _ = try await run(startProgram, call)
+    }
+
+    package func suspend(_ machine: MachineMark) async throws(ProviderError) {
+        _ = try await run(stopProgram, ExecCall("suspend", machine))
+    }
+
+    package func destroy(_ machine: MachineMark) async throws(ProviderError) {
+        _ = try await run(stopProgram, ExecCall("destroy", machine))
+    }
+
+    package func list(of owner: String) async throws(ProviderError) -> [FoundMachine] {
+        // An empty answer would say that all machines are gone.
+        guard let listProgram else { throw ProviderError(.refused, "there is no program `list`; name one") }
+        let result = try await run(listProgram, ExecCall(listing: owner))
+        guard result.output.count < Self.outputLimit else {
+            throw ProviderError(.uncertain, "\(listProgram) printed 1 MiB or more; print one line for each machine")
+        }
+        return try Self.machines(of: owner, in: result.output, from: listProgram)
+    }
+
+    // MARK: Running
+
+    private static let outputLimit = 1 << 20
+
+    private func run(_ program: String, _ call: ExecCall) async throws(ProviderError) -> ProgramResult {
+        await turns.take()
+        defer { turns.giveBack() }
+        let title = ([program] + call.arguments).joined(separator: " ") + " (\(call.action))"
+        guard !Task.isCancelled else { throw ProviderError(.uncertain, "\(title) was cancelled") }
+        if let objection = Programs.objection(toProgram: program) { throw ProviderError(.refused, objection) }
+        let folder = try Programs.makeFolder(folder)
+        defer { call.removeSecrets(in: folder) }
+        let variables = environment + (try call.prepare(in: folder))
+        let command = ProgramCommand(program, call.arguments, environment: variables, workingDirectory: folder)
+        let result: ProgramResult
+        do {
+            result = try await ProcessRunner.run(command, timeout: timeout, outputLimit: Self.outputLimit)
+        } catch let error as SystemError {
+            // Only the failure of the start itself proves that nothing ran.
+            throw ProviderError(error.operation == "start" ? .refused : .uncertain, error.description)
+        } catch {
+            throw ProviderError(.uncertain, "\(title) was cancelled")
+        }
+        if result.isSuccess { return result }
+        let line = Programs.lastLine(of: result.errorOutput.isEmpty ? result.output : result.errorOutput)
+        let words = line.isEmpty ? "" : ": \(line)"
+        if result.hasTimedOut {
+            throw ProviderError(
+                .uncertain,
+                "\(title) was killed after its `timeout` of \(timeout.documentText)\(words)"
+            )
+        }
+        if result.exit == .exited(code: Self.refusalStatus) {
+            throw ProviderError(.refused, "\(title) refused\(words)")
+        }
+        throw ProviderError(.uncertain, "\(title) ended with \(result.exit)\(words)")
+    }
+
+    // MARK: Reading the list
+
+    /// One bad line spoils the list: a machine that is left out would count as gone.
+    private static func machines(
+        of owner: String,
+        in output: [UInt8],
+        from program: String
+    ) throws(ProviderError) -> [FoundMachine] {
+        let conditions: [Substring: FoundMachine.Condition] = [
+            "running": .running, "stopping": .stopping, "suspended": .suspended,
+            "failed": .failed("\(program) lists it as failed"),
+        ]
+        var (found, seen): ([FoundMachine], Set<MachineMark>) = ([], [])
+        for (index, bytes) in output.split(separator: 10, omittingEmptySubsequences: false).enumerated() {
+            let line = String(decoding: bytes, as: UTF8.self)
+            let words = line.split(whereSeparator: \.isWhitespace)
+            if words.isEmpty { continue }
+            func bad(_ remedy: String) -> ProviderError {
+                ProviderError(.uncertain, "line \(index + 1) of \(program), '\(Programs.printable(line))': \(remedy)")
+            }
+            guard (2...3).contains(words.count) else { throw bad("print NAME CONDITION [TOKEN]") }
+            guard MachineMark.isName(words[0]) else { throw bad("a name has only letters, digits and -") }
+            guard let condition = conditions[words[1]] else {
+                throw bad("the condition is running, stopping, suspended or failed")
+            }
+            let token = words.count == 3 ? words[2] : ""
+            guard token.isEmpty || (token.utf8.count == 16 && token.allSatisfy(\.isHexDigit)) else {
+                throw bad("print the 16 digits of MACHINE_TOKEN, or no token")
+            }
+            let mark = MachineMark(owner: owner, name: String(words[0]), token: String(token))
+            guard seen.insert(mark).inserted else { throw bad("print each machine once") }
+            found.append(FoundMachine(mark, condition))
+        }
+        return found
+    }
+}

@@ -1,0 +1,25 @@
+internal import Synchronization
+
+/// Lets a number of tasks work at once, and the others in the order in which they came.
+final class Turns: Sendable {
+    private let state: Mutex<(freeCount: Int, waiting: [CheckedContinuation<Void, Never>])>
+
+    init(limit: Int) { state = Mutex((limit, [])) }
+
+    /// Waits for a turn, also when cancelled: every turn has a time limit.
+    func take() async {
+        await withCheckedContinuation { continuation in
+            state.withLock { state in
+                guard state.freeCount > 0 else { return state.waiting.append(continuation) }
+                state.freeCount -= 1
+                continuation.resume()
+            }
+        }
+    }
+
+    func giveBack() {
+        state.withLock { state in
+            if state.waiting.isEmpty { state.freeCount += 1 } else { state.waiting.removeFirst().resume() }
+        }
+    }
+}

@@ -1,0 +1,112 @@
+internal import ClusterModel
+internal import Glibc
+internal import LinuxSystem
+
+/// What holds for all programs that a provider starts on this machine.
+enum Programs {
+    /// The agent's environment without what configures the agent itself or lets another speak for it to systemd.
+    static func environment(from own: [String]) -> [String] {
+        let withheld = ["GODWIT_", "MACHINE_", "NOTIFY_SOCKET=", "WATCHDOG_PID=", "WATCHDOG_USEC="]
+        return own.filter { variable in !withheld.contains(where: variable.hasPrefix) }
+    }
+
+    /// The last line of a program's output that says something, fit for a log and a terminal.
+    static func lastLine(of output: [UInt8]) -> String {
+        let line = output.split { $0 == 10 || $0 == 13 }.last { $0.contains { $0 > 32 } }
+        return printable(String(decoding: line ?? [], as: UTF8.self))
+    }
+
+    /// At most 300 characters of a text, without control characters.
+    static func printable(_ text: some StringProtocol) -> String {
+        let kept = text.unicodeScalars.prefix(300).map { $0.isControl ? " " : $0 }
+        return String(String.UnicodeScalarView(kept)) + (text.unicodeScalars.count > kept.count ? "..." : "")
+    }
+
+    /// Why a program must not be run with the agent's rights; nil when it may.
+    static func objection(toProgram path: String) -> String? {
+        guard FileSystem.isExecutable(path) else {
+            return "\(path) is not a program; correct the path, or make the file executable"
+        }
+        return objection(to: path)
+    }
+
+    /// Makes a provider's folder if it is missing; returns its path without links.
+    static func makeFolder(_ path: String) throws(ProviderError) -> String {
+        let real: String
+        do {
+            try FileSystem.createFolder(path, mode: 0o700)
+            real = try HeldFile(path).realPath ?? path
+        } catch {
+            throw ProviderError(.refused, error.description)
+        }
+        if let objection = objection(to: path) { throw ProviderError(.refused, objection) }
+        return real
+    }
+
+    /// Who else than root and the agent's user could change what a path leads to.
+    ///
+    /// Every folder and link on the way counts, since who can write a folder can replace what is in it.
+    private static func objection(to path: String) -> String? {
+        var (rest, here, linkCount) = (path.split(separator: "/")[...], "", 0)
+        while let step = rest.popFirst() {
+            let next = "\(here)/\(step)"
+            guard let status = FileSystem.status(next), linkCount < 40 else { return "\(next) cannot be looked at" }
+            guard status.user == 0 || status.user == geteuid() else {
+                return "\(next) belongs to user \(status.user), who could act as the agent; chown it to root"
+            }
+            if let target = FileSystem.linkTarget(next) {
+                if target.hasPrefix("/") { here = "" }
+                rest = (target.split(separator: "/") + rest)[...]
+                linkCount += 1
+                continue
+            }
+            // In a sticky folder, such as /tmp, only its owner replaces an entry.
+            let isPassedSafely = !rest.isEmpty && status.mode & 0o1000 != 0
+            guard status.mode & 0o022 == 0 || isPassedSafely else {
+                return "others can write \(next), and so act as the agent; chmod go-w \(next)"
+            }
+            here = next
+        }
+        return nil
+    }
+}
+
+extension MachineMark {
+    /// Whether a text is a DNS label, and so neither an option nor a path.
+    static func isName(_ text: some StringProtocol) -> Bool {
+        (1...63).contains(text.utf8.count) && text.first != "-"
+            && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-") }
+    }
+
+    /// Refuses a name that cannot be handed to a program or name a folder.
+    func requireName() throws(ProviderError) {
+        guard Self.isName(name) else {
+            throw ProviderError(.refused, "'\(Programs.printable(name))' cannot name a machine; use a DNS label")
+        }
+    }
+}
+
+extension DocumentReader {
+    /// Reads an absolute path; one that is missing is a problem if there is an `example` to tell of.
+    mutating func absolutePath(_ key: String, of settings: DocumentMapping, example: String? = nil) -> String? {
+        guard let node = settings[key] else {
+            if let example { report(settings.place, settings.path(key), "is missing; write \(key): \(example)") }
+            return nil
+        }
+        guard let path = text(node, path: settings.path(key), expected: "an absolute path") else { return nil }
+        guard path.hasPrefix("/"), !path.unicodeScalars.contains(where: \.isControl) else {
+            let found = Programs.printable(path)
+            report(node.place, settings.path(key), "expected an absolute path, found '\(found)'; begin it with /")
+            return nil
+        }
+        return path
+    }
+
+    /// Reads the path of a program that the agent may run.
+    mutating func program(_ key: String, of settings: DocumentMapping, example: String? = nil) -> String? {
+        guard let path = absolutePath(key, of: settings, example: example), let node = settings[key] else { return nil }
+        guard let objection = Programs.objection(toProgram: path) else { return path }
+        report(node.place, settings.path(key), objection)
+        return nil
+    }
+}
