@@ -1,0 +1,50 @@
+internal import Glibc
+internal import LinuxSystem
+
+/// Keeps tasks and processes that use one folder of machines apart; the kernel frees what a dead one held.
+///
+/// Each subject is one byte of one file, so that no file is left of a machine that is gone.
+enum LocalLock {
+    /// The subject for the addresses and the bridge; taken after a machine's, and no machine's name.
+    static let network = "."
+
+    static func holding<Result>(
+        _ subject: String,
+        in folder: String,
+        _ body: () async throws -> Result
+    ) async throws -> Result {
+        let path = "\(folder)/.lock"
+        let file = try OwnedDescriptor(opening: path, O_RDWR | O_CREAT, mode: 0o600).release()
+        let byte = Int(stableHash(subject) >> 2)
+        defer {
+            // Closing alone would leave it to a child that another thread is just starting.
+            _ = set(F_UNLCK, at: byte, of: file)
+            close(file)
+        }
+        let end = ContinuousClock.now + .seconds(120)
+        while let code = set(F_WRLCK, at: byte, of: file) {
+            guard code == EAGAIN || code == EACCES, ContinuousClock.now < end else {
+                throw SystemError("lock", path, code: code)
+            }
+            try await Task.sleep(for: .milliseconds(5))
+        }
+        return try await body()
+    }
+
+    /// The error number, if it fails.
+    private static func set(_ kind: Int32, at byte: Int, of file: Int32) -> Int32? {
+        var range = flock(l_type: Int16(kind), l_whence: Int16(SEEK_SET), l_start: byte, l_len: 1, l_pid: 0)
+        // fcntl(2): 37 is F_OFD_SETLK, which counts within a process, too.
+        return unsafe fcntl(file, 37, &range) == 0 ? nil : errno
+    }
+}
+
+/// FNV-1a: the same in every process, which `Hasher` is not.
+func stableHash(_ text: String) -> UInt64 {
+    text.utf8.reduce(0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* 0x0000_0100_0000_01B3 }
+}
+
+/// The last `count` hexadecimal digits of a number.
+func hexDigits(_ number: UInt64, count: Int) -> String {
+    String((String(repeating: "0", count: count) + String(number, radix: 16)).suffix(count))
+}

@@ -1,0 +1,110 @@
+internal import ClusterModel
+internal import FoundationEssentials
+internal import Glibc
+internal import LinuxSystem
+
+/// The folder of a local machine: all that is known of it.
+struct LocalMachine: Sendable {
+    /// What was last begun with it.
+    enum Phase: String, Codable { case starting, running, stopping, suspended, removing }
+
+    /// Written before anything else is made, and removed after all else.
+    struct Record: Codable, Equatable {
+        var owner: String
+        var name: String
+        var token: String
+        /// Random; in the names of all that it has outside its folder, so that none of them is somebody else's.
+        var id: String
+        var address: IPv4Address
+        var phase: Phase
+        /// Its agent; while it is starting, the process that starts it.
+        var process: ProcessIdentity?
+    }
+
+    static let recordName = "machine.json"
+
+    let folder: String
+    private(set) var record: Record
+
+    var mark: MachineMark { MachineMark(owner: record.owner, name: record.name, token: record.token) }
+    var agent: ProcessIdentity? { record.phase == .starting ? nil : record.process }
+    /// The name of its namespace, its cgroup and its folder in memory.
+    var title: String { "godwit-machine-\(record.id)" }
+    var cgroupParent: String { "/\(title)" }
+    var memoryFolder: String { "/dev/shm/\(title)" }
+    var stateFolder: String { "\(folder)/state" }
+    var log: String { "\(folder)/agent.log" }
+
+    var condition: FoundMachine.Condition {
+        switch record.phase {
+        case .suspended: return .suspended
+        case .stopping, .removing: return .stopping
+        case .starting, .running:
+            if record.process?.isAlive == true { return .running }
+            // Somebody may have stopped it since the record was read.
+            guard let now = try? LocalMachine(at: folder) else { return .stopping }
+            guard now.record == record else { return now.condition }
+            return .failed(record.phase == .starting ? "its start was interrupted" : "its agent ended: \(lastWords)")
+        }
+    }
+
+    private var lastWords: String {
+        guard let file = try? OwnedDescriptor(opening: log, O_RDONLY) else { return "it has no log" }
+        // Fails for a shorter file, which is then read from its beginning.
+        lseek(file.rawValue, -16384, SEEK_END)
+        let line = Programs.lastLine(of: (try? file.read(upTo: 16384)) ?? [])
+        return line.isEmpty ? "its log is empty" : line
+    }
+
+    /// Notes a phase, so that it holds after a crash.
+    mutating func enter(_ phase: Phase, process: ProcessIdentity?) throws {
+        guard (record.phase, record.process) != (phase, process) else { return }
+        (record.phase, record.process) = (phase, process)
+        try save()
+    }
+
+    private func save() throws {
+        let bytes = Array(try JSONEncoder().encode(record))
+        try FileSystem.writeAtomically(bytes, to: "\(folder)/\(Self.recordName)", mode: 0o600)
+    }
+}
+
+extension LocalMachine {
+    /// nil when there is no machine.
+    init?(at folder: String) throws {
+        let path = "\(folder)/\(Self.recordName)"
+        do {
+            self.init(folder: folder, record: try JSONDecoder().decode(Record.self, from: Data(FileSystem.read(path))))
+        } catch let error as SystemError {
+            guard error.code == ENOENT || error.code == ENOTDIR else { throw error }
+            return nil
+        } catch {
+            throw ProviderError(.uncertain, "\(path) is damaged; end that machine's agent and remove its folder")
+        }
+    }
+
+    static func all(in folder: String) throws -> [LocalMachine] {
+        try FileSystem.list(folder).compactMap { try LocalMachine(at: "\(folder)/\($0)") }
+    }
+
+    static func make(_ mark: MachineMark, address: IPv4Address, in parent: String) throws -> LocalMachine {
+        let folder = "\(parent)/\(mark.name)"
+        try FileSystem.createFolder(folder, mode: 0o700)
+        // It would be removed with the machine.
+        guard try FileSystem.list(folder).allSatisfy({ $0.hasPrefix(recordName) }) else {
+            throw ProviderError(.refused, "\(folder) holds files that are not a machine's; move them away")
+        }
+        let record = Record(
+            owner: mark.owner,
+            name: mark.name,
+            token: mark.token,
+            id: hexDigits(.random(in: .min ... .max), count: 12),
+            address: address,
+            phase: .starting,
+            process: .current
+        )
+        let machine = LocalMachine(folder: folder, record: record)
+        try machine.save()
+        return machine
+    }
+}

@@ -1,0 +1,98 @@
+internal import ClusterModel
+internal import Glibc
+internal import LinuxSystem
+
+/// The bridge of local machines, and their namespaces.
+struct LocalNetwork {
+    private let subnet: IPv4Prefix
+    private let bridge: String
+    private let isOwn: Bool
+
+    init(subnet: IPv4Prefix, existingBridge: String?, folder: String) {
+        (self.subnet, isOwn) = (subnet, existingBridge == nil)
+        // Fifteen characters are all that a name may have.
+        bridge = existingBridge ?? "glb" + hexDigits(stableHash(folder), count: 12)
+    }
+
+    /// Addresses that no machine may have: the subnet's first, and the caller's own.
+    var reserved: [IPv4Address] { [first] + ownAddresses }
+
+    private var first: IPv4Address { IPv4Address(rawValue: subnet.address.rawValue + 1) }
+    private var ownAddresses: [IPv4Address] {
+        Machine.addresses().compactMap { IPv4Address($0) }.filter(subnet.contains)
+    }
+    private var hasBridge: Bool { unsafe if_nametoindex(bridge) != 0 }
+
+    /// Makes its own bridge unless that is there.
+    func makeBridge() async throws {
+        guard isOwn else {
+            if hasBridge { return }
+            throw ProviderError(.refused, "there is no bridge \(bridge); make it, or leave `bridge` out")
+        }
+        if hasBridge, ownAddresses.contains(first) { return }
+        // Its route would take packets away from whoever has that network.
+        let routes = try await Self.ip(["route show root \(subnet)", "route show match \(subnet)"])
+        let taken = routes.split(separator: "\n").first { $0.contains(" scope link") && !$0.contains(bridge) }
+        if let taken, !taken.hasPrefix("default") {
+            throw ProviderError(.refused, "\(subnet) overlaps the route '\(taken)'; choose another `subnet`")
+        }
+        // With an address of its own it does not change it whenever a port comes or goes.
+        let making = hasBridge ? [] : ["link add \(bridge) address \(Self.hardware("02:6c", first)) type bridge"]
+        try await Self.ip(
+            making + ["address replace \(first)/\(subnet.length) dev \(bridge)", "link set \(bridge) up"]
+        )
+    }
+
+    /// Removes its own bridge, if that is there.
+    func removeBridge() async throws {
+        if isOwn, hasBridge { try await Self.ip(["link delete \(bridge)"]) }
+    }
+
+    /// Makes a machine's namespace and plugs it in.
+    func connect(_ machine: LocalMachine) async throws {
+        let (namespace, address, port) = (machine.title, machine.record.address, "glm\(machine.record.id)")
+        // The port's address is high, since a bridge without its own takes the lowest of its ports. The machine's
+        // follows from its IP address, so that what neighbours remember of an earlier one stays true.
+        try await Self.ip([
+            "netns add \(namespace)",
+            "link add \(port) address \(Self.hardware("fe:ff", address)) type veth"
+                + " peer name eth0 address \(Self.hardware("02:6c", address)) netns \(namespace)",
+            "link set \(port) master \(bridge) up",
+        ])
+        let gateway = isOwn ? first : ownAddresses.first
+        try await Self.ip(
+            ["link set lo up", "address add \(address)/\(subnet.length) dev eth0", "link set eth0 up"]
+                + (gateway.map { ["route add default via \($0)"] } ?? []),
+            in: namespace
+        )
+    }
+
+    /// Removes a machine's namespace with its port, if they are there.
+    static func disconnect(_ machine: LocalMachine) async throws {
+        guard FileSystem.exists(NetworkNamespace.path(machine.title)) else { return }
+        // The kernel would take its time. From within, since the port may be in another agent's namespace; a start
+        // that failed may not have made it.
+        _ = try? await ip(["link delete eth0"], in: machine.title)
+        try await remove(namespaces: [machine.title])
+    }
+
+    static func remove(namespaces: [String]) async throws {
+        if !namespaces.isEmpty { try await ip(namespaces.map { "netns delete \($0)" }) }
+    }
+
+    private static func hardware(_ prefix: String, _ address: IPv4Address) -> String {
+        ([prefix] + address.bytes.map { hexDigits(UInt64($0), count: 2) }).joined(separator: ":")
+    }
+
+    @discardableResult
+    private static func ip(_ lines: [String], in namespace: String? = nil) async throws -> String {
+        let result = try await ProcessRunner.run(
+            ProgramCommand("ip", (namespace.map { ["-netns", $0] } ?? []) + ["-batch", "-"]),
+            input: Array(lines.map { $0 + "\n" }.joined().utf8),
+            timeout: .seconds(60)
+        )
+        if result.isSuccess { return result.outputText }
+        let (asked, answer) = (lines.joined(separator: "; "), Programs.printable(result.complaint))
+        throw ProviderError(.uncertain, "ip, which needs root, ended with \(result.exit): \(answer) (\(asked))")
+    }
+}

@@ -1,0 +1,172 @@
+package import ClusterModel
+internal import LinuxSystem
+
+/// Runs real agents in network namespaces of this machine, for trying and for tests.
+///
+/// All that it knows is in its folder, so its machines outlive the agent that started them.
+package struct LocalProvider: Provider {
+    /// The option of a class that says how long a machine takes to boot.
+    package static let bootDelayOption = "bootDelay"
+    /// Of the block for tests of network devices (RFC 2544), where no real machine is.
+    package static let defaultSubnet = IPv4Prefix(IPv4Address(rawValue: 0xC613_FF00), length: 24)
+
+    /// The path of the running program.
+    package static var ownProgram: String {
+        let path = FileSystem.linkTarget("/proc/self/exe") ?? "/proc/self/exe"
+        // So the kernel calls a file that an upgrade has replaced.
+        let mark = " (deleted)"
+        return path.hasSuffix(mark) ? String(path.dropLast(mark.count)) : path
+    }
+
+    private let folder: String
+    private let subnet: IPv4Prefix
+    private let range: IPv4Range
+    private let bridge: String?
+    private let program: String
+    private let settings: [String]
+
+    /// Takes the values as they are; touches nothing yet.
+    ///
+    /// No two providers may have one folder, or each takes the other's machines for its own.
+    package init(
+        folder: String,
+        subnet: IPv4Prefix = defaultSubnet,
+        range: IPv4Range? = nil,
+        bridge: String? = nil,
+        program: String = ownProgram,
+        settings: [String] = []
+    ) {
+        (self.folder, self.subnet, self.bridge) = (folder, subnet.network, bridge)
+        self.range = range ?? IPv4Range(subnet.network.address, subnet.last)
+        (self.program, self.settings) = (program, settings)
+    }
+
+    package func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {
+        let delay = try Self.bootDelay(of: launch)
+        if let objection = Programs.objection(toProgram: program) { throw ProviderError(.refused, objection) }
+        try await change(machine) { found, folder in
+            if let found {
+                guard found.mark == machine, found.record.phase != .removing else {
+                    throw ProviderError(.refused, "another machine \(machine.name) is still there; destroy it first")
+                }
+                if found.record.phase == .running {
+                    guard case .failed(let reason) = found.condition else { return }
+                    throw ProviderError(.refused, reason)
+                }
+            } else if launch.isWaking {
+                throw ProviderError(.refused, "machine \(machine.name) is not there to be woken")
+            }
+            var local = if let found { found } else { try await make(machine, in: folder) }
+            do {
+                if found != nil { try await local.halt() }
+                try await boot(&local, launch, after: delay, in: folder)
+            } catch {
+                // If this fails as well, the outcome is uncertain.
+                if found == nil { try await remove(local, from: folder) } else { try await suspend(local) }
+                throw ProviderError(.refused, "\(error)")
+            }
+        }
+    }
+
+    package func suspend(_ machine: MachineMark) async throws(ProviderError) {
+        try await change(machine) { found, _ in
+            guard let found, found.mark == machine, ![.suspended, .removing].contains(found.record.phase) else {
+                return
+            }
+            try await suspend(found)
+        }
+    }
+
+    package func destroy(_ machine: MachineMark) async throws(ProviderError) {
+        try await change(machine) { found, folder in
+            if let found, found.mark == machine { try await remove(found, from: folder) }
+        }
+    }
+
+    package func list(of owner: String) async throws(ProviderError) -> [FoundMachine] {
+        guard FileSystem.exists(folder) else { return [] }
+        do {
+            return try LocalMachine.all(in: folder).filter { $0.mark.owner == owner }.map {
+                FoundMachine($0.mark, $0.condition)
+            }
+        } catch {
+            throw ProviderError(.uncertain, "\(error)")
+        }
+    }
+
+    // MARK: Steps
+
+    /// Runs `body` with the machine of that name, if any, and the provider's folder, while nobody else changes it.
+    private func change(
+        _ machine: MachineMark,
+        _ body: @escaping @Sendable (LocalMachine?, _ folder: String) async throws -> Void
+    ) async throws(ProviderError) {
+        try machine.requireName()
+        let folder = try Programs.makeFolder(folder)
+        // A task of its own is not cancelled half-way; each of its steps has a time limit.
+        let task = Task {
+            try await LocalLock.holding(machine.name, in: folder) {
+                try await body(LocalMachine(at: "\(folder)/\(machine.name)"), folder)
+            }
+        }
+        do { try await task.value } catch { throw error as? ProviderError ?? ProviderError(.uncertain, "\(error)") }
+    }
+
+    private func network(in folder: String) -> LocalNetwork {
+        LocalNetwork(subnet: subnet, existingBridge: bridge, folder: folder)
+    }
+
+    /// Gives a new machine its address and its folder.
+    private func make(_ machine: MachineMark, in folder: String) async throws -> LocalMachine {
+        try await LocalLock.holding(LocalLock.network, in: folder) {
+            let used = try LocalMachine.all(in: folder).map(\.record.address) + network(in: folder).reserved
+            guard let address = NodeNetwork(subnet: subnet, range: range).lowestFree(except: Set(used)) else {
+                throw ProviderError(.refused, "no address of \(range) is free; give the provider a larger `subnet`")
+            }
+            return try LocalMachine.make(machine, address: address, in: folder)
+        }
+    }
+
+    private func boot(
+        _ machine: inout LocalMachine,
+        _ launch: Launch,
+        after delay: Duration,
+        in folder: String
+    ) async throws {
+        try machine.enter(.starting, process: .current)
+        let network = network(in: folder)
+        try await LocalLock.holding(LocalLock.network, in: folder) { try await network.makeBridge() }
+        try await network.connect(machine)
+        try machine.startAgent(program, launch, settings: settings, after: delay)
+    }
+
+    private func suspend(_ machine: LocalMachine) async throws {
+        var machine = machine
+        try machine.enter(.stopping, process: machine.agent)
+        try await machine.halt()
+        try machine.enter(.suspended, process: nil)
+    }
+
+    private func remove(_ machine: LocalMachine, from folder: String) async throws {
+        var machine = machine
+        try machine.enter(.removing, process: machine.agent)
+        try await machine.halt()
+        try await machine.removeContents()
+        try await LocalLock.holding(LocalLock.network, in: folder) {
+            // The record goes last, so that whatever is left is listed, and destroyed again.
+            if try LocalMachine.all(in: folder).count == 1 { try await network(in: folder).removeBridge() }
+            try FileSystem.removeAll(machine.folder)
+        }
+    }
+
+    private static func bootDelay(of launch: Launch) throws(ProviderError) -> Duration {
+        if let key = launch.options.keys.sorted().first(where: { $0 != bootDelayOption }) {
+            let key = Programs.printable(key)
+            throw ProviderError(.refused, "a local machine has no option '\(key)'; the only one is \(bootDelayOption)")
+        }
+        guard let text = launch.options[bootDelayOption] else { return .zero }
+        do { return try Duration(text: text) } catch {
+            throw ProviderError(.refused, "option \(bootDelayOption): \(Programs.printable(error.description))")
+        }
+    }
+}
