@@ -8,8 +8,17 @@ import Testing
 @Suite(.serialized)
 struct LocalProviderTests {
     let launch = Launch(className: "small", vcpus: 2, seeds: ["a:1", "b:2"], identity: "SECRET KEY")
-    /// One of 256, so that two runs on one machine seldom meet.
-    let subnet = IPv4Prefix(IPv4Address(rawValue: 0xC613_E000 + UInt32.random(in: 0..<256) * 16), length: 28)
+    let subnet: IPv4Prefix
+
+    /// Takes one of 256 subnets, which other runs on this machine then keep off until this process ends.
+    init() throws {
+        let file = try OwnedDescriptor(opening: "/tmp/godwit-test-subnets", O_RDWR | O_CREAT, mode: 0o600).release()
+        let free = (0..<256).shuffled().first { number in
+            var range = flock(l_type: Int16(F_WRLCK), l_whence: Int16(SEEK_SET), l_start: number, l_len: 1, l_pid: 0)
+            return unsafe fcntl(file, F_SETLK, &range) == 0
+        }
+        subnet = IPv4Prefix(IPv4Address(rawValue: 0xC613_E000 + UInt32(try #require(free)) * 16), length: 28)
+    }
 
     /// Destroys what `body` leaves, and sees that nothing remains then.
     private func trying(
