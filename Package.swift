@@ -53,6 +53,7 @@ let package = Package(
         .target(name: "NetworkRules", dependencies: ["ClusterModel", "StateCore"]),
         .target(name: "SiteRules", dependencies: ["ClusterModel", "StateCore"]),
         .target(name: "ShareRules", dependencies: ["ClusterModel", "StateCore"]),
+        .target(name: "MachineRules", dependencies: ["ClusterModel", "StateCore"]),
         .target(
             name: "JobRules",
             dependencies: ["ClusterModel", "StateCore", "AccessRules", "NodeRules", "ShareRules"]
@@ -61,13 +62,12 @@ let package = Package(
             name: "ClusterState",
             dependencies: [
                 "ClusterModel", "StateCore", "TrustRules", "AccessRules", "NodeRules", "SiteRules", "JobRules",
-                "ShareRules",
-                "NetworkRules",
+                "ShareRules", "MachineRules", "NetworkRules",
             ]
         ),
         .target(name: "Queueing", dependencies: ["ClusterModel"]),
-        .target(name: "Elasticity", dependencies: ["ClusterModel", "Queueing"]),
-        .target(name: "Placement", dependencies: ["ClusterModel", "QoS", "Queueing", "ClusterState"]),
+        .target(name: "Elasticity", dependencies: ["ClusterModel", "MachineRules", "Queueing"]),
+        .target(name: "Placement", dependencies: ["ClusterModel", "QoS", "Queueing", "Elasticity", "ClusterState"]),
         .target(name: "SWIM", dependencies: ["ClusterModel", "WireFormat"]),
         .target(name: "Raft", dependencies: ["ClusterModel", "WireFormat"]),
         .target(name: "Overlay", dependencies: ["ClusterModel", "WireFormat"]),

@@ -1,5 +1,4 @@
 import Capabilities
-import Cluster
 package import ClusterModel
 import ClusterState
 import CoreMetrics
@@ -126,9 +125,4 @@ package final class RenewalService: Service {
             )
         }
     }
-}
-
-extension NodeRecord {
-    /// Whether the node has said that it renews certificates.
-    var isIssuer: Bool { label(NodeOffer.issues.key) == NodeOffer.issues.value }
 }

@@ -1,4 +1,5 @@
 package import ClusterModel
+import ClusterState
 import Placement
 
 /// What a node offers to jobs.
@@ -54,11 +55,9 @@ package struct NodeOffer: Sendable {
 
     /// Labels that stay.
     package static func labels(isIssuer: Bool, mayVote: Bool) -> [JobSpecification.Label] {
-        (isIssuer ? [issues] : []) + (mayVote ? [] : [noVote])
+        (isIssuer ? [NodeRecord.issuerLabel] : []) + (mayVote ? [] : [noVote])
     }
 
-    /// The label by which the others know that a node renews certificates.
-    package static let issues = JobSpecification.Label(key: "godwit-issuer", value: "yes")
     /// The label by which the others know that a node wants no vote.
     package static let noVote = JobSpecification.Label(key: "godwit-voter", value: "never")
 }

@@ -28,3 +28,14 @@ struct CivilDate {
     /// 0 is Sunday.
     static func weekday(ofDay day: Int64) -> Int64 { (day + 4).flooredRemainder(by: 7) }
 }
+
+extension Timestamp {
+    /// The month in which it lies, in UTC.
+    package var calendarMonth: Range<Timestamp> {
+        let date = CivilDate(daysSinceEpoch: rawValue.flooredQuotient(by: 86_400_000_000_000))
+        func first(of month: Int64) -> Timestamp {
+            .epoch + .seconds(CivilDate.days(toYear: date.year, month: month) * 86400)
+        }
+        return first(of: date.month)..<first(of: date.month + 1)
+    }
+}

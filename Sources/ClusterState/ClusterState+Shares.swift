@@ -27,10 +27,17 @@ extension ClusterState {
     }
 
     /// Writes a node's labels and queues into its record; says whether that is news.
-    mutating func bind(_ node: NodeID) -> Bool {
-        let given = shares.labels(of: node)
+    mutating func bind(_ node: NodeID, to supposed: ClassSettings? = nil) -> Bool {
+        let settings = supposed ?? machines.settings(of: node)
+        let ofClass = settings.map { $0.labels + [.init(key: MachineTable.classLabel, value: $0.name)] } ?? []
+        let given = shares.labels(of: node) + ofClass
         let all = given + (nodeTable[node]?.labels ?? [])
-        return nodeTable.bind(node, labels: given, queues: shares.queues.filter { $0.isServed(by: all) }.map(\.name))
+        return nodeTable.bind(
+            node,
+            labels: given,
+            queues: shares.queues.filter { $0.isServed(by: all) }.map(\.name),
+            rank: settings.map { machines.rank(of: node, in: $0) }
+        )
     }
 
     private func requireUnused(_ noun: String, _ name: some Identifier, by uses: (JobRecord) -> Bool) throws(Refusal) {

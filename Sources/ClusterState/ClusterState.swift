@@ -31,6 +31,8 @@ package struct ClusterState: Sendable, Equatable {
     package internal(set) var access = AccessPolicy()
     /// Accounts, queues and reservations.
     package internal(set) var shares = ShareTable()
+    /// Machines that come and go, and their classes.
+    package internal(set) var machines = MachineTable()
     var keys = CheckpointKeys()
     var sealing = SealingRecords()
     var auditLog = AuditLog()
@@ -67,6 +69,7 @@ package struct ClusterState: Sendable, Equatable {
         case .copy(let command): try jobTable.apply(command, in: surroundings)
         case .steer(let command): try jobTable.apply(command, shares: shares, in: surroundings)
         case .share(let command): try accept(command)
+        case .machine(let command): try accept(command)
         case .migration(let command): try jobTable.apply(command, in: surroundings)
         case .site(let command): try accept(command)
         case .network(let command): try accept(command)
@@ -110,7 +113,7 @@ extension ClusterState: Codable {
         // From version 8.
         case access, spentStamps, sealing, sites
         // From version 9.
-        case shares, usage
+        case shares, usage, machines
         case network
         case perimeter
         // Only after a recovery; a program that does not know it is not heard by the others then.
@@ -150,6 +153,7 @@ extension ClusterState: Codable {
         access = try container.decodeIfPresent(AccessPolicy.self, forKey: .access) ?? AccessPolicy()
         shares = try container.decodeIfPresent(ShareTable.self, forKey: .shares) ?? ShareTable()
         jobTable.usage = try container.decodeIfPresent(UsageLedger.self, forKey: .usage) ?? UsageLedger()
+        machines = try container.decodeIfPresent(MachineTable.self, forKey: .machines) ?? MachineTable()
         auditLog = try container.decodeIfPresent(AuditLog.self, forKey: .audit) ?? AuditLog()
         keys = CheckpointKeys(try container.decodeIfPresent([CheckpointKey].self, forKey: .checkpointKeys) ?? [])
         sealing = try container.decodeIfPresent(SealingRecords.self, forKey: .sealing) ?? SealingRecords()
@@ -174,6 +178,7 @@ extension ClusterState: Codable {
         if access != AccessPolicy() { try container.encode(access, forKey: .access) }
         if shares != ShareTable() { try container.encode(shares, forKey: .shares) }
         if usage != UsageLedger() { try container.encode(usage, forKey: .usage) }
+        if machines != MachineTable() { try container.encode(machines, forKey: .machines) }
         try container.encode(auditLog, forKey: .audit)
         if !keys.all.isEmpty { try container.encode(keys.all, forKey: .checkpointKeys) }
         if sealing != SealingRecords() { try container.encode(sealing, forKey: .sealing) }

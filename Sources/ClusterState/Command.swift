@@ -13,6 +13,7 @@ package enum Command: Sendable, Equatable {
     case copy(CopyCommand)
     case steer(SteeringCommand)
     case share(ShareCommand)
+    case machine(MachineCommand)
     case migration(MigrationCommand)
     case node(NodeCommand)
     case site(SiteCommand)
@@ -32,6 +33,7 @@ package enum Command: Sendable, Equatable {
         case .copy(let command): command
         case .steer(let command): command
         case .share(let command): command
+        case .machine(let command): command
         case .migration(let command): command
         case .node(let command): command
         case .site(let command): command
@@ -47,7 +49,7 @@ package enum Command: Sendable, Equatable {
     private static let readers = Dictionary(
         uniqueKeysWithValues: [
             reading(Self.attributed), reading(Self.site),
-            reading(Self.steer), reading(Self.share),
+            reading(Self.steer), reading(Self.share), reading(Self.machine),
             reading(Self.network),
             reading(Self.perimeter),
             reading(Self.job), reading(Self.flow), reading(Self.checkpoint), reading(Self.copy),

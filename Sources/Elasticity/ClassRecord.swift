@@ -1,3 +1,5 @@
+import MachineRules
+
 /// What has been learnt about a class, and spent on it.
 struct ClassRecord: Sendable {
     /// What is spent of one budget.
@@ -31,24 +33,46 @@ struct ClassRecord: Sendable {
     var flapCount = 0
     private var lastFailure = -Double.infinity
     private var chargedUntil: Double
+    private var isTimed = (boot: false, wake: false)
 
     init(_ settings: MachineClass, machines: Range<Int>, now: Double) {
         (self.machines, boot, wake, chargedUntil) = (machines, settings.boot, settings.wake ?? settings.boot, now)
         spendings = settings.budgets.map { Spending(budget: $0) }
     }
 
+    /// Goes on from what was stored.
+    mutating func take(_ history: ClassHistory) {
+        (boot, wake) = (history.boot ?? boot, history.wake ?? history.boot ?? wake)
+        (pausedUntil, lastFailure) = (history.pausedUntil, history.lastFailure)
+        (failureCount, flapCount) = (history.failureCount, history.flapCount)
+        chargedUntil = history.chargedUntil ?? chargedUntil
+        for (index, stored) in zip(spendings.indices, history.spendings) {
+            (spendings[index].amount, spendings[index].end) = (stored.amount, stored.end)
+            spendings[index].hasWarned = stored.hasWarned
+        }
+    }
+
+    /// Writes down what `take` reads.
+    func write(into history: inout ClassHistory) {
+        if isTimed.boot { history.boot = boot }
+        if isTimed.wake { history.wake = wake }
+        (history.pausedUntil, history.lastFailure) = (max(0, pausedUntil), max(0, lastFailure))
+        (history.failureCount, history.flapCount, history.chargedUntil) = (failureCount, flapCount, chargedUntil)
+        history.spendings = spendings.map { .init(amount: $0.amount, end: max(0, $0.end), hasWarned: $0.hasWarned) }
+    }
+
     /// Adds what the machines have cost since the last time; due before their number changes.
     mutating func charge(price: Double, until now: Double) {
         for index in spendings.indices {
-            let period = spendings[index].budget.period
+            var seconds = max(0, now - chargedUntil)
             if now >= spendings[index].end {
-                let end = ((now / period).rounded(.down) + 1) * period
-                spendings[index] = Spending(budget: spendings[index].budget, end: end)
+                let period = spendings[index].budget.period(at: now)
+                spendings[index] = Spending(budget: spendings[index].budget, end: period.upperBound)
+                seconds = min(seconds, now - period.lowerBound)
             }
-            let seconds = now - max(chargedUntil, spendings[index].end - period)
             spendings[index].amount += Double(paidCount) * price * seconds / 3600
         }
-        chargedUntil = now
+        chargedUntil = max(chargedUntil, now)
     }
 
     /// Pauses the class; machines that were asked for before its last failure belong to that round.
@@ -62,6 +86,7 @@ struct ClassRecord: Sendable {
     /// Takes the time of a start: the newest counts for a third.
     mutating func learn(_ seconds: Double, wasSuspended: Bool) {
         if wasSuspended { wake += (seconds - wake) / 3 } else { boot += (seconds - boot) / 3 }
+        if wasSuspended { isTimed.wake = true } else { isTimed.boot = true }
         failureCount = 0
     }
 }

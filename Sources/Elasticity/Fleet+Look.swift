@@ -1,4 +1,5 @@
 import ClusterModel
+import MachineRules
 import Queueing
 
 // Which machines to start and to stop.
@@ -14,6 +15,7 @@ extension Fleet {
     package mutating func look(at demand: Demand, now: Double) -> Plan {
         var plan = Plan()
         enforceLimits(&plan, now: now)
+        charge(until: now)
         let allowances = classes.indices.map { keepBudget(of: $0, &plan, now: now) }
         let (chosen, outlook) = forecast(demand, allowances: allowances, now: now)
         for arrival in chosen {
@@ -25,7 +27,7 @@ extension Fleet {
             )
             plan.orders.append(start(arrival.machine, because: reason, now: now))
         }
-        for kind in classes.indices {
+        for kind in classes.indices where !classes[kind].isFrozen {
             let allowance = allowances[kind] - chosen.count { $0.kind == kind }
             level(kind, allowance: allowance, outlook, &plan, now: now)
             if isPaused(kind, now: now) { plan.deadline = min(plan.deadline, records[kind].pausedUntil) }
@@ -53,16 +55,20 @@ extension Fleet {
         now: Double
     ) -> (chosen: [Growth.Arrival], outlook: Growth.Outlook) {
         var (sources, coming, horizon) = ([Growth.Source](), [Growth.Arrival](), -Double.infinity)
-        for kind in classes.indices where demand.concerns(kind) {
-            for power in [Machine.Power.suspended, .off] where allowances[kind] > 0 {
-                let numbers = machines(of: kind).filter { machines[$0].power == power }
-                let ready = now + lead(of: kind, isSuspended: power == .suspended)
-                if !numbers.isEmpty { sources.append(.init(kind: kind, machines: numbers, ready: ready)) }
-            }
+        let isWanted = demand.pools.indices.map(demand.concerns)
+        for kind in classes.indices where demand.seats != nil || isWanted[kind] {
+            let first = sources.count
             for number in machines(of: kind) {
-                if machines[number].power == .booting {
-                    let due = machines[number].since + lead(of: kind, isSuspended: machines[number].suspends)
-                    coming.append(.init(machine: number, kind: kind, time: max(due, now + pace)))
+                let (machine, seat) = (machines[number], demand.seat(of: number, kind: kind))
+                guard isWanted[seat.group] else { continue }
+                if machine.power == .booting {
+                    let due = max(readiness(of: number, now: now), now + pace)
+                    coming.append(.init(machine: seat.node, kind: kind, group: seat.group, time: due))
+                } else if !machine.power.isPaid, !machine.isBarred, allowances[kind] > 0 {
+                    let ready = readiness(of: number, now: now)
+                    let index = sources[first...].firstIndex { $0.group == seat.group && $0.ready == ready }
+                    if index == nil { sources.append(.init(kind: kind, group: seat.group, machines: [], ready: ready)) }
+                    sources[index ?? sources.count - 1].machines.append(seat.node)
                 } else if idleEnd(of: number) <= now {
                     horizon = max(horizon, now + comeback(of: kind))
                 }
@@ -71,11 +77,42 @@ extension Fleet {
         // With nothing to start or to keep, the queue need not be asked.
         guard !sources.isEmpty || horizon > now else { return ([], .init()) }
         var rehearsal = Rehearsal(demand.line, now: now)
+        for (machine, seat) in zip(machines, demand.seats ?? []) where machine.power != .on {
+            rehearsal.line.close(seat.node)
+        }
+        for rest in demand.rests { rehearsal.expect(rest.count, like: rest.ticket, allowed: rest.allowed) }
         // A look earlier than they come, so that the look which finds them waiting is in time.
         for (ticket, time) in demand.upcoming { rehearsal.expect(ticket, at: max(now, time - pace)) }
         horizon = (sources.map(\.ready) + coming.map(\.time)).reduce(horizon, max)
-        return Growth(classes: classes, pools: demand.pools, rehearsal: rehearsal, horizon: horizon)
+        for index in sources.indices where demand.seats != nil { sources[index].machines.sort() }
+        let found = Growth(classes: classes, pools: demand.pools, rehearsal: rehearsal, horizon: horizon)
             .choose(from: sources, allowances: allowances, beside: coming)
+        return demand.seats.map { renumbered(found, by: $0) } ?? found
+    }
+
+    /// The same with the numbers of machines in the place of those of nodes.
+    private func renumbered(
+        _ found: (chosen: [Growth.Arrival], outlook: Growth.Outlook),
+        by seats: [Demand.Seat]
+    ) -> (chosen: [Growth.Arrival], outlook: Growth.Outlook) {
+        var (chosen, outlook) = (found.chosen, Growth.Outlook())
+        for (number, seat) in seats.enumerated() {
+            outlook.served[number] = found.outlook.served[seat.node]
+            outlook.firstUse[number] = found.outlook.firstUse[seat.node]
+        }
+        for index in chosen.indices {
+            chosen[index].machine = seats.firstIndex { $0.node == chosen[index].machine } ?? 0
+        }
+        return (chosen, outlook)
+    }
+
+    /// When a machine takes jobs that boots, or is started now; a moment in the past for one that is late.
+    package func readiness(of number: Int, now: Double) -> Double {
+        let machine = machines[number]
+        guard machine.power == .booting else {
+            return now + lead(of: machine.kind, isSuspended: machine.power == .suspended)
+        }
+        return machine.since + lead(of: machine.kind, isSuspended: machine.suspends)
     }
 
     /// Seconds after which a machine that is stopped now could take a job again.
@@ -85,8 +122,10 @@ extension Fleet {
     ///
     /// Waiting as long as coming back takes never costs more than twice the best choice (Karlin, Manasse, Rudolph and
     /// Sleator's rule for renting skis).
-    private func idleEnd(of number: Int) -> Double {
-        guard machines[number].power == .on, machines[number].jobCount == 0 else { return .infinity }
+    package func idleEnd(of number: Int) -> Double {
+        guard machines[number].power == .on, machines[number].jobCount == 0, !machines[number].isKept else {
+            return .infinity
+        }
         let kind = machines[number].kind
         return machines[number].lastUsed + (classes[kind].idle ?? max(60, comeback(of: kind)))
     }
@@ -100,13 +139,17 @@ extension Fleet {
         _ plan: inout Plan,
         now: Double
     ) {
-        let (minimum, numbers) = (classes[kind].minimum, machines(of: kind))
+        let numbers = machines(of: kind)
+        // What was stopped by hand is not made up for.
+        let minimum = classes[kind].minimum - numbers.prefix(classes[kind].maximum).count { machines[$0].isBarred }
         var count = numbers.count { machines[$0].power == .on || machines[$0].power == .booting }
         let wanted = max(minimum, spareLevel(of: kind, outlook))
-        if count < wanted, !isPaused(kind, now: now) {
+        if count < wanted, !isPaused(kind, now: now), classes[kind].isAvailable {
             let free =
                 numbers.filter { machines[$0].power == .suspended } + numbers.filter { machines[$0].power == .off }
-            for number in free.prefix(max(minimum - count, min(allowance, wanted - count))) {
+            let room = max(0, classes[kind].maximum - records[kind].paidCount)
+            let more = min(room, max(minimum - count, min(allowance, wanted - count)))
+            for number in free.filter({ !machines[$0].isBarred }).prefix(more) {
                 plan.orders.append(start(number, because: count < minimum ? .minimum : .spare, now: now))
                 count += 1
             }
@@ -140,17 +183,33 @@ extension Fleet {
 
     // MARK: Budgets
 
+    /// How many more machines a class may have, by its maximum and by what was left of its budgets at the last look.
+    package func allowance(of kind: Int) -> Int {
+        let settings = classes[kind]
+        guard settings.isAvailable, !settings.isFrozen else { return 0 }
+        var most = settings.maximum
+        if settings.price > 0, let left = records[kind].spendings.map(\.left).min() {
+            // Each machine must be able to boot, and to work for as long again.
+            let payable = left / (settings.price * 2 * max(60, records[kind].boot) / 3600)
+            most = min(most, Int(max(0, min(payable, 1e9))))
+        }
+        return max(0, most - records[kind].paidCount)
+    }
+
+    /// Adds what all machines have cost until now.
+    package mutating func charge(until now: Double) {
+        for kind in classes.indices { records[kind].charge(price: classes[kind].price, until: now) }
+    }
+
     /// Drains what a class cannot pay for; returns how many machines it may start for jobs now.
     private mutating func keepBudget(of kind: Int, _ plan: inout Plan, now: Double) -> Int {
-        let settings = classes[kind]
-        records[kind].charge(price: settings.price, until: now)
-        var allowance = isPaused(kind, now: now) ? 0 : settings.maximum - records[kind].paidCount
-        guard settings.price > 0, let left = records[kind].spendings.map(\.left).min() else { return allowance }
-        // Each machine must be able to boot, and to work for as long again.
-        let payable = left / (settings.price * 2 * max(60, records[kind].boot) / 3600)
-        allowance = min(allowance, Int(max(0, min(payable, 1e9))) - records[kind].paidCount)
+        let (settings, allowance) = (classes[kind], isPaused(kind, now: now) ? 0 : allowance(of: kind))
+        guard settings.price > 0, !settings.isFrozen, let left = records[kind].spendings.map(\.left).min() else {
+            return allowance
+        }
         var kept = 0
         for number in machines(of: kind) where machines[number].power == .on || machines[number].power == .draining {
+            guard !machines[number].isKept, !machines[number].isBarred else { continue }
             kept += 1
             if left > 0 || kept <= settings.minimum {
                 guard machines[number].power == .draining else { continue }
@@ -163,7 +222,7 @@ extension Fleet {
                 plan.orders.append(Order(machine: number, action: .drain, reason: .budgetSpent))
             }
         }
-        return max(0, allowance)
+        return allowance
     }
 
     /// Warns of budgets that near their end, and asks for a look when one does, ends or is renewed.
@@ -175,7 +234,7 @@ extension Fleet {
                 records[kind].spendings[index].hasWarned = true
                 plan.warnings.append(
                     "\(classes[kind].name) has spent \(spending.amount.text(decimals: 2)) of its budget of "
-                        + "\(spending.budget.amount.text(decimals: 2)), which has to last \(text(spending.end - now)) more."
+                        + "\(spending.budget.amount.text(decimals: 2))\(classes[kind].currency), which has to last \(text(spending.end - now)) more."
                 )
             }
             let next = toWarning > 0 ? toWarning : spending.left

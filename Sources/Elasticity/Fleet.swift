@@ -1,9 +1,11 @@
+import ClusterModel
+package import MachineRules
 package import Queueing
 
 /// All machines of all classes, with their power states.
 ///
-/// Moments are seconds. Machines are numbered from 0, those of the cheapest vCPUs first; a machine's number is also
-/// that of its node in the `Line`, which so fills the cheap ones first.
+/// Moments are seconds. Machines are numbered from 0, those of the cheapest vCPUs first; their nodes have the same
+/// order in the `Line`, which so fills the cheap ones first.
 package struct Fleet: Sendable {
     package let classes: [MachineClass]
     package private(set) var machines: [Machine] = []
@@ -15,16 +17,29 @@ package struct Fleet: Sendable {
         var ranges = classes.map { _ in 0..<0 }
         func price(_ kind: Int) -> Double { classes[kind].price / Double(classes[kind].room.millis) }
         for kind in classes.indices.sorted(by: { (price($0), $0) < (price($1), $1) }) {
-            ranges[kind] = machines.count..<machines.count + classes[kind].maximum
-            machines += (0..<classes[kind].maximum).map {
-                Machine(
-                    name: "\(classes[kind].name)-\($0 + 1)",
-                    kind: kind,
-                    power: classes[kind].wake == nil ? .off : .suspended
-                )
-            }
+            let names = classes[kind].names ?? (0..<classes[kind].maximum).map { "\(classes[kind].name)-\($0 + 1)" }
+            ranges[kind] = machines.count..<machines.count + names.count
+            machines += names.map { Machine(name: $0, kind: kind, power: classes[kind].wake == nil ? .off : .suspended) }
         }
         records = zip(classes, ranges).map { ClassRecord($0, machines: $1, now: now) }
+    }
+
+    /// Goes on with a class from what was stored of it.
+    package mutating func restore(_ history: ClassHistory, of kind: Int) { records[kind].take(history) }
+
+    /// Goes on with a machine from its record; before anything else is done to the fleet.
+    package mutating func restore(_ record: MachineRecord, as number: Int, lastUsed: Double, isKept: Bool, isBarred: Bool) {
+        records[machines[number].kind].paidCount += record.power.isPaid ? 1 : 0
+        (machines[number].power, machines[number].since) = (record.power, record.since.seconds)
+        (machines[number].suspends, machines[number].lastUsed) = (record.suspends, lastUsed)
+        (machines[number].isKept, machines[number].isBarred) = (isKept, isBarred)
+    }
+
+    /// Writes down what was learnt about a class and spent on it until now.
+    package func write(_ kind: Int, into history: inout ClassHistory, now: Double) {
+        var record = records[kind]
+        record.charge(price: classes[kind].price, until: now)
+        record.write(into: &history)
     }
 
     /// The numbers of a class's machines.
@@ -35,6 +50,9 @@ package struct Fleet: Sendable {
 
     /// Whether a class starts no machine now, since one has failed.
     package func isPaused(_ kind: Int, now: Double) -> Bool { records[kind].pausedUntil > now }
+
+    /// When that pause is over.
+    package func pauseEnd(of kind: Int) -> Double { records[kind].pausedUntil }
 
     /// Takes a machine that was on before anybody asked for it.
     package mutating func adopt(_ machine: Int, now: Double) {
@@ -61,6 +79,9 @@ package struct Fleet: Sendable {
         case (.refused, .booting):
             records[kind].fail(isFlap: false, since: machine.since, pause: pause, now: now)
             change(number, to: machine.suspends ? .suspended : .off, now: now)
+        case (.failed, .booting):
+            records[kind].fail(isFlap: false, since: machine.since, pause: pause, now: now)
+            return destroy(number, because: .failed, now: now)
         case (.lost, .on), (.lost, .draining):
             if now - machine.since < ClassRecord.probation {
                 records[kind].fail(isFlap: true, since: machine.since, pause: pause, now: now)
@@ -109,10 +130,10 @@ package struct Fleet: Sendable {
     }
 
     /// Seconds until a machine that is started now takes jobs, by what was learnt.
-    func lead(of kind: Int, isSuspended: Bool) -> Double { isSuspended ? records[kind].wake : records[kind].boot }
+    package func lead(of kind: Int, isSuspended: Bool) -> Double { isSuspended ? records[kind].wake : records[kind].boot }
 
     /// What has failed is not suspended: it would wake as it is.
-    private mutating func destroy(_ machine: Int, because reason: Order.Reason, now: Double) -> Order {
+    package mutating func destroy(_ machine: Int, because reason: Order.Reason, now: Double) -> Order {
         end(machine, suspends: false, because: reason, now: now)
     }
 
@@ -122,7 +143,8 @@ package struct Fleet: Sendable {
         return Order(machine: machine, action: suspends ? .suspend : .destroy, reason: reason)
     }
 
-    mutating func change(_ machine: Int, to power: Machine.Power, now: Double) {
+    /// Takes note of what has happened to a machine without an order.
+    package mutating func change(_ machine: Int, to power: Power, now: Double) {
         let kind = machines[machine].kind
         records[kind].charge(price: classes[kind].price, until: now)
         records[kind].paidCount += (power.isPaid ? 1 : 0) - (machines[machine].power.isPaid ? 1 : 0)

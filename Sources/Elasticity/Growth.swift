@@ -5,14 +5,17 @@ import Queueing
 struct Growth {
     /// A machine that is ready at some moment.
     struct Arrival {
+        /// By the number of its node, as everywhere here.
         var machine: Int
         var kind: Int
+        var group: Int
         var time: Double
     }
 
     /// Machines of one class that can be started now, and take equally long.
     struct Source {
         var kind: Int
+        var group: Int
         /// Ascending.
         var machines: [Int]
         var ready: Double
@@ -52,7 +55,7 @@ struct Growth {
             guard let best = ranking.first else { break }
             let rival = ranking.dropFirst().first.map { bids[$0][0] } ?? .infinity
             let (count, source) = (bids[best].count { $0 <= rival }, sources[best])
-            chosen += source.machines.prefix(count).map { Arrival(machine: $0, kind: source.kind, time: source.ready) }
+            chosen += source.machines.prefix(count).map { Arrival(machine: $0, kind: source.kind, group: source.group, time: source.ready) }
             sources[best].machines.removeFirst(count)
             allowances[source.kind] -= count
             outlook = rehearse(coming + chosen, sources)
@@ -70,7 +73,7 @@ struct Growth {
             if start.time <= latest || source.ready > latest { trial.line.remove(start.ticket.id) }
         }
         let machines = source.machines.prefix(allowances[source.kind])
-        for machine in machines { trial.line.open(machine, to: pools[source.kind]) }
+        for machine in machines { trial.line.open(machine, to: pools[source.group]) }
         trial.wake(at: source.ready)
         var used: [Int: Int64] = [:]
         for start in trial.step() ?? [] { used[start.node, default: 0] += start.ticket.size.millis }
@@ -93,7 +96,7 @@ struct Growth {
         for moment in Set(joining.keys).union(sources.map(\.ready) + [horizon]).sorted() where !rehearsal.isOver {
             _ = advance(to: moment)
             if let joined = joining[moment], !rehearsal.isOver {
-                for arrival in joined { rehearsal.line.open(arrival.machine, to: pools[arrival.kind]) }
+                for arrival in joined { rehearsal.line.open(arrival.machine, to: pools[arrival.group]) }
                 let numbers = Set(joined.map(\.machine))
                 for start in advance(to: moment) where numbers.contains(start.node) {
                     outlook.served[start.node, default: []].append(start)

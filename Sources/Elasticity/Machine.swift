@@ -1,33 +1,22 @@
+package import MachineRules
+
 /// A place for one machine of a class; it has its name before anybody is asked for it.
 package struct Machine: Sendable {
-    /// Its power state.
-    package enum Power: Sendable {
-        case off, suspended
-        /// It was asked for and has not joined.
-        case booting
-        case on
-        /// It is on and takes no more jobs.
-        case draining
-        /// It was told to stop, and is paid for until it has.
-        case stopping
-
-        /// Whether it costs money.
-        package var isPaid: Bool { self != .off && self != .suspended }
-    }
-
     /// What becomes known of a machine.
     package enum News: Sendable {
         /// Its agent is a member.
         case joined
         /// Its provider will not start it, and has made nothing.
         case refused
+        /// Its provider has made it, and says that it will never run.
+        case failed
         /// The cluster has given it up, with its jobs.
         case lost
         /// Its provider has stopped it.
         case stopped
     }
 
-    /// Its class's name and a number from 1.
+    /// Of its node.
     package let name: String
     /// The number of its class.
     package let kind: Int
@@ -35,9 +24,13 @@ package struct Machine: Sendable {
     /// That run on it.
     package internal(set) var jobCount = 0
     /// When its power last changed, or it was last told to stop.
-    var since = 0.0
+    package internal(set) var since = 0.0
     /// When it last had a job, or joined.
     package internal(set) var lastUsed = 0.0
     /// While it boots, whether it was suspended; while it stops, whether it will be.
-    var suspends = false
+    package internal(set) var suspends = false
+    /// Whether it stays on whatever the jobs and the budgets say.
+    package internal(set) var isKept = false
+    /// Whether only somebody else starts it.
+    package internal(set) var isBarred = false
 }

@@ -1,3 +1,4 @@
+import ClusterModel
 package import Queueing
 
 /// Machines that are alike, and the rules by which they come and go.
@@ -6,6 +7,12 @@ package import Queueing
 package struct MachineClass: Sendable, Equatable {
     /// Its machines are `NAME-1`, `NAME-2`, and so on.
     package var name: String
+    /// Its machines, where they are called otherwise; they may be more than its maximum.
+    package var names: [String]?
+    /// Whether machines can be had at all.
+    package var isAvailable = true
+    /// Whether nothing is started or stopped for jobs, minimum, spare or budgets.
+    package var isFrozen = false
     /// What one machine has; it has some vCPUs.
     package var room: Room
     /// So many are on, whatever that costs.
@@ -30,6 +37,8 @@ package struct MachineClass: Sendable, Equatable {
     package var pause = 30.0
     /// Of one machine for an hour, from the order to start until it has stopped.
     package var price = 0.0
+    /// Stands behind amounts, with its space.
+    package var currency = ""
     /// What all its machines may cost together.
     package var budgets: [Budget] = []
 
@@ -48,8 +57,18 @@ package struct MachineClass: Sendable, Equatable {
 package struct Budget: Sendable, Equatable {
     /// For each period anew; what is left of one is lost.
     package var amount: Double
-    /// Seconds; periods begin at the multiples of this.
-    package var period: Double
+    /// Seconds; periods begin at the multiples of this. Nil: the months of the calendar, in UTC.
+    package var period: Double?
 
-    package init(amount: Double, period: Double) { (self.amount, self.period) = (amount, period) }
+    package init(amount: Double, period: Double?) { (self.amount, self.period) = (amount, period) }
+
+    /// The period in which a moment lies.
+    func period(at moment: Double) -> Range<Double> {
+        guard let period else {
+            let month = Timestamp(seconds: moment).calendarMonth
+            return month.lowerBound.seconds..<month.upperBound.seconds
+        }
+        let count = (moment / period).rounded(.down)
+        return count * period..<(count + 1) * period
+    }
 }

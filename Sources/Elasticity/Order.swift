@@ -15,7 +15,16 @@ package struct Order: Sendable, Equatable {
     package enum Reason: Sendable, Equatable {
         /// So many jobs start on it the moment it is ready, after so long.
         case jobs(first: String, count: Int, ready: Double)
+        /// No node that is there keeps the deadline of this job.
+        case deadline(job: String, ready: Double)
         case minimum, spare
+        /// Its class may not have so many.
+        case maximum
+        /// Its certificate is to be renewed.
+        case renewal
+        /// Its provider takes it back.
+        case reclaimed
+        case failed
         case idle(Double)
         case notJoined(Double)
         case lost
@@ -29,6 +38,10 @@ package struct Order: Sendable, Equatable {
     package var machine: Int
     package var action: Action
     package var reason: Reason
+
+    package init(machine: Int, action: Action, reason: Reason) {
+        (self.machine, self.action, self.reason) = (machine, action, reason)
+    }
 }
 
 /// What a look at the fleet came to.
@@ -51,6 +64,11 @@ extension Fleet {
             switch order.reason {
             case .jobs(let first, let count, let ready):
                 "job \(first)\(count > 1 ? " and \(count - 1) more" : "") would still wait when it is ready, in \(text(ready))"
+            case .deadline(let job, let ready): "it keeps the deadline of job \(job), and is ready in \(text(ready))"
+            case .maximum: "\(settings.name) has a maximum of \(settings.maximum)"
+            case .renewal: "its certificate is to be renewed"
+            case .reclaimed: "its provider takes it back"
+            case .failed: "its provider says that it has failed"
             case .minimum: "\(settings.name) has a minimum of \(settings.minimum)"
             case .spare: "\(settings.name) keeps room spare"
             case .idle(let seconds): "it has had no job for \(text(seconds))"
@@ -62,7 +80,7 @@ extension Fleet {
             case .asked: "that was asked for"
             }
         let verb = order.action.rawValue
-        let price = settings.price > 0 ? " (\(settings.price.documentText) an hour)" : ""
+        let price = settings.price > 0 ? " (\(settings.price.documentText)\(settings.currency) an hour)" : ""
         return "\(verb.prefix(1).uppercased())\(verb.dropFirst()) \(machine.name)\(price): \(why)."
     }
 

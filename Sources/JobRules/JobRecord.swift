@@ -18,7 +18,7 @@ package struct JobRecord: Sendable, Codable, Equatable {
     /// one.
     package internal(set) var idempotencyKey: String?
     /// What admission control said when the job came; nil when nobody asked.
-    package let admission: AdmissionSummary?
+    package internal(set) var admission: AdmissionSummary?
     /// With whose rights it uses paths of a node; nil when it uses none, or is free to use any.
     package let account: Account?
     /// Nil for a job that has nothing to do with others.
@@ -329,6 +329,9 @@ package struct AdmissionSummary: Sendable, Codable, Equatable {
     /// The answer.
     package enum Verdict: String, Sendable, Codable, CaseIterable {
         case feasible, feasibleAfterScaling, infeasible, bestEffort
+
+        /// Whether the deadline was admitted.
+        package var isPromise: Bool { self == .feasible || self == .feasibleAfterScaling }
     }
 
     package var verdict: Verdict

@@ -121,6 +121,27 @@ extension JobTable {
         }
     }
 
+    /// Lets a job that waits for a machine begin wherever it can, late.
+    package mutating func withdrawPromise(
+        to id: JobID,
+        _ sentence: String,
+        end: Timestamp?,
+        at time: Timestamp,
+        in cluster: JobSurroundings
+    ) throws(Refusal) -> Acceptance {
+        guard let job = records[id], job.awaitsMachine else {
+            throw Refusal(.stale, "Job \(id) does not wait for a machine.")
+        }
+        var (change, acceptance) = (JobChange(job, at: time, in: cluster), Acceptance())
+        change.record.admission?.verdict = .infeasible
+        change.record.admission?.predictedEnd = end
+        change.record.admission?.reason = sentence
+        change.decide(.deadlineAtRisk, sentence)
+        change.record.message = sentence
+        take(change, into: &acceptance)
+        return acceptance
+    }
+
     /// Lets the jobs stay that were to leave a node.
     package mutating func undrain(
         _ node: NodeID,
@@ -155,5 +176,12 @@ extension JobTable {
     private static func names(_ jobs: [JobRecord]) -> String {
         let some = jobs.prefix(3).map { "'\($0.specification.name)'" }.joined(separator: ", ")
         return jobs.count > 3 ? "\(jobs.count) jobs (\(some), ...)" : "\(some)"
+    }
+}
+
+extension JobRecord {
+    /// Whether its deadline was admitted with a machine that was still to come, and it has no node yet.
+    package var awaitsMachine: Bool {
+        state == .queued && assignment == nil && admission?.verdict == .feasibleAfterScaling
     }
 }

@@ -35,6 +35,8 @@ package struct NodeRecord: Sendable, Codable, Equatable {
     /// What follows for it from the settings of administrators, so that a record alone tells which jobs fit.
     var givenLabels: [JobSpecification.Label]?
     var queues: [QueueID]?
+    /// When it is given jobs among the machines that come and go, the least first; nil for a node that stays.
+    package internal(set) var machineRank: Int?
     /// Whether it takes jobs that do not ask for it by node or role (`limits.schedulesJobs`).
     package internal(set) var takesJobs: Bool
     /// What it offers to containers with an address of their own; nil means nothing, as from agents before version 5.
@@ -84,7 +86,7 @@ package struct NodeRecord: Sendable, Codable, Equatable {
         var updated = NodeRecord(registration)
         if state == .active { updated.state = .active }
         (updated.isCordoned, updated.isDraining) = (isCordoned, isDraining)
-        (updated.givenLabels, updated.queues) = (givenLabels, queues)
+        (updated.givenLabels, updated.queues, updated.machineRank) = (givenLabels, queues, machineRank)
         if state != .left { updated.joined = joined }
         if state == .left { (updated.isCordoned, updated.isDraining) = (false, false) }
         if updated.state == state { (updated.since, updated.reason) = (since, reason) }

@@ -44,6 +44,7 @@ package struct NodeView: Sendable {
             deviceLimit: record.deviceCount,
             isOpen: record.acceptsAssignments && !isSuspect && record.vcpus > .zero,
             takesJobs: record.takesJobs,
+            machineRank: record.machineRank,
             seed: TieBreak.hash(record.node.rawValue)
         )
     }
@@ -118,6 +119,7 @@ struct NodeMeans: Sendable {
     /// Whether it takes new jobs at all at the moment.
     let isOpen: Bool
     let takesJobs: Bool
+    let machineRank: Int?
     let seed: UInt64
     /// Promised bytes.
     private(set) var memory: Int64 = 0
@@ -131,6 +133,7 @@ struct NodeMeans: Sendable {
         deviceLimit: Int,
         isOpen: Bool,
         takesJobs: Bool,
+        machineRank: Int?,
         seed: UInt64
     ) {
         self.vcpus = vcpus
@@ -138,6 +141,7 @@ struct NodeMeans: Sendable {
         self.deviceLimit = deviceLimit
         self.isOpen = isOpen
         self.takesJobs = takesJobs
+        self.machineRank = machineRank
         self.seed = seed
     }
 

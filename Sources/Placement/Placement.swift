@@ -72,11 +72,13 @@ extension Placement {
         var keepingCount = 0
         let sites = job.spread == .sites ? counts(like: job, among: nodes) : [:]
         let isLate = job.deadline != nil && job.pinned == nil && job.demand == nil
-        for index in allowed ?? Array(nodes.indices) where canTake(job, index, of: nodes) {
+        let asked = allowed ?? Array(nodes.indices)
+        let packs = job.spread != .sites && asked.contains { nodes[$0].means.machineRank != nil }
+        for index in asked where canTake(job, index, of: nodes) {
             possible.append(index)
             guard !isLate, nodes[index].means.keepsDeadlineSurely(of: job) else { continue }
             keepingCount += 1
-            let ranked = Ranked(job, index, of: nodes, sites: sites)
+            let ranked = Ranked(job, index, of: nodes, sites: sites, packs: packs)
             if best.map({ ranked.isBetter(than: $0) }) ?? true { best = ranked }
         }
         guard !possible.isEmpty else { return nil }
@@ -89,7 +91,7 @@ extension Placement {
             )
         }
         // No node keeps it surely. Where the schedule can be tight it is asked exactly, in the order of preference.
-        let ranked = possible.map { Ranked(job, $0, of: nodes, sites: sites) }.sorted { $0.isBetter(than: $1) }
+        let ranked = possible.map { Ranked(job, $0, of: nodes, sites: sites, packs: packs) }.sorted { $0.isBetter(than: $1) }
         if !isLate {
             for candidate in ranked.prefix(exactLimit) where exactBudget > 0 {
                 exactBudget -= 1
@@ -136,10 +138,12 @@ private struct Ranked {
     let tie: UInt64
     /// How far the job's checkpoint is; comes before everything else.
     private let distance: Double
+    /// Where machines come and go: nodes that stay, then machines in their order, as long as they have room.
+    private let turn: Int
     /// Smaller is better; compared from the first.
     private let keys: (Double, Double, Double)
 
-    init(_ job: PlacementCandidate, _ index: Int, of nodes: [NodeView], sites: [SiteID: Int]) {
+    init(_ job: PlacementCandidate, _ index: Int, of nodes: [NodeView], sites: [SiteID: Int], packs: Bool) {
         self.index = index
         let means = nodes[index].means
         load = means.load(for: job)
@@ -147,20 +151,21 @@ private struct Ranked {
         tie = job.holdsCPU ? 0 : TieBreak.mix(job.seed, means.seed)
         distance = job.checkpoint?.distance(to: nodes[index].record) ?? 0
         let alike = job.likeness.isEmpty ? 0 : Double(nodes[index].likenesses[job.likeness] ?? 0)
+        let (wanted, capacity) = (job.isBestEffort ? job.width : job.rate, max(0.01, means.vcpus))
+        let hasRoom = load + min(wanted, capacity) / capacity <= 1 + 1e-9
+        turn = !packs ? 0 : hasRoom || job.holdsCPU ? means.machineRank ?? -1 : .max
         switch job.spread {
         case .nodes: keys = (alike, load, 0)
         case .sites: keys = (sites.isEmpty ? 0 : Double(sites[nodes[index].record.site] ?? 0), alike, load)
         case .pack:
-            let wanted = job.isBestEffort ? job.width : job.rate
-            let capacity = max(0.01, means.vcpus)
             // The fullest that has room; of those that have none, the emptiest.
-            let hasRoom = load + min(wanted, capacity) / capacity <= 1 + 1e-9
             keys = hasRoom ? (0, -load, 0) : (1, load, 0)
         }
     }
 
     func isBetter(than other: Ranked) -> Bool {
         if distance != other.distance { return distance < other.distance }
+        if turn != other.turn { return turn < other.turn }
         if keys != other.keys { return keys < other.keys }
         return (tie, UInt64(index)) < (other.tie, UInt64(other.index))
     }
@@ -187,6 +192,8 @@ extension Placement {
             why = "the only node that can run it now"
         } else if !selection.keepsDeadline {
             why = "where it will be least late: none of \(count) nodes can keep its deadline"
+        } else if record.machineRank != nil, job.spread != .sites {
+            why = "since nodes that stay are filled first, and then one machine after the other"
         } else {
             let what = job.deadline == nil || job.pinned != nil ? "can run it" : "keep its deadline"
             switch job.spread {

@@ -143,7 +143,7 @@ package struct RescuePlan: Sendable {
     }
 
     /// Nobody makes way for a job that could not take the place.
-    private static func lacksOnlyRoom(_ job: JobRecord, _ state: ClusterState, now: Timestamp) -> Bool {
+    static func lacksOnlyRoom(_ job: JobRecord, _ state: ClusterState, now: Timestamp) -> Bool {
         let (terms, account) = (job.specification.terms, job.shareAccount)
         return !job.isOnHold && !job.isGated && terms.queue.flatMap(state.shares.queue)?.isStopped != true
             && terms.reservation.flatMap(state.shares.reservation)?.end ?? now <= now
@@ -189,7 +189,7 @@ package struct RescuePlan: Sendable {
 
     /// CPU seconds of deadlines for which a node has no room; what is out of reach even alone counts for nothing, since
     /// no move of others helps it.
-    private static func excess(_ jobs: [PlacementCandidate], on view: NodeView) -> Double {
+    static func excess(_ jobs: [PlacementCandidate], on view: NodeView) -> Double {
         let capacity = view.record.vcpus.rawValue
         let free = capacity - jobs.reduce(0) { $0 + ($1.pinned?.rawValue ?? 0) }
         var demands = jobs.compactMap(\.demand).map { demand in
@@ -313,7 +313,7 @@ package struct RescuePlan: Sendable {
         func standsBehind(_ other: JobRecord) -> Bool {
             let shares = situation.state.shares
             let lead = shares.priority(of: record.specification) - shares.priority(of: other.specification)
-            return record.admission?.verdict == .feasible || lead > 0
+            return record.admission?.verdict.isPromise == true || lead > 0
                 || lead == 0 && other.shareAccount == record.shareAccount
         }
         // The least weight first, then who frees most, so that few are disturbed.

@@ -107,6 +107,9 @@ package struct Line: Sendable {
         for shape in shapes.indices { shapes[shape].roomy[node] = false }
     }
 
+    /// The pools whose jobs may start on a node now.
+    package func pools(with node: Int) -> [Int] { pools.indices.filter { pools[$0].nodes[node] } }
+
     /// Whether a job of one of these pools waits.
     package func hasWaiting(in numbers: [Int]) -> Bool {
         shapes.contains { $0.count > 0 && numbers.contains($0.key.pool) }

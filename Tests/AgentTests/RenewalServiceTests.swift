@@ -52,7 +52,7 @@ struct RenewalServiceTests {
                 address: "127.0.0.1:\(7420 + number)",
                 vcpus: 2,
                 memory: .gibibytes(1),
-                labels: number == 0 ? [NodeOffer.issues] : [],
+                labels: number == 0 ? [NodeRecord.issuerLabel] : [],
                 time: now
             )
             try #require(try await replica.propose(.node(.registerNode(registration))).acceptance != nil)

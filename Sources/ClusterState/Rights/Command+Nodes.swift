@@ -34,6 +34,7 @@ extension Command {
         case .copy(let command): command.claim
         case .steer(.frozen(let job, _, _, _)): .job(job)
         case .migration(let command): command.claim
+        case .machine(.reclaim(let node, _)): .itself(node)
         case .network(.reportNetwork(let report)): .itself(report.node)
         case .perimeter(.reportEntrance(let entrance)): .itself(entrance.node)
         case .node(.registerNode(let registration)): .itself(registration.node)

@@ -32,6 +32,8 @@ extension Command {
         case .steer: nil
         case .share(.labelNode(let node, _, _, _)): .onNode(node)
         case .share: .onCluster
+        case .machine(.setClass), .machine(.removeClass), .machine(.scale): .onCluster
+        case .machine: nil
         case .site(.setSite): .onCluster
         case .site, .network(.reportNetwork): nil
         case .perimeter(.reportEntrance), .perimeter(.expireGuests): nil

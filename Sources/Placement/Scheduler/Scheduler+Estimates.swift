@@ -30,10 +30,7 @@ extension Scheduler {
     package mutating func rehearsal() -> Rehearsal {
         // Tickets first: they may bring accounts and pools.
         let rests = rests()
-        let sleeping = alarms.keys.sorted().compactMap(record).compactMap { record in
-            isReady(record) && !line.isRunning(record.id)
-                ? earliestStart(of: record).map { (ticket(for: record), $0) } : nil
-        }
+        let sleeping = sleeping()
         var rehearsal = Rehearsal(line, now: now.seconds)
         for (ticket, moment) in sleeping { rehearsal.expect(ticket, at: moment.seconds) }
         for rest in rests { rehearsal.expect(rest.count, like: rest.ticket, allowed: rest.allowed) }
@@ -41,7 +38,15 @@ extension Scheduler {
         return rehearsal
     }
 
-    private mutating func rests() -> [(ticket: Ticket, count: Int, allowed: Int)] {
+    /// Jobs that lack only their moment.
+    mutating func sleeping() -> [(ticket: Ticket, moment: Timestamp)] {
+        alarms.keys.sorted().compactMap(record).compactMap { record in
+            isReady(record) && !line.isRunning(record.id)
+                ? earliestStart(of: record).map { (ticket(for: record), $0) } : nil
+        }
+    }
+
+    mutating func rests() -> [(ticket: Ticket, count: Int, allowed: Int)] {
         arrays.keys.sorted().compactMap(state.job).compactMap { array in
             guard array.mayBeget, earliestStart(of: array) == nil, let tasks = array.tasks else { return nil }
             let throttled = state.count(of: .throttled(by: array.id))
@@ -67,7 +72,7 @@ extension Scheduler {
         )
         // On the original, where the next question finds them.
         let (ticket, job) = (ticket(for: record), PlacementCandidate(record, now: now))
-        fleet.refresh(fleet.present, for: job, state, now: now)
+        roster.refresh(roster.present, for: job, state, now: now)
         var copy = self
         copy.probe = record
         copy.read(id, record)
@@ -77,9 +82,9 @@ extension Scheduler {
         if prospect.start == nil {
             prospect.reason = copy.reason(for: record, booked)
             prospect.later =
-                booked.first { $0.job == id }.map { fleet.node($0.node) }
-                ?? fleet.present.first { Obstacle.first(to: job, on: fleet.views[$0])?.isPassing ?? true }.map {
-                    fleet.views[$0].record.node
+                booked.first { $0.job == id }.map { roster.node($0.node) }
+                ?? roster.present.first { Obstacle.first(to: job, on: roster.views[$0])?.isPassing ?? true }.map {
+                    roster.views[$0].record.node
                 }
             prospect.isBound = copy.line.hindrance(to: ticket, now: now.seconds) != .nodes
             var estimate = line.roughEstimate(
@@ -95,7 +100,7 @@ extension Scheduler {
                 prospect.end = Timestamp(seconds: start + ticket.expected)
             }
         }
-        let others = booked.map { ($0.job, fleet.node($0.node)) } + starts.map { ($0.job, $0.node) }
+        let others = booked.map { ($0.job, roster.node($0.node)) } + starts.map { ($0.job, $0.node) }
         prospect.rivals = others.filter { $1 == prospect.start?.node ?? prospect.later }.compactMap { state.job($0.0) }
             .filter { $0.deadline != nil }
         return prospect

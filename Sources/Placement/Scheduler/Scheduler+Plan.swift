@@ -32,7 +32,7 @@ extension Scheduler {
     ///
     /// Nothing, when nothing has changed. What is beyond `limit` comes with the next look.
     package mutating func plan(limit: Int = 512) -> [Command] {
-        guard !fleet.present.isEmpty else { return [] }
+        guard !roster.present.isEmpty else { return [] }
         let (starts, booked) = pass(limit: limit)
         var commands = starts.map { Command.job(.assign(job: $0.job, node: $0.node, reason: $0.reason, time: now)) }
         // Why the others wait is told when all is placed that can be: the next plan would say the same.
@@ -91,13 +91,15 @@ extension Scheduler {
 
     private mutating func choose(for record: JobRecord, _ offer: Pass.Offer, budget: inout Int) -> Start? {
         if let lone { return Start(job: record.id, node: lone.registration.node, reason: "") }
-        let (job, views) = (PlacementCandidate(record, now: now), offer.nodes.map { fleet.parts[$0].view })
-        fleet.refresh(job.spread == .sites ? fleet.present : views, for: job, state, now: now)
-        return Placement.select(job, among: fleet.views, only: views, exactBudget: &budget).map {
+        let (job, views) = (PlacementCandidate(record, now: now), offer.nodes.map { roster.parts[$0].view })
+        roster.refresh(job.spread == .sites ? roster.present : views, for: job, state, now: now)
+        let selection = Placement.select(job, among: roster.views, only: views, exactBudget: &budget)
+        if record.awaitsMachine, selection?.keepsDeadline == false { return nil }
+        return selection.map {
             Start(
                 job: record.id,
-                node: fleet.views[$0.index].record.node,
-                reason: Placement.sentence(job, $0, among: fleet.views)
+                node: roster.views[$0.index].record.node,
+                reason: Placement.sentence(job, $0, among: roster.views)
             )
         }
     }
@@ -143,6 +145,7 @@ extension Scheduler {
         if let queue = terms.queue, state.shares.queue(queue)?.isStopped == true {
             return "Waits for its queue: '\(queue)' is stopped."
         }
+        if record.awaitsMachine { return "Waits for a machine that keeps its deadline; `godwit scale status` shows it." }
         let (ticket, job) = (ticket(for: record), PlacementCandidate(record, now: now))
         let hindrance = line.hindrance(to: ticket, now: now.seconds)
         switch hindrance {
@@ -157,10 +160,10 @@ extension Scheduler {
             return "Waits for its quota: account '\(record.shareAccount)' may have \(limit) at once."
         case .vcpus(let node, let free):
             return
-                "Waits for vCPUs: it needs \(VCPUCount(record.demand.vcpus)); \(fleet.node(node)) has the most free, \(VCPUCount(Double(free) / 1000))."
-        case .jobs(let node): return "Waits for a node: \(fleet.node(node)) runs as many jobs as it may."
+                "Waits for vCPUs: it needs \(VCPUCount(record.demand.vcpus)); \(roster.node(node)) has the most free, \(VCPUCount(Double(free) / 1000))."
+        case .jobs(let node): return "Waits for a node: \(roster.node(node)) runs as many jobs as it may."
         case .reservation(let part, let from):
-            let node = fleet.node(part)
+            let node = roster.node(part)
             let others = state.shares.reservations.filter { $0.nodes.contains(node) && $0.end.seconds > from }
             guard let other = others.min(by: { $0.start < $1.start }) else { break }
             let remedy =
@@ -170,8 +173,8 @@ extension Scheduler {
             return "Waits for the end of reservation '\(other.name)' of \(node), at \(other.end.secondsText).\(remedy)"
         case .nodes, .turn: break
         }
-        fleet.refresh(fleet.present, for: job, state, now: now)
-        let views = fleet.present.map { fleet.views[$0] }.filter { own?.nodes.contains($0.record.node) ?? true }
+        roster.refresh(roster.present, for: job, state, now: now)
+        let views = roster.present.map { roster.views[$0] }.filter { own?.nodes.contains($0.record.node) ?? true }
         guard views.contains(where: { Obstacle.first(to: job, on: $0) == nil }) else {
             return Placement.unfitNodes(for: job, of: record, among: views)
                 ?? Placement.obstacles(to: job, among: views)
@@ -181,6 +184,6 @@ extension Scheduler {
             return "Waits for its turn: what is free is kept for a job before it."
         }
         return
-            "Waits for its turn: what is free on \(fleet.node(first.node)) is kept for '\(other.specification.name)', which this job might delay."
+            "Waits for its turn: what is free on \(roster.node(first.node)) is kept for '\(other.specification.name)', which this job might delay."
     }
 }

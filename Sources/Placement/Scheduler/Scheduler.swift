@@ -20,13 +20,13 @@ package struct Scheduler: Sendable {
     }
 
     /// Waiting jobs whose stories say why, which costs a look at every node; others are told when somebody asks.
-    private var explainedLimit: Int { min(64, 1 + 4000 / max(1, fleet.present.count)) }
+    private var explainedLimit: Int { min(64, 1 + 4000 / max(1, roster.present.count)) }
 
     private(set) var state = ClusterState()
     private(set) var now = Timestamp.epoch
     private(set) var lone: Lone?
     var line = Line()
-    var fleet = Fleet()
+    var roster = Roster()
     /// A job that is only tried.
     var probe: JobRecord?
     private(set) var accounts: [AccountID: Int] = [:]
@@ -76,8 +76,8 @@ package struct Scheduler: Sendable {
         var changed = new.changedJobs(since: old) + unsettled
         unsettled = []
         let nodes = lone.map { new.including($0.registration).nodes } ?? new.nodes
-        if suspects != fleet.suspects || nodes != fleet.records {
-            fleet.update(nodes, suspects: suspects, shares: new.shares, lone: lone, line: &line, now: now)
+        if suspects != roster.suspects || nodes != roster.records {
+            roster.update(nodes, suspects: suspects, shares: new.shares, lone: lone, line: &line, now: now)
             if !isAnew {
                 changed += new.jobs(in: .active).lazy.filter { $0.state == .queued }.map(\.id) + explained.sorted()
             }
@@ -108,7 +108,7 @@ package struct Scheduler: Sendable {
         }
         let before = line.waiting(id)
         line.remove(id)
-        fleet.remove(id)
+        roster.remove(id)
         explained.remove(id)
         alarms[id] = nil
         guard let record, !record.state.isFinal else {
@@ -131,7 +131,7 @@ package struct Scheduler: Sendable {
     mutating func run(_ record: JobRecord, on nodes: [NodeID]) {
         let ticket = ticket(for: record)
         let since = ticket.length != Ticket.unknownLength ? now : record.incarnationStarted ?? now
-        line.run(ticket, on: fleet.add(record, to: nodes, now: now), since: since.seconds)
+        line.run(ticket, on: roster.add(record, to: nodes, now: now), since: since.seconds)
     }
 
     /// Whether a job lacks nothing but its moment and room; one that waits for a lost node was told so then.
@@ -155,7 +155,7 @@ package struct Scheduler: Sendable {
     private func occupiedNodes(_ job: JobRecord) -> [NodeID] {
         if let lone { return job.state.mayHaveContainer ? [lone.registration.node] : [] }
         guard job.state == .queued else { return job.state.mayHaveContainer ? job.occupiedNodes : [] }
-        guard let node = job.assignedNode, !fleet.suspects.contains(node), let record = state.node(node),
+        guard let node = job.assignedNode, !roster.suspects.contains(node), let record = state.node(node),
             record.acceptsAssignments, !Obstacle.isRefused(job.specification, by: record), !Obstacle.isDiskFull(record),
             job.resumption == nil || PlacementCandidate(job, now: now).platformObstacle(on: record) == nil
         else { return [] }
@@ -168,7 +168,7 @@ package struct Scheduler: Sendable {
         var ticket = Ticket(id: record.id, size: Room(record.demand))
         ticket.array = record.isTask ? record.parent : record.specification.array.map { _ in record.id }
         ticket.account = number(of: record.shareAccount)
-        ticket.pool = fleet.pool(of: record, line: &line, now: now)
+        ticket.pool = roster.pool(of: record, line: &line, now: now)
         ticket.priority = state.shares.priority(of: record.specification)
         (ticket.rank.weight, ticket.rank.submitted) = (record.specification.weight, record.submitted.rawValue)
         ticket.rank.index = record.index ?? 0
@@ -184,8 +184,8 @@ package struct Scheduler: Sendable {
         guard let deadline = record.deadline else { return ticket }
         ticket.deadline = deadline.seconds
         guard !record.isPaused, let demand = PlacementCandidate(record, now: now).demand else { return ticket }
-        ticket.expected = min(ticket.length, demand.work / min(demand.limit, fleet.mostVCPUs))
-        ticket.isPromised = record.admission?.verdict == .feasible
+        ticket.expected = min(ticket.length, demand.work / min(demand.limit, roster.mostVCPUs))
+        ticket.isPromised = record.admission?.verdict.isPromise == true
         ticket.makesWay = ticket.makesWay && ticket.expected < ReservationPlan.horizon.inSeconds / 2
         if ticket.expected <= demand.deadline { ticket.length = min(ticket.length, (deadline - now).inSeconds) }
         return ticket

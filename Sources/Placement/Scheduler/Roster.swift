@@ -3,7 +3,7 @@ import ClusterState
 import Queueing
 
 /// The nodes of a ``Scheduler``: their numbers in the line, their views, and which jobs may run on which.
-struct Fleet: Sendable {
+struct Roster: Sendable {
     /// What the line takes for a node: a node, or the part of one that a reservation has.
     struct Part: Hashable {
         var view: Int
@@ -62,7 +62,9 @@ struct Fleet: Sendable {
         self.shares.prune(at: now)
         (present, line.capacity) = ([], Room())
         mostVCPUs = max(0.01, nodes.map(\.vcpus.rawValue).max() ?? 1)
-        for record in nodes where record.state != .left {
+        // A line that packs fills its nodes in the order of their numbers.
+        let machines = nodes.filter { $0.machineRank != nil }.sorted { $0.machineRank ?? 0 < $1.machineRank ?? 0 }
+        for record in nodes.filter({ $0.machineRank == nil }) + machines where record.state != .left {
             let number = viewNumbers[record.node] ?? views.count
             let view = NodeView(record, isSuspect: suspects.contains(record.node))
             if number == views.count {
@@ -77,6 +79,7 @@ struct Fleet: Sendable {
             if record.state.isLive { line.capacity += all }
             setParts(of: number, all, line: &line, now: now)
         }
+        if !machines.isEmpty { present.sort { [views] in views[$0].record.node < views[$1].record.node } }
         freshUntil = views.map { _ in .epoch }
         for (wish, pool) in pools { line.setPool(pool.number, nodes: members(wish, pool.job)) }
     }
@@ -189,6 +192,9 @@ struct Fleet: Sendable {
             views[number] = view
         }
     }
+
+    /// The line's number of a node, without its reservations.
+    func part(of node: NodeID) -> Int? { viewNumbers[node].flatMap { partNumbers[Part(view: $0)] } }
 
     func node(_ part: Int) -> NodeID { views[parts[part].view].record.node }
 }

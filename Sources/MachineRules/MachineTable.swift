@@ -1,0 +1,269 @@
+package import ClusterModel
+package import StateCore
+
+/// The classes of machines that come and go, and those machines.
+package struct MachineTable: Sendable, Codable, Equatable {
+    /// Machines that all classes together may have: a cluster has 1,024 nodes at most.
+    package static let placeLimit = 1000
+    /// The most classes.
+    package static let classLimit = 64
+    /// Who the audit says has made the leader's decisions about machines.
+    package static let author = "scaling"
+    /// The label by which a node is known as a machine of a class.
+    package static let classLabel = "godwit-class"
+
+    /// The mark of this cluster at its providers, drawn once; empty before the first class.
+    package private(set) var owner = ""
+    /// As its certificates name it.
+    package private(set) var cluster = ClusterID(rawValue: "")
+    /// Rises with each change.
+    package private(set) var revision: UInt64 = 0
+    /// By name.
+    package private(set) var classes: [ClassSettings] = []
+    /// By class.
+    package private(set) var histories: [String: ClassHistory] = [:]
+    /// By name; a machine that never was on has none.
+    package private(set) var all: [MachineRecord] = []
+    /// Oldest first.
+    private var keepers: [OutputKeeper] = []
+
+    /// Has no class.
+    package init() {}
+
+    /// The record of a machine.
+    package subscript(name: NodeID) -> MachineRecord? {
+        let place = all.firstSortedIndex { $0.name >= name }
+        return place < all.count && all[place].name == name ? all[place] : nil
+    }
+
+    /// The class of a name.
+    package func settings(_ name: String) -> ClassSettings? { classes.first { $0.name == name } }
+
+    /// The class to which a node belongs; nil for a node that stays.
+    package func settings(of node: NodeID) -> ClassSettings? { self[node].flatMap { settings($0.className) } }
+
+    /// The names of all machines that a class may have or still has.
+    package func places(of settings: ClassSettings) -> [NodeID] {
+        guard settings.nodes.isEmpty else { return settings.nodes }
+        let there = all.lazy.filter { $0.className == settings.name && $0.power != .off }
+        let count = there.compactMap { settings.number(of: $0.name) }.reduce(settings.maximum) { max($0, $1 + 1) }
+        return (0..<count).map(settings.machine)
+    }
+
+    /// When a machine is given jobs, among all machines: the cheapest vCPUs first.
+    package func rank(of node: NodeID, in settings: ClassSettings) -> Int {
+        func key(_ one: ClassSettings) -> (Double, String) { (one.price / one.vcpus.rawValue, one.name) }
+        return classes.count { key($0) < key(settings) } * Self.placeLimit + (settings.number(of: node) ?? 0)
+    }
+
+    /// The node that has what a job wrote on a machine to which it came at some moment; nil while only that has it.
+    package func keeper(of machine: NodeID, since moment: Timestamp) -> NodeID? {
+        keepers.first { $0.machine == machine && moment < $0.until }?.keeper
+    }
+
+    // MARK: Classes
+
+    /// Makes or changes a class; `nodes` are the cluster's nodes.
+    package mutating func set(_ new: ClassSettings, cluster: ClusterID, draw: String, beside nodes: [NodeID]) throws(Refusal) {
+        try new.check()
+        let (old, others) = (settings(new.name), classes.filter { $0.name != new.name })
+        let room = Self.placeLimit - others.reduce(0) { $0 + places(of: $1).count }
+        guard others.count < Self.classLimit, max(new.maximum, new.nodes.count) <= room else {
+            throw Refusal(
+                .exhausted,
+                "A cluster has at most \(Self.classLimit) classes with \(Self.placeLimit) machines in all, of which "
+                    + "\(room) are left. Lower a maximum, or remove a class."
+            )
+        }
+        try requireOwnNames(new, beside: others, nodes)
+        if let old {
+            let isSame = old.provider == new.provider && old.site == new.site && old.nodes.isEmpty == new.nodes.isEmpty
+            try release(old) { !isSame || new.number(of: $0) == nil }
+            var history = histories[new.name] ?? ClassHistory()
+            if old.boot != new.boot { (history.boot, history.wake) = (nil, nil) }
+            (history.vcpus, history.memory, history.gpus) = (nil, nil, nil)
+            // What is set now may be the remedy.
+            history.pausedUntil = 0
+            if (old.dayBudget, old.monthBudget) != (new.dayBudget, new.monthBudget) {
+                for index in history.spendings.indices { history.spendings[index].hasWarned = false }
+            }
+            histories[new.name] = history
+        }
+        var new = new
+        new.isPaused = old?.isPaused ?? false
+        classes = (others + [new]).sorted { $0.name < $1.name }
+        if owner.isEmpty { (self.cluster, owner) = (cluster, "\(cluster.rawValue.prefix(30))-\(draw.prefix(16))") }
+        revision += 1
+    }
+
+    private func requireOwnNames(_ new: ClassSettings, beside others: [ClassSettings], _ nodes: [NodeID]) throws(Refusal)
+    {
+        for other in others {
+            let shared = new.nodes.first { other.number(of: $0) != nil } ?? other.nodes.first { new.number(of: $0) != nil }
+            if let shared {
+                throw Refusal(.conflict, "Node \(shared) is a machine of class \(other.name). Choose another name.")
+            }
+            if let agent = new.via.first(where: { other.number(of: $0) != nil })
+                ?? other.via.first(where: { new.number(of: $0) != nil })
+            {
+                throw Refusal(.conflict, "Node \(agent) cannot both call a provider and come and go. Change --via.")
+            }
+        }
+        guard new.nodes.isEmpty, let taken = nodes.first(where: { new.number(of: $0) != nil && self[$0] == nil }) else {
+            return
+        }
+        throw Refusal(.conflict, "Node \(taken) has the name of a machine of this class. Give the class another name.")
+    }
+
+    /// Removes a class that has no machine any more.
+    package mutating func remove(_ name: String) throws(Refusal) {
+        try release(known(name)) { _ in true }
+        classes.removeAll { $0.name == name }
+        histories[name] = nil
+        revision += 1
+    }
+
+    /// Forgets machines; one that nobody else would ever stop must be gone.
+    private mutating func release(_ settings: ClassSettings, where isMeant: (NodeID) -> Bool) throws(Refusal) {
+        let meant = all.filter { $0.className == settings.name && isMeant($0.name) }
+        let isOwn = !settings.nodes.isEmpty
+        if let left = meant.first(where: { isOwn ? [.booting, .stopping].contains($0.power) : $0.power != .off }) {
+            let remedy = isOwn ? "Try again when that is over" : "`godwit scale set \(settings.name) --maximum 0` first"
+            throw Refusal(.conflict, "Machine \(left.name) is \(left.power.rawValue). \(remedy).")
+        }
+        all.removeAll { $0.className == settings.name && isMeant($0.name) }
+    }
+
+    /// A class, or a refusal that names the closest one.
+    package func known(_ name: String) throws(Refusal) -> ClassSettings {
+        if let settings = settings(name) { return settings }
+        let name = String(name.prefix(70))
+        let names = classes.map(\.name) + all.map(\.name.rawValue)
+        let hint = closestText(to: name, among: names).map { " Did you mean '\($0)'?" } ?? ""
+        throw Refusal(.notFound, "There is no class or machine '\(name)'.\(hint) `godwit scale status` shows all.")
+    }
+
+    // MARK: By hand
+
+    /// Takes note of what an administrator wants, for the leader to carry out; gives a sentence for the audit.
+    package mutating func scale(_ verb: ScaleVerb, _ name: String, count: Int, at time: Timestamp) throws(Refusal) -> String
+    {
+        let node = NodeID(rawValue: name)
+        let owning = settings(name) == nil ? classes.first { places(of: $0).contains(node) } : nil
+        let chosen = if let owning { [owning] } else if name.isEmpty { classes } else { [try known(name)] }
+        defer { revision += 1 }
+        switch (verb, owning) {
+        case (.start, _) where !name.isEmpty:
+            let names = try startable(count, of: chosen[0], only: owning.map { _ in node })
+            for name in names { setHand(.started, on: name, of: chosen[0], at: time) }
+            return "Asked to start \(names.map(\.rawValue).joined(separator: ", "))."
+        case (.stop, let owning?):
+            setHand(.stopped, on: node, of: owning, at: time)
+            return "Asked to stop \(node)."
+        case (.resume, let owning?):
+            setHand(nil, on: node, of: owning, at: time)
+            return "Left \(node) to the leader."
+        case (.pause, nil), (.resume, nil):
+            for index in classes.indices where chosen.contains(classes[index]) {
+                classes[index].isPaused = verb == .pause
+                guard verb == .resume else { continue }
+                histories[classes[index].name]?.pausedUntil = 0
+                for place in all.indices where all[place].className == classes[index].name { all[place].hand = nil }
+            }
+            return "\(verb == .pause ? "Paused" : "Resumed") the scaling of \(name.isEmpty ? "all classes" : name)."
+        default:
+            let wanted = verb == .stop ? "a machine" : verb == .pause ? "a class" : "a class or a machine"
+            throw Refusal(.invalid, "Name \(wanted) to \(verb.rawValue); `godwit scale status` shows all.")
+        }
+    }
+
+    private func startable(_ count: Int, of settings: ClassSettings, only: NodeID?) throws(Refusal) -> [NodeID] {
+        if let only, let record = self[only], record.power.isPaid || record.hand == .started,
+            !settings.nodes.isEmpty || settings.number(of: only) ?? 0 < settings.maximum
+        {
+            return [only]
+        }
+        let taken = all.filter { $0.className == settings.name && ($0.power.isPaid || $0.hand == .started) }.map(\.name)
+        let usable = settings.nodes.isEmpty ? (0..<settings.maximum).map(settings.machine) : settings.nodes
+        let free = usable.filter { !taken.contains($0) && (only ?? $0) == $0 }
+        let room = min(free.count, settings.maximum - taken.count)
+        guard (1...max(1, room)).contains(count), room > 0 else {
+            throw Refusal(
+                .exhausted,
+                "Class \(settings.name) has room for \(max(0, room)) more of at most \(settings.maximum) machines. Ask "
+                    + "for 1 up to that, or raise its maximum with `godwit scale set \(settings.name) --maximum`."
+            )
+        }
+        // What is suspended is there sooner.
+        let (asleep, off) = (free.filter { self[$0]?.power == .suspended }, free.filter { self[$0]?.power != .suspended })
+        return Array((asleep + off).prefix(count))
+    }
+
+    private mutating func setHand(_ hand: MachineRecord.Hand?, on name: NodeID, of settings: ClassSettings, at time: Timestamp) {
+        var record = record(name, of: settings, at: time)
+        record.hand = hand
+        put(record)
+    }
+
+    /// The record of a place, also of one that has none yet.
+    package func record(_ name: NodeID, of settings: ClassSettings, at time: Timestamp) -> MachineRecord {
+        if let record = self[name] { return record }
+        var record = MachineRecord(name, of: settings.name, at: time)
+        if !settings.nodes.isEmpty { record.power = .suspended }
+        return record
+    }
+
+    // MARK: By the leader, and by machines
+
+    /// Takes in a decision that was made about this very table.
+    package mutating func take(_ decision: MachineDecision) throws(Refusal) {
+        guard decision.revision == revision else { throw Refusal(.stale, "The machines have changed meanwhile.") }
+        for var record in decision.machines {
+            if record.power == .off { (record.token, record.key) = ("", nil) }
+            if record.power != .draining { (record.drained, record.reclaimed) = (nil, nil) }
+            put(record)
+        }
+        histories.merge(decision.histories) { $1 }
+        for new in decision.keepers {
+            let own = keepers.indices.filter { keepers[$0].machine == new.machine }
+            // Keepers change with the leader only; the oldest of eight is long past what jobs are remembered for.
+            if let surplus = own.last.flatMap({ keepers[$0].keeper == new.keeper ? $0 : own.count >= 8 ? own[0] : nil }) {
+                keepers.remove(at: surplus)
+            }
+            keepers.append(new)
+        }
+        revision += 1
+    }
+
+    /// Binds a machine that boots to the key with which it asks; says whether that is news.
+    package mutating func enrol(_ name: NodeID, token: String, key: String) throws(Refusal) -> Bool {
+        guard var record = self[name], record.power == .booting, record.token == token else {
+            throw Refusal(.conflict, "The cluster does not wait for this machine \(name). Stop it.")
+        }
+        guard record.key ?? key == key, key.utf8.count <= 4096 else {
+            throw Refusal(.conflict, "Machine \(name) has its certificate, for another key. Tell an administrator.")
+        }
+        guard record.key == nil else { return false }
+        record.key = key
+        put(record)
+        revision += 1
+        return true
+    }
+
+    /// Takes note that a provider takes a machine back; says whether that is news.
+    package mutating func reclaim(_ name: NodeID, at time: Timestamp) -> Bool {
+        guard var record = self[name], [.on, .draining].contains(record.power), record.reclaimed == nil else {
+            return false
+        }
+        (record.power, record.drained, record.reclaimed) = (.draining, record.drained ?? time, time)
+        record.reason = "Drain \(name): its provider takes it back."
+        put(record)
+        revision += 1
+        return true
+    }
+
+    private mutating func put(_ record: MachineRecord) {
+        let place = all.firstSortedIndex { $0.name >= record.name }
+        if self[record.name] == nil { all.insert(record, at: place) } else { all[place] = record }
+    }
+}
