@@ -196,6 +196,14 @@ let package = Package(
             ]
         ),
         .target(
+            name: "Scaling",
+            dependencies: [
+                "ClusterModel", "ClusterState", "Placement", "Raft", "AgentConfiguration", "LinuxSystem", "TLS",
+                "ControlMessages", "Transport", "Providers", "Methods", "Replication", "Capabilities", "Peers", "Jobs",
+                lifecycle, logging, nio, protobuf,
+            ]
+        ),
+        .target(
             name: "Control",
             dependencies: [
                 "ClusterModel", "Checkpointing", "ClusterState", "Placement", "Queueing", "SWIM", "Raft",
@@ -213,7 +221,7 @@ let package = Package(
                 "ClusterModel", "QoS", "ClusterState", "Placement", "Raft", "ResourceSamples", "AgentConfiguration",
                 "LinuxSystem", "TLS", "Transport", "Storage", "Containers", "ImageStore", "GPU", "Telemetry",
                 "Replication", "Capabilities", "Peers", "Gossip", "Secrets", "Copies", "Jobs", "Cluster",
-                "Certificates", "Sites", "Tunnels", "Network",
+                "Certificates", "Sites", "Tunnels", "Network", "Providers", "Scaling",
                 "Ports", "Control", lifecycle, logging, metrics, nio, unixSignals,
             ]
         ),
@@ -414,7 +422,8 @@ let generated: Set = ["ControlMessages"]
 
 // These mostly wait for others. Optimised for size, they are compiled sooner.
 let waiting: Set = [
-    "godwit", "Agent", "AgentConfiguration", "Certificates", "Cluster", "Containers", "Network", "Secrets", "Tunnels",
+    "godwit", "Agent", "AgentConfiguration", "Certificates", "Cluster", "Containers", "Network", "Providers", "Scaling",
+    "Secrets", "Tunnels",
 ]
 
 // Tests simulate whole clusters with these, for longer than it takes to optimise them; their assertions stay.

@@ -24,7 +24,8 @@ extension AgentProgram {
     ///
     /// `settings` are words of the form `section.key=value`, which override the file and the environment.
     package static func run(configurationPath: String, settings: [String] = []) async throws {
-        let (configuration, bundle) = try readIdentity(configurationPath: configurationPath, settings: settings)
+        let (configuration, first) = try readIdentity(configurationPath: configurationPath, settings: settings)
+        let bundle = try await enrol(first, configuration)
         guard case .node(let cluster, let site, let node, let role) = bundle.identity else {
             throw Failure(
                 "\(configuration.identity.bundle) is the certificate of \(bundle.identity), and an agent needs one of a node; make it "

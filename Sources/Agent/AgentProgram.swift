@@ -42,7 +42,7 @@ package enum AgentProgram {
 
     /// Says what is wrong with a configuration file, or that nothing is.
     package static func checkConfiguration(path: String) async throws {
-        _ = try readConfiguration(path: path, role: .worker)
+        _ = try providers(readConfiguration(path: path, role: .worker))
         write("\(path): nothing is wrong with it\n")
     }
 
@@ -98,17 +98,22 @@ package enum AgentProgram {
                 throw Failure("\(path): \(error)", exitCode: 78)
             }
         }
-        var environment: [String: String] = [:]
-        for entry in ProcessRunner.environment {
-            guard let equals = entry.firstIndex(of: "=") else { continue }
-            environment[String(entry[..<equals])] = String(entry[entry.index(after: equals)...])
-        }
         do {
             return try AgentConfiguration.read(document, role: role, environment: environment, flags: settings)
         } catch {
             let lines = error.problems.map { "\(path ?? "environment"): \($0)" }
             throw Failure(lines.joined(separator: "\ngodwitd: "), exitCode: 78)
         }
+    }
+
+    /// That of this process, by name.
+    static var environment: [String: String] {
+        var environment: [String: String] = [:]
+        for entry in ProcessRunner.environment {
+            guard let equals = entry.firstIndex(of: "=") else { continue }
+            environment[String(entry[..<equals])] = String(entry[entry.index(after: equals)...])
+        }
+        return environment
     }
 
     static func write(_ text: String) { fputsAll(text, to: 1) }

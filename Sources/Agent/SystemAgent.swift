@@ -64,7 +64,7 @@ struct SystemAgent: Sendable {
         )
         let lateServer = LateServer()
         let images = try AgentProgram.checkpointStore(configuration, base.replica, base.secrets(over: peers))
-        let boundaries = Boundaries(
+        var boundaries = Boundaries(
             host: host,
             output: host,
             images: images,
@@ -82,6 +82,8 @@ struct SystemAgent: Sendable {
             tls: (tls, lateServer, peers),
             relay: relay
         )
+        boundaries.providers = try AgentProgram.providers(configuration)
+        boundaries.outputFolders = OutputFolders(stateFolder: configuration.folders.state)
         assembly = try await Assembly(base, boundaries)
         var serving = AgentProgram.serverConfiguration(configuration, handler: assembly.handler, logger: base.logger)
         serving.prelude = { [relay] in relay.greetingReader() }

@@ -21,6 +21,7 @@ package struct AgentConfiguration: Sendable, Equatable {
     package var images = ImageConfiguration()
     package var containerLogs = ContainerLogConfiguration()
     package var log = LogConfiguration()
+    package var machines = MachineConfiguration()
     package var shutdown = ShutdownConfiguration()
     package var limits = LimitConfiguration()
 
@@ -236,4 +237,12 @@ package struct LimitConfiguration: Sendable, Equatable {
     package var connections = 4096
     /// Log entries after which a snapshot of the state is written.
     package var snapshotEntries = 4096
+}
+
+/// This agent's part in machines that come and go.
+package struct MachineConfiguration: Sendable, Equatable {
+    /// Folder with a file `NAME.yaml` for each provider that this agent can call.
+    package var providers = "/etc/godwit/providers"
+    /// Where it reads that its own machine is taken back; nil: it does not look.
+    package var noticeAddress: String?
 }

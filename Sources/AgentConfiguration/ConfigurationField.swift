@@ -490,6 +490,20 @@ extension ConfigurationField {
     private static let ending: [ConfigurationField] = [
         .choice(.log, "level", \.log.level, "The least important messages that are written."),
         .choice(.log, "format", \.log.format, "Lines for people, or one JSON object a line for programs."),
+        .path(
+            .machines,
+            "providers",
+            \.machines.providers,
+            "Folder with a file NAME.yaml for each provider that this agent may call; read at its start, if it is there."
+        ),
+        .optional(
+            .machines,
+            "noticeAddress",
+            \.machines.noticeAddress,
+            unit: "a URL",
+            example: "http://169.254.169.254",
+            "On a spot machine of EC2: where it is said that the machine is taken back, so that its jobs leave in time."
+        ) { $0.hasPrefix("http://") || $0.hasPrefix("https://") ? $0 : nil },
         .duration(
             .shutdown,
             "grace",

@@ -3,7 +3,7 @@ package enum ConfigurationSection: String, Sendable, CaseIterable {
     case identity, listen, cluster, gossip, folders, cgroup, network, programs, metrics, sampling, qos, checkpoints,
         images,
         containerLogs, log
-    case shutdown, limits
+    case machines, shutdown, limits
 
     /// How variables of the environment for this section begin: `GODWIT_CONTAINER_LOGS_`.
     var variablePrefix: String { "GODWIT_\(screaming(rawValue))_" }
@@ -26,6 +26,7 @@ package enum ConfigurationSection: String, Sendable, CaseIterable {
         case .images: "Container images that are kept on this node."
         case .containerLogs: "Standard output and error of containers."
         case .log: "The agent's own log, on standard error."
+        case .machines: "Machines that come and go (`godwit scale`)."
         case .shutdown: "How the agent ends. Containers outlive it; its next start takes them over."
         case .limits: "Bounds of what the agent takes on."
         }

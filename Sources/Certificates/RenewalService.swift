@@ -87,7 +87,7 @@ package final class RenewalService: Service {
 
     private func renew(_ certificate: CertificateSummary, from other: NodeID) async {
         do {
-            let pending = try PendingRenewal(of: tls.bundle)
+            let pending = try PendingCertificate(of: tls.bundle)
             let answer =
                 if let issuer, other == node {
                     try await issuer.answer(pending.request, from: tls.identity, certificate)

@@ -56,9 +56,7 @@ extension ClusterNode: PeerDelegate {
         // A newcomer's silence counts from now, not from the beginning of the reign: over a long line it asks late.
         if await replica.state.node(node)?.state.isLive != true { _ = await reign.renew(node) }
         // Until the first other node comes, an agent alone needs no list of nodes.
-        if await replica.state.node(facts.node) == nil {
-            try await accepted(.node(.registerNode(registration(isReady: true, version: replica.state.version))))
-        }
+        try await enlist()
         try await accepted(
             .node(
                 .registerNode(

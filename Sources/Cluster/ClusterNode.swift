@@ -215,6 +215,8 @@ package final class ClusterNode: CallRouting, Service {
         }
         guard !status.isAlone || view.withLock(\.isTakingIn) else {
             fence.note(isAlone: true, applied: status.applied)
+            // Machines come by what the record of this node says.
+            if await !replica.state.machines.classes.isEmpty { await register() }
             return
         }
         let revision = await keepToSite()
@@ -282,6 +284,14 @@ package final class ClusterNode: CallRouting, Service {
             view.isAlone = status.isAlone
             view.departed = departed
         }
+    }
+
+    /// Gives an agent that is alone the record of a node, as the first one that joins would; only a leader may ask.
+    package func enlist() async throws {
+        let state = await replica.state
+        guard state.node(facts.node) == nil else { return }
+        let command = Command.node(.registerNode(registration(isReady: true, version: state.version)))
+        if let refusal = try await replica.propose(command).refusal { throw RPCFailure(refusal) }
     }
 
     /// Says what this node has, when the cluster does not know it so: after a join, a move, or having been taken for

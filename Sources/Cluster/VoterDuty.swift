@@ -54,7 +54,7 @@ struct VoterDuty: LeaderDuty {
                     ),
                     isCaughtUp: member == status.member || peer.map { $0.match + 1000 >= status.lastIndex } ?? false,
                     isAnswering: peer.map { $0.contact.duration(to: moment) < answerLimit } ?? false,
-                    mayVote: record?.label(NodeOffer.noVote.key) != NodeOffer.noVote.value
+                    mayVote: record?.label(NodeOffer.noVote.key) != NodeOffer.noVote.value && record?.machineRank == nil
                         && record.map { state.access.mayVote($0.node) } ?? state.access.voters.isEmpty
                 )
             )

@@ -58,6 +58,18 @@ extension ControlService {
         )
         guard state.nodes.isEmpty else {
             if forecast.isWaiting { forecast.wait(because: prospect.reason, mayPass: prospect.later != nil) }
+            if forecast.admission.verdict == .infeasible, prospect.start != nil || prospect.lacksOnlyNodes,
+                let better = Placement.admission(
+                    withMachineFor: job,
+                    without: forecast.admission.predictedEnd,
+                    in: state,
+                    suspects: suspects,
+                    now: moment
+                )
+            {
+                (forecast.admission, forecast.isLate, forecast.node) = (better, false, nil)
+                (forecast.prospect.start, forecast.prospect.estimate) = (nil, nil)
+            }
             return forecast
         }
         if let obstacle = controller.constraintObstacle(job, state) {

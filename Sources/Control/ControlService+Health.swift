@@ -43,7 +43,7 @@ extension ControlService {
     /// rest.
     func survey(_ state: ClusterState, _ group: ReplicaStatus, for call: RPCCall) async -> Survey {
         guard let others = others(for: call) else { return Survey() }
-        let nodes = state.nodes.filter { $0.state.isLive && $0.node != node.node }
+        let nodes = state.nodes.filter { $0.state.isLive && $0.node != node.node && !state.isMeantToBeAway($0.node) }
         func rank(_ record: NodeRecord) -> Int {
             if group.membership.isVoter(RaftMemberID(rawValue: record.member)) { return 0 }
             return record.role == .worker && !record.takesJobs ? 1 : 2
@@ -78,7 +78,7 @@ extension ControlService {
         }
         health.silentVoters = silent.compactMap { name(of: $0, state) }.sorted()
         health.votersAnswering = health.voterCount - UInt32(min(silent.count, Int(health.voterCount)))
-        let nodes = state.nodes
+        let nodes = state.nodes.filter { !state.isMeantToBeAway($0.node) }
         for record in nodes where record.state == .active && record.node != node.node {
             if survey.isSilent(record.node) ?? doubted.contains(record.node) {
                 health.suspectNodes.append(record.node.rawValue)
@@ -125,7 +125,7 @@ extension ControlService {
     /// Learners that the cluster can use as voters, and that have not answered for long enough yet.
     static func futureVoters(_ there: [NodeRecord], _ membership: Raft.Membership) -> [String] {
         func isVoter(_ record: NodeRecord) -> Bool { membership.isVoter(RaftMemberID(rawValue: record.member)) }
-        let able = there.filter { isVoter($0) || $0.label(NodeOffer.noVote.key) != NodeOffer.noVote.value }
+        let able = there.filter { isVoter($0) || $0.machineRank == nil && $0.label(NodeOffer.noVote.key) != NodeOffer.noVote.value }
         guard VoterPlan.wantedCount(at: able.map(\.site)) > membership.voters.count else { return [] }
         return able.filter { !isVoter($0) }.map(\.node.rawValue)
     }

@@ -31,7 +31,8 @@ extension ControlService {
 
     private func places(of record: JobRecord) async throws -> JobPlaces {
         let story = try await replica.decisions(of: record.id, after: 0, limit: 10_000).map(\.decision)
-        return JobPlaces(of: record, story: story, among: await replica.state.nodes.map(\.node))
+        let state = await replica.state
+        return JobPlaces(of: record, story: story, among: state.nodes.map(\.node), machines: state.machines)
     }
 
     // MARK: Samples

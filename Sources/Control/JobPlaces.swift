@@ -27,19 +27,28 @@ struct JobPlaces: Equatable {
         return stays.reversed().map(\.node).filter { seen.insert($0).inserted }.reversed()
     }
 
-    init(of record: JobRecord, story: [Decision], among nodes: some Sequence<NodeID>) {
-        let known = Set(nodes)
+    /// In the place of a machine that has gone stands the node that keeps its output.
+    init(
+        of record: JobRecord,
+        story: [Decision],
+        among nodes: some Sequence<NodeID>,
+        machines: MachineTable = MachineTable()
+    ) {
+        let known = Set(nodes).union(machines.all.map(\.name))
         for decision in story where Self.tellsPlaces(decision.kind) {
             for name in Self.names(in: decision.sentence) where known.contains(name) {
-                add(name, since: decision.time)
-                if decision.kind == .migrated { certain.insert(name) }
+                let place = machines.keeper(of: name, since: decision.time) ?? name
+                add(place, since: decision.time)
+                if decision.kind == .migrated { certain.insert(place) }
                 let isLost = decision.kind == .restarted && decision.sentence.hasPrefix("Node \(name) is lost")
                 if isLost { lost.insert(name) }
             }
         }
         if let last = record.node {
-            add(last, since: record.ended ?? story.last?.time ?? record.submitted)
-            certain.insert(last)
+            let moment = record.ended ?? story.last?.time ?? record.submitted
+            let place = machines.keeper(of: last, since: record.incarnationStarted ?? moment) ?? last
+            add(place, since: moment)
+            certain.insert(place)
         }
         separateStays()
     }

@@ -45,6 +45,8 @@ package enum MethodRight: Sendable, Equatable {
     case user(UserRight)
     /// Agents only, with the certificate of a node.
     case node
+    /// Machines that were just started, and nobody else; they may call nothing else.
+    case newcomer
 }
 
 /// What a method is about, and so what it asks of its caller beside the right.
@@ -62,6 +64,8 @@ package enum MethodScope: Sendable, Equatable {
     case heldJob
     /// The files of a checkpoint, which are of no use without the job's key.
     case sealedCopy
+    /// An order that only a leader gives, so only voters may ask.
+    case byVoters
     /// What the request carries: Raft messages, commands or another call, each judged by itself.
     case content
 }

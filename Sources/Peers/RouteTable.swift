@@ -64,6 +64,11 @@ package struct RouteTable: RPCHandler {
     func admit(_ request: RPCRequest, to method: MethodFacts) throws {
         switch method.right {
         case .node: _ = try request.callingNode()
+        case .newcomer:
+            try gate?.requireOpen()
+            guard case .newcomer = request.peer else {
+                throw RPCFailure(.forbidden, "\(request.peer) may not use method \(method.number.rawValue): new machines do")
+            }
         case .user(let right):
             try gate?.requireOpen()
             try request.require(right)

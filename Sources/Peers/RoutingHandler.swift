@@ -88,6 +88,7 @@ package struct RoutingHandler: RPCHandler {
         let method = try routes.route(of: call.method).method
         // Before a stranger can make this agent ask another one.
         if method.right == .node { _ = try call.request.callingNode() }
+        if method.right == .newcomer || call.peer.right == nil { try routes.admit(call.request, to: method) }
         try await route(DeclaredCall(rpc: call, method: method, evidence: .connection), .fromCaller)
     }
 

@@ -189,14 +189,9 @@ package struct CertificateAuthority: Sendable {
             )
         }
         let old = bundle.certificate
-        let usage =
-            switch bundle.identity {
-            case .node: Self.nodeUsage
-            case .user: Self.userUsage
-            }
         let renewed = try issue(
             bundle.identity,
-            usage: usage,
+            usage: Self.usage(of: bundle.identity),
             now: now,
             lifetime: lifetime ?? old.notAfter - (old.notBefore + Self.clockTolerance),
             key: hasNewKey ? nil : bundle.key
@@ -217,7 +212,7 @@ package struct CertificateAuthority: Sendable {
         lifetime: Duration
     ) throws -> (pem: [UInt8], certificate: Certificate) {
         let request = try CertificateRequest(pem: request)
-        guard case .node = identity else {
+        guard identity.place != nil else {
             throw TLSError(.wrongPeer, "\(identity) is not a node: only nodes' certificates are renewed by themselves")
         }
         guard try request.uri == identity.uri else {
@@ -229,13 +224,14 @@ package struct CertificateAuthority: Sendable {
         guard identity.cluster == cluster, delegation?.allows(identity) ?? true else {
             throw TLSError(.wrongPeer, "this issuer (\(certificate.subject)) does not vouch for \(identity)")
         }
-        let issued = try certify(identity, request.publicKey, Self.nodeUsage, now: now, lifetime: lifetime)
+        let issued = try certify(identity, request.publicKey, Self.usage(of: identity), now: now, lifetime: lifetime)
         let pem = try ([issued, certificate] + above).map { try $0.pem }.joined()
         return (Array(pem.utf8), issued)
     }
 
     private static let nodeUsage = "serverAuth,clientAuth"
     private static let userUsage = "clientAuth"
+    private static func usage(of identity: PeerIdentity) -> String { identity.node == nil ? userUsage : nodeUsage }
 
     private func issue(
         _ identity: PeerIdentity,

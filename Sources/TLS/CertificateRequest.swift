@@ -1,6 +1,7 @@
 import COpenSSL
 import CShims
 package import ClusterModel
+import Glibc
 
 /// A request for a certificate (PKCS #10, RFC 2986): a public key, signed with its private half, and one URI name.
 @safe
@@ -86,23 +87,41 @@ final class CertificateRequest {
     }
 }
 
-/// A renewal under way: the new key, which never leaves the node, and the request for its certificate.
-package struct PendingRenewal: Sendable {
+/// The public key in a request for a certificate, in PEM.
+///
+/// - Throws: `TLSError` unless whoever made the request has the private key.
+package func publicKey(inRequest pem: [UInt8]) throws -> String {
+    let key = try CertificateRequest(pem: pem).publicKey
+    return try unsafe withTextBIO("writing a public key") { bio in unsafe PEM_write_bio_PUBKEY(bio, key.pointer) == 1 }
+}
+
+/// A certificate that is asked for: the new key, which its issuer never sees, and the request.
+package struct PendingCertificate: Sendable {
     /// PKCS #10 in PEM: for an agent that has an issuer.
     package let request: [UInt8]
     private let old: IdentityBundle
+    private let wanted: PeerIdentity
     private let key: PrivateKey
 
-    /// Makes a new key for the identity of a bundle.
-    package init(of bundle: IdentityBundle) throws {
-        (old, key) = (bundle, try PrivateKey.random())
-        request = try CertificateRequest(for: bundle.identity, key: key).pem
+    /// Makes a new key for the identity of a bundle, or for another one that is to trust the same authorities.
+    ///
+    /// With `keyFile` the key is kept there, and one that is there already is used again.
+    package init(of bundle: IdentityBundle, for other: PeerIdentity? = nil, keyFile: String? = nil) throws {
+        (old, wanted) = (bundle, other ?? bundle.identity)
+        let kept = keyFile.flatMap { try? PEMContents(SecretFile.read($0, isSecret: true, missingHint: "")).key }
+        key = try kept ?? PrivateKey.random()
+        if let keyFile, kept == nil {
+            // What a crash left half written was never asked with.
+            _ = unsafe unlink(keyFile)
+            try SecretFile.create(keyFile, mode: 0o600, Array(key.pem.utf8), replaceHint: "remove it")
+        }
+        request = try CertificateRequest(for: wanted, key: key).pem
     }
 
     /// The new bundle with what an issuer answered.
     ///
-    /// It must be better than the old one in every respect: the same identity, for the new key, from an authority that
-    /// is trusted already, valid now, and for longer. The authorities that the old bundle trusts stay.
+    /// It must be of the identity that was asked for, for the new key, from an authority that is trusted already, valid
+    /// now, and as a renewal for longer. The authorities that the old bundle trusts stay.
     ///
     /// `authorities` are trusted besides those in the old bundle; `revocations` is what peers will judge it by.
     ///
@@ -125,8 +144,8 @@ package struct PendingRenewal: Sendable {
         }
         guard certificate.matches(key) else { throw refuse("its certificate is for another key") }
         let identity = try certificate.identity
-        guard identity == old.identity else { throw refuse("its certificate is of \(identity)") }
-        guard certificate.notAfter > old.certificate.notAfter, certificate.notAfter > now else {
+        guard identity == wanted else { throw refuse("its certificate is of \(identity)") }
+        guard certificate.notAfter > old.certificate.notAfter || wanted != old.identity, certificate.notAfter > now else {
             throw refuse("its certificate ends at \(certificate.notAfter), no later than the one that there is")
         }
         let above = certificates.dropFirst().filter(\.isAuthority)

@@ -32,7 +32,7 @@ package struct Delegation: Sendable, Hashable {
 
     /// Whether a delegate may vouch for an identity.
     package func allows(_ identity: PeerIdentity) -> Bool {
-        guard case .node(_, let site, _, _) = identity else { return false }
+        guard let site = identity.place?.site else { return false }
         return self.site == nil || self.site == site
     }
 }

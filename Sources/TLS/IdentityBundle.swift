@@ -102,10 +102,12 @@ package struct IdentityBundle: Sendable {
 
     /// Puts the bundle in the place of an existing file at once: a reader sees the old one or the new one.
     ///
-    /// The file keeps its owner and gets mode 0600. A bundle of another identity is never replaced.
+    /// The file keeps its owner and gets mode 0600. A bundle of another identity is never replaced, but for that of the
+    /// newcomer that has become this node.
     package func replace(_ path: String) throws {
         let old = try IdentityBundle.load(path)
-        guard old.identity == identity else {
+        let hasGrown = if case .newcomer(_, _, let node, _) = old.identity { node == identity.node } else { false }
+        guard old.identity == identity || hasGrown else {
             throw TLSError(
                 .argument,
                 "\(path) holds the identity of \(old.identity), not of \(identity): name the file that is to be renewed"

@@ -28,14 +28,17 @@ package enum UserRight: String, Sendable, CaseIterable, Comparable {
 ///
 /// - `spiffe://CLUSTER/site/SITE/node/NODE`, OU `worker` or `gateway`
 /// - `spiffe://CLUSTER/user/USER`, OU `admin`, `submit` or `read`
+/// - `spiffe://CLUSTER/site/SITE/node/NODE/newcomer/TOKEN`, OU `newcomer`
 package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
     case node(cluster: ClusterID, site: SiteID, node: NodeID, role: NodeRole)
     case user(cluster: ClusterID, user: UserID, right: UserRight)
+    /// A machine that was just started, and may only ask for the certificate of its node.
+    case newcomer(cluster: ClusterID, site: SiteID, node: NodeID, token: String)
 
     /// The cluster that the certificate belongs to.
     package var cluster: ClusterID {
         switch self {
-        case .node(let cluster, _, _, _): cluster
+        case .node(let cluster, _, _, _), .newcomer(let cluster, _, _, _): cluster
         case .user(let cluster, _, _): cluster
         }
     }
@@ -45,6 +48,8 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
         switch self {
         case .node(let cluster, let site, let node, _): "spiffe://\(cluster)/site/\(site)/node/\(node)"
         case .user(let cluster, let user, _): "spiffe://\(cluster)/user/\(user)"
+        case .newcomer(let cluster, let site, let node, let token):
+            "spiffe://\(cluster)/site/\(site)/node/\(node)/newcomer/\(token)"
         }
     }
 
@@ -53,13 +58,14 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
         switch self {
         case .node(_, _, _, let role): role.rawValue
         case .user(_, _, let right): right.rawValue
+        case .newcomer: "newcomer"
         }
     }
 
     /// The subject's common name.
     package var commonName: String {
         switch self {
-        case .node(_, _, let node, _): node.rawValue
+        case .node(_, _, let node, _), .newcomer(_, _, let node, _): node.rawValue
         case .user(_, let user, _): user.rawValue
         }
     }
@@ -69,20 +75,30 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
         switch self {
         case .node(_, let site, let node, let role): "node \(node) of site \(site) (\(role.rawValue))"
         case .user(_, let user, let right): "user \(user) (\(right.rawValue))"
+        case .newcomer(_, let site, let node, _): "newcomer \(node) of site \(site)"
         }
     }
 
     /// The right that the identity has on the control plane.
     ///
-    /// A node may look, since it holds the replicated state anyway.
-    package var right: UserRight {
+    /// A node may look, since it holds the replicated state anyway; a newcomer has none.
+    package var right: UserRight? {
         switch self {
         case .node: .read
         case .user(_, _, let right): right
+        case .newcomer: nil
         }
     }
 
-    /// The node; nil for a user.
+    /// The node that it is or is to become, with its site; nil for a user.
+    var place: (site: SiteID, node: NodeID)? {
+        switch self {
+        case .node(_, let site, let node, _), .newcomer(_, let site, let node, _): (site, node)
+        case .user: nil
+        }
+    }
+
+    /// The node; nil for all others.
     package var node: NodeID? {
         guard case .node(_, _, let node, _) = self else { return nil }
         return node
@@ -119,6 +135,13 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
                 site: SiteID(rawValue: parts[2]),
                 node: NodeID(rawValue: parts[4]),
                 role: role
+            )
+        } else if parts.count == 7, [parts[1], parts[3], parts[5], organizationalUnit] == ["site", "node", "newcomer", "newcomer"] {
+            self = .newcomer(
+                cluster: ClusterID(rawValue: parts[0]),
+                site: SiteID(rawValue: parts[2]),
+                node: NodeID(rawValue: parts[4]),
+                token: parts[6]
             )
         } else if parts.count == 3, parts[1] == "user" {
             guard let right = UserRight(rawValue: organizationalUnit) else {

@@ -111,7 +111,7 @@ package final class RevocationList: Sendable {
         contents.withLock { contents in
             guard !contents.removed.contains(authority), delegation?.allows(identity) ?? true else { return false }
             guard let bound = contents.sites[authority] ?? delegation?.site else { return true }
-            guard case .node(_, let site, let node, _) = identity else { return false }
+            guard let (site, node) = identity.place else { return false }
             return site == bound && contents.nodes[node, default: site] == site
         }
     }

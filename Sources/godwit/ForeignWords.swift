@@ -36,6 +36,7 @@ enum ForeignWords {
             "uncordon": "undrain", "evacuate": "drain",
         ],
         "checkpoint": ["ls": "list", "inspect": "show", "remove": "rm", "delete": "rm", "check": "verify"],
+        "scale": ["ls": "status", "list": "status", "show": "status", "up": "start", "down": "stop", "rm": "remove"],
         "cluster": ["ls": "members", "nodes": "members", "info": "status", "log": "events"],
     ]
 

@@ -43,7 +43,7 @@ struct Godwit: ParsableCommand {
         subcommands: [
             JobGroup.self, CheckpointGroup.self, NodeGroup.self, SiteGroup.self, ClusterGroup.self, StatusCommand.self,
             TopCommand.self,
-            AccountGroup.self, QueueGroup.self, AuthorityGroup.self, AccessGroup.self,
+            AccountGroup.self, QueueGroup.self, ScaleGroup.self, AuthorityGroup.self, AccessGroup.self,
             NetworkGroup.self, ForwardCommand.self, CompletionsCommand.self,
         ]
     )

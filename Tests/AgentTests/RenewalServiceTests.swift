@@ -166,7 +166,7 @@ struct RenewalServiceTests {
             let before = scene.tls.certificate
             await scene.service.look()
             #expect(scene.tls.certificate == before)
-            let request = try PendingRenewal(of: scene.tls.bundle).request
+            let request = try PendingCertificate(of: scene.tls.bundle).request
             let refusal = await failure {
                 _ = try await scene.link.renew(request, from: scene.issuing.node, timeout: .seconds(60))
             }
@@ -180,7 +180,7 @@ struct RenewalServiceTests {
     @Test func `A request for another identity is refused, and so is a user's`() async throws {
         try await Self.with { scene in
             let other = try scene.bench.identity(of: NodeID(rawValue: "issuer"))
-            let request = try PendingRenewal(of: other).request
+            let request = try PendingCertificate(of: other).request
             let refusal = await failure {
                 _ = try await scene.link.renew(request, from: scene.issuing.node, timeout: .seconds(60))
             }

@@ -249,7 +249,7 @@ struct TrustServiceTests {
             now: Self.now,
             lifetime: .seconds(60)
         )
-        let (pending, list) = (try PendingRenewal(of: old), RevocationList())
+        let (pending, list) = (try PendingCertificate(of: old), RevocationList())
         func refusal(issuerAhead: Duration = .zero) throws -> String? {
             let answer = try delegate.answer(
                 pending.request,
@@ -293,7 +293,7 @@ struct TrustServiceTests {
                     now: { Self.now + .seconds(60) }
                 )
                 let refusal = await failure {
-                    _ = try await issuer.answer(PendingRenewal(of: old).request, from: old.identity, shown)
+                    _ = try await issuer.answer(PendingCertificate(of: old).request, from: old.identity, shown)
                 }
                 #expect(refusal?.code == (name == "first" ? .forbidden : nil))
             }

@@ -20,7 +20,7 @@ struct CertificateRequestTests {
     }
 
     private func renewed(by authority: CertificateAuthority) throws -> IdentityBundle {
-        let pending = try PendingRenewal(of: old)
+        let pending = try PendingCertificate(of: old)
         let answer = try authority.answer(pending.request, from: old.identity, now: thisSecond, lifetime: Self.hour * 2)
         return try pending.completed(with: answer.pem, now: thisSecond)
     }
@@ -38,7 +38,7 @@ struct CertificateRequestTests {
     }
 
     @Test func `A request for another identity is refused, whoever brings it`() throws {
-        let pending = try PendingRenewal(of: cluster.node)
+        let pending = try PendingCertificate(of: cluster.node)
         let error = #expect(throws: TLSError.self) {
             try cluster.authority.answer(pending.request, from: old.identity, now: thisSecond, lifetime: Self.hour)
         }
@@ -46,7 +46,7 @@ struct CertificateRequestTests {
             error?.code == .wrongPeer && error?.message.contains("node/knot") == true,
             "\(String(describing: error))"
         )
-        let user = try PendingRenewal(of: cluster.user)
+        let user = try PendingCertificate(of: cluster.user)
         #expect(throws: TLSError.self) {
             try cluster.authority.answer(
                 user.request,
@@ -60,7 +60,7 @@ struct CertificateRequestTests {
     }
 
     @Test func `What is no request, or not signed by its key, is refused`() throws {
-        var forged = try PendingRenewal(of: old).request
+        var forged = try PendingCertificate(of: old).request
         // A digit of the signature, which stands at the end.
         let last = try #require(
             forged.lastIndex { $0 == UInt8(ascii: "=") || $0 == UInt8(ascii: "A") || $0 == UInt8(ascii: "g") }
@@ -76,7 +76,7 @@ struct CertificateRequestTests {
     @Test func `An answer that is worse than what there is changes nothing`() throws {
         let stranger = try Cluster("flock", now: thisSecond - .seconds(1)).authority
         #expect(throws: TLSError.self) { try renewed(by: stranger) }
-        let pending = try PendingRenewal(of: old)
+        let pending = try PendingCertificate(of: old)
         let short = try cluster.authority.answer(
             pending.request,
             from: old.identity,
@@ -84,7 +84,7 @@ struct CertificateRequestTests {
             lifetime: .seconds(60)
         )
         #expect(throws: TLSError.self) { try pending.completed(with: short.pem, now: thisSecond) }
-        let other = try PendingRenewal(of: old)
+        let other = try PendingCertificate(of: old)
         let long = try cluster.authority.answer(
             other.request,
             from: old.identity,
@@ -98,7 +98,7 @@ struct CertificateRequestTests {
 
     @Test func `An issuer of an authority that was added later is believed, and the old ones stay`() throws {
         let second = try Cluster(now: thisSecond - .seconds(1)).authority
-        let pending = try PendingRenewal(of: old)
+        let pending = try PendingCertificate(of: old)
         let answer = try second.answer(pending.request, from: old.identity, now: thisSecond, lifetime: Self.hour * 2)
         #expect(throws: TLSError.self) { try pending.completed(with: answer.pem, now: thisSecond) }
         let bundle = try pending.completed(with: answer.pem, trusting: [second.certificate], now: thisSecond)

@@ -68,6 +68,7 @@ struct Assembly: Sendable {
             ),
             parts.upkeep(),
             trust.map(parts.certificates),
+            parts.scaling(cluster),
             .access(of: base.node, replica: base.replica, now: base.now),
             .ports(
                 of: base.node,

@@ -7,6 +7,7 @@ import Copies
 import Jobs
 import NIO
 import Peers
+import Providers
 import Sites
 import TLS
 import Tunnels
@@ -35,6 +36,12 @@ struct Boundaries: Sendable {
     var processes: @Sendable (JobID) -> [Int32] = { _ in [] }
     /// The certificates and the connections that they vouch for; nil on a network in memory, which has neither.
     var tls: (context: ReloadableTLSContext, server: LateServer, peers: PeerConnections)?
+    /// What this agent can call, by name.
+    var providers: [String: any Provider] = [:]
+    /// Says whether this machine is taken back; nil where nobody does that.
+    var reclaimNotice: (@Sendable () async throws -> Bool)?
+    /// Where the output of ended containers lies; nil in memory.
+    var outputFolders: OutputFolders?
     /// The links between sites; nil on a network in memory.
     var relay: Relay?
 }

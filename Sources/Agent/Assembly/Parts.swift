@@ -9,6 +9,7 @@ import Gossip
 import Jobs
 import Peers
 import Replication
+import Scaling
 import Secrets
 import Sites
 import TLS
@@ -116,7 +117,7 @@ struct Parts: Sendable {
             hasRoom: { node.diskProblem() == nil && boundaries.hasCheckpointDisk() },
             mayVote: settings.mayVote,
             isIssuer: settings.issuerFolder != nil,
-            passingLabels: { keeper.labels }
+            passingLabels: { keeper.labels + machineLabels }
         )
         offer.gpus = node.gpus
         return ClusterNode(
@@ -132,6 +133,27 @@ struct Parts: Sendable {
             logger: base.logger,
             now: base.now
         )
+    }
+
+    /// What the leader must know of this node to start machines, and to wake it in time if it is one.
+    private var machineLabels: [JobSpecification.Label] {
+        let offered = boundaries.providers.keys.map { NodeRecord.label(provider: $0) }
+        guard !settings.mayVote, let certificate = boundaries.tls?.context.certificate else { return offered }
+        // Every node has begun to ask by then.
+        return offered + [NodeRecord.label(renewal: certificate.issued + certificate.lifetime * 0.6)]
+    }
+
+    func scaling(_ cluster: ClusterNode) -> Capability {
+        var means = ScalingMeans(
+            facts: settings.facts,
+            replica: base.replica,
+            link: boundaries.link,
+            logger: base.logger,
+            now: base.now
+        )
+        (means.providers, means.output) = (boundaries.providers, boundaries.outputFolders)
+        (means.tls, means.issuerFolder) = (boundaries.tls?.context, settings.issuerFolder)
+        return .scaling(means, notice: boundaries.reclaimNotice, enlist: { try await cluster.enlist() })
     }
 
     func sites() -> SiteService {

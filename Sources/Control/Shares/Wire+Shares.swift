@@ -53,7 +53,7 @@ extension JobQueue {
         if wire.hasLongestRunSeconds { new.longestRun = try Duration(limit: wire.longestRunSeconds) }
         if wire.hasIsDefault { new.isDefault = wire.isDefault }
         if wire.hasIsStopped { new.isStopped = wire.isStopped }
-        new.labels = try labels.setting(wire.labels, removing: request.removeLabels)
+        new.labels = try labels.setting(wire.labels, removing: request.removeLabels, called: "label")
         new.accounts = try edited(accounts, adding: wire.accounts, removing: request.removeAccounts)
         return new
     }
@@ -82,17 +82,9 @@ extension Reservation {
 }
 
 extension [JobSpecification.Label] {
-    var wire: [String: String] { Dictionary(map { ($0.key, $0.value) }) { first, _ in first } }
+    var wire: [String: String] { byKey }
 
     func has(_ wanted: [String: String]) -> Bool { wanted.allSatisfy { contains(.init(key: $0, value: $1)) } }
-
-    func setting(_ new: [String: String], removing keys: [String]) throws -> Self {
-        var all = wire
-        for key in Set(keys).sorted() where all.removeValue(forKey: key) == nil {
-            throw RPCFailure(.notFound, "there is no label '\(key.prefix(70))' to remove")
-        }
-        return all.merging(new) { $1 }.sorted { $0.key < $1.key }.map { .init(key: $0, value: $1) }
-    }
 }
 
 // MARK: Replies

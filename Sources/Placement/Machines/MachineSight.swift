@@ -12,6 +12,9 @@ package struct MachineSight: Sendable {
     /// What providers have answered; each counts only while its machine is at that step.
     package var reports: [MachineStep: MachineReport] = [:]
 
+    /// Whether to decide as if no class were paused, to see what would be done.
+    package var ignoresPauses = false
+
     /// Knows nothing.
     package init() {}
 }

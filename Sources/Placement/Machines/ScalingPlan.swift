@@ -46,7 +46,7 @@ package struct ScalingPlan: Sendable {
         now: Timestamp,
         token: () throws -> String
     ) rethrows -> Outcome {
-        var look = MachineLook(Stock(state, voters: sight.voters, lastUsed: lastUsed, now: now), sight: sight)
+        var look = MachineLook(Stock(state, sight: sight, lastUsed: lastUsed, now: now), sight: sight)
         let (numbers, supposed) = (look.stock.records.indices, look.stock.supposedState())
         let (names, imagined) = (look.stock.records.map(\.name), numbers.filter(look.stock.isSupposed))
         for number in numbers { look.hear(of: number) }

@@ -16,10 +16,10 @@ struct Stock {
     /// By the fleet's numbers of machines.
     var records: [MachineRecord]
 
-    init(_ state: ClusterState, voters: Set<NodeID> = [], lastUsed: [NodeID: Timestamp] = [:], now: Timestamp) {
+    init(_ state: ClusterState, sight: MachineSight = MachineSight(), lastUsed: [NodeID: Timestamp] = [:], now: Timestamp) {
         let table = state.machines
         (self.state, self.now, classes) = (state, now, table.classes)
-        fleet = Fleet(classes.map { MachineClass($0, in: state) }, now: now.seconds)
+        fleet = Fleet(classes.map { MachineClass($0, in: state, mayFreeze: !sight.ignoresPauses) }, now: now.seconds)
         records = fleet.machines.map { table.record(NodeID(rawValue: $0.name), of: table.classes[$0.kind], at: now) }
         for kind in classes.indices { fleet.restore(table.histories[classes[kind].name] ?? ClassHistory(), of: kind) }
         for (number, record) in records.enumerated() {
@@ -34,7 +34,7 @@ struct Stock {
                 as: number,
                 lastUsed: (lastUsed[record.name] ?? now).seconds,
                 isKept: mustGo || record.hand == .started || isCordonedByHand(number) || isRenewing
-                    || voters.contains(record.name),
+                    || sight.voters.contains(record.name),
                 isBarred: record.hand == .stopped || isSurplus(number) || isTaken
             )
             guard shown.power == .on || shown.power == .draining else { continue }
@@ -100,7 +100,7 @@ struct Stock {
 
 extension MachineClass {
     /// A machine counts with no more than the last one had: a job that fits only on paper would start them for ever.
-    fileprivate init(_ settings: ClassSettings, in state: ClusterState) {
+    fileprivate init(_ settings: ClassSettings, in state: ClusterState, mayFreeze: Bool) {
         let history = state.machines.histories[settings.name]
         let amounts = Amounts(
             vcpus: max(0.1, min(settings.vcpus, history?.vcpus ?? settings.vcpus).rawValue),
@@ -109,7 +109,7 @@ extension MachineClass {
         )
         self.init(name: settings.name, room: Room(amounts), maximum: settings.maximum, boot: settings.boot.inSeconds)
         names = state.machines.places(of: settings).map(\.rawValue)
-        (isAvailable, isFrozen) = (state.obstacle(to: settings) == nil, settings.isPaused)
+        (isAvailable, isFrozen) = (state.obstacle(to: settings) == nil, settings.isPaused && mayFreeze)
         (minimum, spare, spareMillis) = (settings.minimum, settings.spare, Int64(settings.spareVCPUs.rawValue * 1000))
         (idle, wake) = (settings.idle?.inSeconds, settings.suspends ? boot : nil)
         (bootLimit, shutdownLimit) = (settings.effectiveBootLimit.inSeconds, settings.shutdownLimit.inSeconds)

@@ -18,6 +18,8 @@ package struct Prospect: Sendable {
     package var end: Timestamp?
     /// Whether it waits for what does not make way: a quota, a reservation, an older promise.
     package var isBound = false
+    /// Whether more nodes would end its wait: neither a quota nor a reservation of its own is in its way.
+    package var lacksOnlyNodes = false
     /// Waiting jobs with admitted deadlines that will need the CPU of its node.
     package var rivals: [JobRecord] = []
 }
@@ -87,6 +89,7 @@ extension Scheduler {
                     roster.views[$0].record.node
                 }
             prospect.isBound = copy.line.hindrance(to: ticket, now: now.seconds) != .nodes
+            prospect.lacksOnlyNodes = RescuePlan.lacksOnlyRoom(record, state, now: now)
             var estimate = line.roughEstimate(
                 for: ticket,
                 rests: rests().map { ($0.ticket, $0.count) },

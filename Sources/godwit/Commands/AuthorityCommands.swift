@@ -284,6 +284,12 @@ struct CertificateFacts {
                         ("cluster", "cluster", cluster.rawValue), ("site", "site", site.rawValue),
                         ("node", "node", node.rawValue), ("role", "role", role.rawValue),
                     ]
+                case .newcomer(let cluster, let site, let node, _):
+                    kind = "newcomer"
+                    who = [
+                        ("cluster", "cluster", cluster.rawValue), ("site", "site", site.rawValue),
+                        ("node", "node", node.rawValue),
+                    ]
                 case .user(let cluster, let user, let right):
                     kind = "user"
                     who = [

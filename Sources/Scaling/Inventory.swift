@@ -1,0 +1,44 @@
+import ClusterModel
+import ClusterState
+import Placement
+import Providers
+
+/// What a provider's list says about the machines that the cluster knows, and about others.
+struct Inventory {
+    /// A list may lack a machine, or lag behind an order, for so long.
+    static let settlingTime = Duration.seconds(120)
+
+    let found: [FoundMachine]
+
+    /// What has become of a machine; `isOrdered` says that its provider had taken the order before the list was made.
+    func report(on record: MachineRecord, isOrdered: Bool, now: Timestamp) -> MachineReport? {
+        let own = entry(of: record)
+        switch (record.power, own?.condition) {
+        case (.booting, .failed(let why)) where isOrdered: return .failed(why)
+        case (.stopping, nil) where isOrdered: return .gone
+        // What carries no mark is never gone, only switched off.
+        case (.stopping, .suspended) where isOrdered && (record.suspends || own?.mark.token == ""): return .suspended
+        case (.stopping, .failed) where isOrdered && record.suspends: return .suspended
+        case (.on, .suspended), (.draining, .suspended): return .suspended
+        case (.on, nil), (.draining, nil): return now - record.since > Self.settlingTime ? .gone : nil
+        case (.suspended, nil): return .gone
+        default: return nil
+        }
+    }
+
+    /// Whether a machine runs that was stopped long ago; somebody may have a reason.
+    func isAstray(_ record: MachineRecord, now: Timestamp) -> Bool {
+        !record.power.isPaid && entry(of: record)?.condition == .running && now - record.since > Self.settlingTime
+    }
+
+    /// Machines with this cluster's mark of which a table that is newer than the list knows nothing.
+    func orphans(in table: MachineTable) -> [MachineMark] {
+        found.filter { $0.condition != .stopping && !$0.mark.token.isEmpty }.map(\.mark).filter {
+            table[NodeID(rawValue: $0.name)]?.token != $0.token
+        }
+    }
+
+    private func entry(of record: MachineRecord) -> FoundMachine? {
+        found.first { $0.mark.name == record.name.rawValue && ($0.mark.token == record.token || $0.mark.token.isEmpty) }
+    }
+}

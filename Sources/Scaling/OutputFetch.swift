@@ -1,0 +1,45 @@
+import Capabilities
+import ClusterModel
+import ClusterState
+import ControlMessages
+import Jobs
+import Methods
+import Peers
+import Replication
+import SwiftProtobuf
+import Transport
+
+/// Brings what jobs have written on a machine to the leader, before the machine goes.
+struct OutputFetch: Sendable {
+    /// A machine that is paid for waits no longer for one try.
+    private static let timeLimit = Duration.seconds(300)
+
+    private let means: ScalingMeans
+
+    init(_ means: ScalingMeans) { self.means = means }
+
+    func fetch(from record: MachineRecord) async throws {
+        guard let output = means.output else { return }
+        // What it had before it was suspended was fetched then; clocks may differ.
+        let request = WireOutputFetchRequest.with { $0.sinceUnixSeconds = (record.since - ActStamp.tolerance).seconds }
+        try await withThrowingTaskGroup { group in
+            group.addTask(name: "scale.output") {
+                try await output.keep(from: record.name) { take in
+                    try await means.link.stream(.outputFetch, request, from: record.name) { try take($0) }
+                }
+            }
+            group.addTask(name: "scale.output.limit") {
+                try await Task.sleep(for: Self.timeLimit)
+                throw RPCFailure(.unavailable, "its output has not come within \(Self.timeLimit.text)")
+            }
+            defer { group.cancelAll() }
+            try await group.next()
+        }
+    }
+
+    func answer(_ request: WireOutputFetchRequest, _ replies: Replies<WireOutputFetchReply>) async throws {
+        try await means.requireVoter(replies.call)
+        let since = Timestamp(seconds: min(max(0, request.sinceUnixSeconds), 9e9))
+        try await means.output?.send(since: since) { try await replies.send($0) }
+    }
+}

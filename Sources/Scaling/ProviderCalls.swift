@@ -1,0 +1,130 @@
+import Capabilities
+import ClusterModel
+import ClusterState
+import ControlMessages
+import Methods
+import Peers
+import Providers
+import Replication
+import SwiftProtobuf
+import Transport
+
+/// Brings the leader's orders to an agent that has the provider, and carries them out there.
+struct ProviderCalls: Sendable {
+    enum Action: String { case start, wake, suspend, destroy, list }
+
+    private let means: ScalingMeans
+
+    init(_ means: ScalingMeans) { self.means = means }
+
+    // MARK: On the leader
+
+    /// Makes a call through one of a class's agents; another `attempt` takes another one.
+    ///
+    /// `fill` says which machine it is about.
+    func call(
+        _ action: Action,
+        for settings: ClassSettings,
+        attempt: Int,
+        _ fill: (inout WireProviderRequest) -> Void = { _ in }
+    ) async throws(ProviderError) -> WireProviderReply {
+        var request = WireProviderRequest()
+        (request.provider, request.action, request.className) = (settings.provider, action.rawValue, settings.name)
+        fill(&request)
+        let all = await means.replica.state.agents(for: settings)
+        let agents = all.filter { $0 == means.facts.node } + all.filter { $0 != means.facts.node }
+        guard !agents.isEmpty else { throw ProviderError(.uncertain, "no agent with the provider is there") }
+        let (agent, reply): (NodeID, WireProviderReply)
+        agent = agents[attempt % agents.count]
+        do {
+            let limit = action == .start || action == .wake ? settings.effectiveBootLimit : settings.shutdownLimit
+            reply =
+                agent == means.facts.node
+                ? try await carryOut(request)
+                : try await means.link.call(.providerCall, request, on: agent, timeout: max(limit, .seconds(120)))
+        } catch {
+            throw ProviderError(.uncertain, "node \(agent): \((error as? RPCFailure)?.message ?? "\(error)")")
+        }
+        guard reply.refusal.isEmpty else { throw ProviderError(.refused, Self.plain(reply.refusal)) }
+        guard reply.doubt.isEmpty else { throw ProviderError(.uncertain, Self.plain(reply.doubt)) }
+        return reply
+    }
+
+    /// Words of others, fit for the replicated state.
+    static func plain(_ text: String) -> String { escapingControls(String(text.prefix(400))).replacing("\n", with: " ") }
+
+    // MARK: On an agent with the provider
+
+    func answer(_ request: WireProviderRequest, _ call: RPCCall) async throws -> WireProviderReply {
+        try await means.requireVoter(call)
+        return try await carryOut(request)
+    }
+
+    /// What a machine is made of is read from this agent's own state, where administrators have put it.
+    private func carryOut(_ request: WireProviderRequest) async throws -> WireProviderReply {
+        guard let provider = means.providers[request.provider], let action = Action(rawValue: request.action) else {
+            throw RPCFailure(.unimplemented, "it has no provider \(request.provider) that can \(request.action)")
+        }
+        let name = NodeID(rawValue: request.machine)
+        let state = try await means.state { state in
+            guard let settings = state.machines.settings(request.className) else { return false }
+            let isWanted = state.machines[name].map { $0.power == .booting && $0.token == request.token } ?? false
+            return settings.provider == request.provider && settings.via.contains(means.facts.node)
+                && (isWanted || action != .start && action != .wake)
+        }
+        let mark = MachineMark(owner: state.machines.owner, name: request.machine, token: request.token)
+        var reply = WireProviderReply.with { $0.canList = provider.canList }
+        let settings = try state.machines.known(request.className)
+        do throws(ProviderError) {
+            switch action {
+            case .start, .wake:
+                var launch = Launch(settings, seeds: request.seeds)
+                (launch.identity, launch.isWaking) = (request.identity, action == .wake)
+                try await provider.start(mark, launch)
+            case .suspend: try await provider.suspend(mark)
+            case .destroy: try await provider.destroy(mark)
+            case .list: if provider.canList { reply.machines = try await provider.list(of: mark.owner).map(\.wire) }
+            }
+        } catch {
+            let words = error.description.isEmpty ? "it gave no reason" : error.description
+            if error.kind == .refused { reply.refusal = words } else { reply.doubt = words }
+        }
+        return reply
+    }
+}
+
+extension Launch {
+    init(_ settings: ClassSettings, seeds: [String]) {
+        self.init(
+            className: settings.name,
+            options: settings.options.byKey,
+            vcpus: settings.vcpus.rawValue,
+            memory: settings.memory.rawValue,
+            seeds: seeds
+        )
+    }
+}
+
+extension FoundMachine {
+    fileprivate var wire: WireProviderReply.Found {
+        var found = WireProviderReply.Found.with { ($0.name, $0.token) = (mark.name, mark.token) }
+        switch condition {
+        case .running: found.condition = "running"
+        case .stopping: found.condition = "stopping"
+        case .suspended: found.condition = "suspended"
+        case .failed(let why): (found.condition, found.why) = ("failed", why)
+        }
+        return found
+    }
+
+    init(_ found: WireProviderReply.Found, of owner: String) {
+        let condition: Condition =
+            switch found.condition {
+            case "stopping": .stopping
+            case "suspended": .suspended
+            case "failed": .failed(ProviderCalls.plain(found.why))
+            default: .running
+            }
+        self.init(MachineMark(owner: owner, name: found.name, token: found.token), condition)
+    }
+}

@@ -1,0 +1,29 @@
+import Capabilities
+import ClusterModel
+import ClusterState
+import Logging
+import Replication
+import ServiceLifecycle
+
+/// Tells the cluster when the provider announces that it takes this agent's machine back.
+struct ReclaimService: Service {
+    /// As EC2's documentation advises; the notice comes two minutes before the end.
+    private static let period = Duration.seconds(5)
+
+    let means: ScalingMeans
+    let notice: @Sendable () async throws -> Bool
+
+    func run() async throws { await repeatUntilShutdown(every: Self.period) { await look() } }
+
+    private func look() async {
+        let node = means.facts.node
+        guard let record = await means.replica.state.machines[node], record.reclaimed == nil else { return }
+        do {
+            guard try await notice() else { return }
+            try await means.replica.propose(.machine(.reclaim(node, time: means.now())))
+            means.logger.warning("machine.reclaimed")
+        } catch {
+            means.logger.warning("machine.notice.failed", metadata: ["error": "\(error)"])
+        }
+    }
+}

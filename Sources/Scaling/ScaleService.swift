@@ -1,0 +1,137 @@
+import Capabilities
+import ClusterModel
+import ClusterState
+import ControlMessages
+import Placement
+import Providers
+import Replication
+import SwiftProtobuf
+import TLS
+import Transport
+
+/// Answers `godwit scale`.
+struct ScaleService: Sendable {
+    let means: ScalingMeans
+    let desk: ScalingDesk
+    let enlist: @Sendable () async throws -> Void
+
+    func show(_ request: WireScaleShowRequest, _ call: RPCCall) async throws -> WireScaleReply {
+        let state = await means.replica.state
+        var reply = await status(for: call)
+        if request.plan { reply.plan = try await plan(state) }
+        if request.eventLimit > 0 { reply.events = try events(about: request.about, state, limit: request.eventLimit) }
+        guard !request.imageOf.isEmpty else { return reply }
+        try call.require(.admin)
+        let settings = try state.machines.known(request.imageOf)
+        var launch = Launch(settings, seeds: state.seeds(for: settings))
+        launch.identity = "# Here the leader puts the certificate with which this machine asks for its own."
+        reply.image = CloudInit.text(name: settings.machine(0).rawValue, launch)
+        return reply
+    }
+
+    func set(_ request: WireScaleSetRequest, _ call: RPCCall) async throws -> WireScaleReply {
+        let (name, user) = (request.settings.name, UserID(rawValue: call.peer.commonName))
+        if request.remove { return try await change(.removeClass(name, by: user, time: means.now()), call) }
+        try await enlist()
+        let state = await means.replica.state
+        let old = state.machines.settings(name)
+        var new = try (old ?? ClassSettings(name: name, site: means.facts.site)).changed(by: request)
+        if request.settings.via.isEmpty, new.provider != old?.provider, isLabel(new.provider) {
+            new.via = try agents(with: new, state)
+        }
+        for agent in new.via where old?.via.contains(agent) != true || new.provider != old?.provider {
+            guard state.node(agent)?.has(provider: new.provider) != true else { continue }
+            throw Refusal(.invalid, "Node \(agent.rawValue.prefix(70)) has no provider \(new.provider.prefix(70)). " + remedy(new))
+        }
+        let draw = hexadecimal(try SecureRandom.bytes(8))
+        return try await change(.setClass(new, cluster: means.facts.cluster, draw: draw, by: user, time: means.now()), call)
+    }
+
+    /// Those that have a provider now; one that says so later is not believed until an administrator names it.
+    private func agents(with settings: ClassSettings, _ state: ClusterState) throws -> [NodeID] {
+        let agents = state.nodes.filter {
+            $0.state.isLive && $0.has(provider: settings.provider) && $0.machineRank == nil && settings.number(of: $0.node) == nil
+        }
+        guard !agents.isEmpty else { throw Refusal(.notFound, "No agent has provider \(settings.provider). " + remedy(settings)) }
+        return agents.prefix(16).map(\.node)
+    }
+
+    private func remedy(_ settings: ClassSettings) -> String {
+        "Write /etc/godwit/providers/\(settings.provider.prefix(70)).yaml on a node that stays, and restart its agent."
+    }
+
+    func act(_ request: WireScaleActRequest, _ call: RPCCall) async throws -> WireScaleReply {
+        guard let verb = ScaleVerb(rawValue: request.verb) else {
+            throw RPCFailure(.invalid, "say start, stop, pause or resume")
+        }
+        let (user, count) = (UserID(rawValue: call.peer.commonName), max(1, Int(request.count)))
+        return try await change(.scale(verb, name: String(request.name.prefix(70)), count: count, by: user, time: means.now()), call)
+    }
+
+    private func change(_ command: MachineCommand, _ call: RPCCall) async throws -> WireScaleReply {
+        // What is refused stays out of the log, which could not even hold a number that is none.
+        var trial = await means.replica.state
+        if let refusal = trial.apply(.machine(command)).refusal { throw refusal }
+        if let refusal = try await means.replica.propose(.machine(command)).refusal { throw refusal }
+        return await status(for: call)
+    }
+
+    // MARK: Views
+
+    private func status(for call: RPCCall) async -> WireScaleReply {
+        var reply = WireScaleReply(await means.replica.state, showsOptions: call.peer.right == .admin, at: means.now())
+        reply.problems = await problems()
+        return reply
+    }
+
+    /// What is wrong with machines, one line each.
+    func problems() async -> [String] {
+        let state = await means.replica.state
+        guard !state.machines.classes.isEmpty else { return [] }
+        let (spent, now) = (state.spendings(at: means.now()), means.now())
+        var lines: [String] = []
+        for settings in state.machines.classes {
+            let (name, history) = (settings.name, state.machines.histories[settings.name])
+            if settings.maximum > 0, let obstacle = state.obstacle(to: settings) { lines.append(obstacle) }
+            // Once nobody has wanted a machine for a while, the last failure is only history.
+            if let history, let complaint = history.complaint, now.seconds < history.pausedUntil + 900 {
+                lines.append("Class \(name) tries again after growing pauses. \(complaint)")
+            }
+            let budgets = [("day", settings.dayBudget, spent[name]?.day), ("month", settings.monthBudget, spent[name]?.month)]
+            for case (let period, let budget?, let amount?) in budgets where amount >= 0.8 * budget {
+                lines.append(
+                    "Class \(name) has spent \(amount < budget ? "most" : "all") of its \(settings.money(budget)) for the \(period), "
+                        + "and then has no machines beyond its minimum. `godwit scale set \(name) --\(period)-budget` raises that."
+                )
+            }
+        }
+        guard let term = await means.replica.leadingTerm else { return lines }
+        return lines + (desk.with(term) { $0.complaints.sorted { $0.key < $1.key }.prefix(20).map(\.value) } ?? [])
+    }
+
+    /// A look that changes nothing, and takes no notice of `scale pause`.
+    private func plan(_ state: ClusterState) async throws -> [String] {
+        guard let term = await means.replica.leadingTerm,
+            case (var plan, var sight)? = desk.with(term, { ($0.plan, $0.sight) })
+        else { throw RPCFailure(.unavailable, "only the leader has a plan, and node \(means.facts.node) knows none; try again") }
+        sight.ignoresPauses = true
+        return plan.look(at: state, sight, now: means.now()) { "0" }.outlook
+    }
+
+    private func events(about name: String, _ state: ClusterState, limit: UInt32) throws -> [WireScaleEvent] {
+        let table = state.machines
+        let node = NodeID(rawValue: name)
+        var words: Set<Substring> = [name[...]]
+        if !name.isEmpty, !table.classes.contains(where: { $0.number(of: node) != nil }) {
+            let own = try table.known(name).name
+            words.formUnion(table.all.filter { $0.className == own }.map { $0.name.rawValue[...] })
+        }
+        let entries = state.audit.filter { entry in
+            entry.by == MachineTable.author
+                && (name.isEmpty || entry.what.split { !($0.isLetter || $0.isNumber || $0 == "-") }.contains(where: words.contains))
+        }
+        return entries.suffix(Int(limit)).map { entry in
+            .with { ($0.timeUnixSeconds, $0.sentence) = (entry.time.seconds, entry.what) }
+        }
+    }
+}

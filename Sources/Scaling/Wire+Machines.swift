@@ -1,0 +1,102 @@
+import AgentConfiguration
+import ClusterModel
+import ClusterState
+import ControlMessages
+import Placement
+import SwiftProtobuf
+import Transport
+
+// MARK: Requests
+
+extension ClassSettings {
+    /// With what a request names; the rules of the state check the ranges.
+    func changed(by request: WireScaleSetRequest) throws -> ClassSettings {
+        var new = self
+        let wire = request.settings
+        func bounded(_ number: Double) -> Double { number.isNaN ? 1e15 : min(max(number, -1), 1e15) }
+        func time(_ seconds: Double) -> Duration { .seconds(min(bounded(seconds), 9e9)) }
+        func bytes(_ count: Double) -> ByteCount { ByteCount(rawValue: Int64(bounded(count))) }
+        if wire.hasProvider { new.provider = wire.provider }
+        if wire.hasSite { new.site = SiteID(rawValue: wire.site) }
+        if !wire.via.isEmpty { new.via = Set(wire.via).sorted().map { NodeID(rawValue: $0) } }
+        new.options = try options.setting(wire.options, removing: request.removeOptions, called: "option")
+        new.labels = try labels.setting(wire.labels, removing: request.removeLabels, called: "label")
+        if wire.hasVcpus { new.vcpus = VCPUCount(wire.vcpus) }
+        if wire.hasMemoryBytes { new.memory = bytes(wire.memoryBytes) }
+        if wire.hasGpus { new.gpus = Int(wire.gpus) }
+        if wire.hasGpuModel { new.gpuKind.model = wire.gpuModel.isEmpty ? nil : wire.gpuModel }
+        if wire.hasGpuMemoryBytes { new.gpuKind.memory = wire.gpuMemoryBytes < 0 ? nil : bytes(wire.gpuMemoryBytes) }
+        if !wire.nodes.isEmpty {
+            new.nodes = wire.nodes.map { NodeID(rawValue: $0) }
+            new.suspends = true
+            if maximum == nodes.count { new.maximum = new.nodes.count }
+        }
+        if wire.hasMinimum { new.minimum = Int(wire.minimum) }
+        if wire.hasMaximum { new.maximum = Int(wire.maximum) }
+        if wire.hasSpare { new.spare = Int(wire.spare) }
+        if wire.hasSpareVcpus { new.spareVCPUs = VCPUCount(wire.spareVcpus) }
+        if wire.hasIdleSeconds { new.idle = wire.idleSeconds < 0 ? nil : time(wire.idleSeconds) }
+        if wire.hasBootSeconds { new.boot = time(wire.bootSeconds) }
+        if wire.hasSuspends { new.suspends = wire.suspends }
+        if wire.hasBootLimitSeconds { new.bootLimit = wire.bootLimitSeconds < 0 ? nil : time(wire.bootLimitSeconds) }
+        if wire.hasShutdownLimitSeconds { new.shutdownLimit = time(wire.shutdownLimitSeconds) }
+        if wire.hasPauseSeconds { new.pause = time(wire.pauseSeconds) }
+        if wire.hasPrice { new.price = wire.price }
+        if wire.hasCurrency { new.currency = wire.currency }
+        if wire.hasDayBudget { new.dayBudget = wire.dayBudget < 0 ? nil : wire.dayBudget }
+        if wire.hasMonthBudget { new.monthBudget = wire.monthBudget < 0 ? nil : wire.monthBudget }
+        if wire.hasCertificateLifeSeconds { new.certificateLife = time(wire.certificateLifeSeconds) }
+        if !wire.join.isEmpty { new.join = try wire.join.filter { !$0.isEmpty }.map(Self.address) }
+        return new
+    }
+
+    private static func address(_ text: String) throws -> String {
+        do { return try PeerAddress(text).text() } catch { throw RPCFailure(.invalid, "--join: \(error)") }
+    }
+}
+
+// MARK: Replies
+
+extension WireScaleReply {
+    init(_ state: ClusterState, showsOptions: Bool, at time: Timestamp) {
+        self.init()
+        let (table, spent) = (state.machines, state.spendings(at: time))
+        for settings in table.classes {
+            var wire = settings.wire
+            if showsOptions { wire.options = settings.options.byKey }
+            wire.timedBootSeconds = table.histories[settings.name]?.boot ?? 0
+            wire.timedWakeSeconds = table.histories[settings.name]?.wake ?? 0
+            (wire.spentToday, wire.spentThisMonth) = spent[settings.name] ?? (0, 0)
+            classes.append(wire)
+            for name in table.places(of: settings) {
+                let record = table.record(name, of: settings, at: .epoch)
+                guard record.power != .off || record.hand != nil || !settings.nodes.isEmpty else { continue }
+                var machine = WireMachine()
+                (machine.name, machine.className, machine.power) = (name.rawValue, settings.name, record.power.rawValue)
+                (machine.sinceUnixSeconds, machine.reason) = ((record.drained ?? record.since).seconds, record.reason)
+                (machine.jobCount, machine.byHand) = (UInt32(state.jobsLeft(on: name).count), record.hand?.rawValue ?? "")
+                machines.append(machine)
+            }
+        }
+    }
+}
+
+extension ClassSettings {
+    fileprivate var wire: WireMachineClass {
+        var wire = WireMachineClass()
+        (wire.name, wire.provider, wire.via, wire.site) = (name, provider, via.map(\.rawValue), site.rawValue)
+        (wire.labels, wire.nodes, wire.join) = (labels.byKey, nodes.map(\.rawValue), join)
+        (wire.vcpus, wire.memoryBytes, wire.gpus) = (vcpus.rawValue, Double(memory.rawValue), UInt32(gpus))
+        (wire.minimum, wire.maximum, wire.spare) = (UInt32(minimum), UInt32(maximum), UInt32(spare))
+        (wire.spareVcpus, wire.suspends, wire.isPaused) = (spareVCPUs.rawValue, suspends, isPaused)
+        (wire.bootSeconds, wire.bootLimitSeconds) = (boot.inSeconds, effectiveBootLimit.inSeconds)
+        (wire.shutdownLimitSeconds, wire.pauseSeconds) = (shutdownLimit.inSeconds, pause.inSeconds)
+        (wire.price, wire.currency, wire.certificateLifeSeconds) = (price, currency, certificateLife.inSeconds)
+        if let model = gpuKind.model { wire.gpuModel = model }
+        if let bytes = gpuKind.memory { wire.gpuMemoryBytes = Double(bytes.rawValue) }
+        if let idle { wire.idleSeconds = idle.inSeconds }
+        if let dayBudget { wire.dayBudget = dayBudget }
+        if let monthBudget { wire.monthBudget = monthBudget }
+        return wire
+    }
+}
