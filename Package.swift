@@ -79,6 +79,8 @@ let package = Package(
         .systemLibrary(name: "CLZ4", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"])]),
         .target(name: "CLinux"),
         .target(name: "CNVML"),
+        .target(name: "CCurl"),
+        .target(name: "CExpat"),
         .target(name: "CShims", dependencies: ["COpenSSL"]),
         .target(name: "LinuxSystem", dependencies: ["CLinux", "ResourceSamples", "ClusterModel"]),
         .target(name: "TLS", dependencies: ["COpenSSL", "CShims", "ClusterModel", nio]),
@@ -97,7 +99,7 @@ let package = Package(
             dependencies: ["CLZ4", "COpenSSL", "Checkpointing", "ClusterModel", "LinuxSystem"]
         ),
         .target(name: "Tunnels", dependencies: ["ClusterModel", "LinuxSystem", "Overlay"]),
-        .target(name: "Providers", dependencies: ["ClusterModel", "LinuxSystem"]),
+        .target(name: "Providers", dependencies: ["CCurl", "CExpat", "ClusterModel", "LinuxSystem"]),
         .target(name: "GPU", dependencies: ["CNVML", "LinuxSystem", "ResourceSamples", "ClusterModel"]),
 
         // MARK: What capabilities are made of
@@ -274,7 +276,10 @@ let package = Package(
                 nio,
             ],
             path: "integration",
-            exclude: ["Benchmarks", "workloads", "ThreadSanitizer", "library", "sites", "test", "traces", "README.md"]
+            exclude: [
+                "Benchmarks", "workloads", "ThreadSanitizer", "library", "providers", "sites", "test", "traces",
+                "README.md",
+            ]
         ),
         .testTarget(name: "ClusterModelTests", dependencies: ["ClusterModel"]),
         .testTarget(name: "WireFormatTests", dependencies: ["WireFormat", "ClusterModel"]),

@@ -1,0 +1,22 @@
+// libcurl, loaded when it is first needed: with all that it links to, it takes megabytes that most agents can spare.
+#pragma once
+#include <curl/curl.h>
+#include <stdbool.h>
+
+// Loads and starts the library, once. Nothing below may be called unless this has returned true.
+bool godwit_curl_load(void);
+
+CURL *godwit_curl_open(void);
+void godwit_curl_close(CURL *handle);
+CURLcode godwit_curl_perform(CURL *handle);
+const char *godwit_curl_reason(CURLcode code);
+struct curl_slist *godwit_curl_append(struct curl_slist *list, const char *line);
+void godwit_curl_free(struct curl_slist *list);
+
+// curl_easy_setopt and curl_easy_getinfo are variadic, so Swift cannot call them.
+CURLcode godwit_curl_set_number(CURL *handle, CURLoption option, long value);
+CURLcode godwit_curl_set_text(CURL *handle, CURLoption option, const char *value);
+CURLcode godwit_curl_set_pointer(CURL *handle, CURLoption option, void *value);
+CURLcode godwit_curl_set_receiver(CURL *handle, CURLoption option, curl_write_callback receiver);
+CURLcode godwit_curl_set_watcher(CURL *handle, curl_xferinfo_callback watcher);
+long godwit_curl_status(CURL *handle);

@@ -1,0 +1,52 @@
+internal import ClusterModel
+internal import FoundationEssentials
+
+/// The options of a class, all of which a provider knows.
+struct ClassOptions {
+    private let launch: Launch
+
+    init(_ launch: Launch, known: [String]) throws(ProviderError) {
+        self.launch = launch
+        guard let unknown = launch.options.keys.sorted().first(where: { !known.contains($0) }) else { return }
+        let remedy =
+            closestText(to: unknown, among: known).map { "did you mean '\($0)'?" }
+            ?? "known options: \(known.joined(separator: ", "))"
+        throw refusal("unknown option '\(printable(unknown))'; \(remedy)")
+    }
+
+    subscript(name: String) -> String? { launch.options[name].flatMap { $0.isEmpty ? nil : $0 } }
+
+    func required(_ name: String, example: String) throws(ProviderError) -> String {
+        guard let value = self[name] else { throw refusal("the option '\(name)' is missing; write \(example)") }
+        return value
+    }
+
+    func flag(_ name: String) throws(ProviderError) -> Bool {
+        let text = self[name] ?? "false"
+        guard let value = Bool(text.lowercased()) else {
+            throw refusal("the option '\(name)' is '\(printable(text))'; write true or false")
+        }
+        return value
+    }
+
+    /// The values between its commas.
+    func list(_ name: String) -> [String] {
+        (self[name] ?? "").split(separator: ",").map { trimmed($0) }.filter { !$0.isEmpty }
+    }
+
+    /// User data in Base64, and all that no error may show of it.
+    func userData(
+        name: String,
+        noticeAddress: String = "",
+        limitBytes: Int
+    ) throws(ProviderError) -> (encoded: String, secrets: [String]) {
+        let text = CloudInit.text(name: name, launch, noticeAddress: noticeAddress)
+        guard text.utf8.count <= limitBytes else {
+            throw refusal("its user data has \(text.utf8.count) bytes, and this cloud takes \(limitBytes)")
+        }
+        let encoded = Data(text.utf8).base64EncodedString()
+        return (encoded, [text, encoded])
+    }
+
+    func refusal(_ words: String) -> ProviderError { ProviderError(.refused, "class \(launch.className): \(words)") }
+}

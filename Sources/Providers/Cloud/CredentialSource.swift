@@ -1,0 +1,36 @@
+internal import Glibc
+internal import LinuxSystem
+
+/// Where a provider's credentials are: never among its settings, which are shown and copied.
+package enum CredentialSource: Sendable, CustomStringConvertible, CustomReflectable {
+    /// Read again for each call, so that it can be replaced while the agent runs.
+    case file(String)
+    case environment([String: String])
+
+    package var description: String { if case .file(let path) = self { path } else { "the environment" } }
+
+    /// Empty, so that printing a provider shows no variable.
+    package var customMirror: Mirror { Mirror(self, children: []) }
+
+    /// The lines of a file that only its owner can read or change.
+    static func lines(of path: String) throws(ProviderError) -> [String] {
+        var status = stat()
+        var bytes: [UInt8] = []
+        let limit = 64 << 10
+        do throws(SystemError) {
+            // Without waiting, should it be a pipe; and what is judged is the very file that is read.
+            let file = try OwnedDescriptor(opening: path, O_RDONLY | O_NONBLOCK)
+            guard unsafe fstat(file.rawValue, &status) == 0 else { throw SystemError.last("look at", path) }
+            if status.st_mode & S_IFMT == S_IFREG { bytes = try file.read(upTo: limit) }
+        } catch {
+            throw ProviderError(.refused, "cannot read credentials from \(path): \(SystemError.text(of: error.code))")
+        }
+        guard status.st_mode & S_IFMT == S_IFREG, bytes.count < limit else {
+            throw ProviderError(.refused, "\(path) is no plain file below 64 KiB; name the file with the credentials")
+        }
+        guard status.st_mode & 0o066 == 0 else {
+            throw ProviderError(.refused, "others than its owner can read or change \(path); run chmod 600 on it")
+        }
+        return String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isNewline).map { trimmed($0) }
+    }
+}

@@ -1,0 +1,77 @@
+internal import LinuxSystem
+internal import Synchronization
+
+/// HTTP through libcurl, on threads of its own that exist only while there are requests.
+package final class CurlClient: HTTPClient {
+    /// The one that providers share, so that its bound holds for all of them together.
+    package static let shared = CurlClient()
+
+    private typealias Outcome = Result<HTTPAnswer, ProviderError>
+
+    private final class Call: Sendable {
+        let request: HTTPRequest
+        let deadline: ContinuousClock.Instant
+        let outcome: AsyncStream<Outcome>.Continuation
+        let isAbandoned = Atomic(false)
+
+        init(
+            _ request: HTTPRequest,
+            until deadline: ContinuousClock.Instant,
+            _ outcome: AsyncStream<Outcome>.Continuation
+        ) {
+            (self.request, self.deadline, self.outcome) = (request, deadline, outcome)
+        }
+    }
+
+    private let timeLimit: Duration
+    private let answerLimitBytes: Int
+    private let threadLimit: Int
+    private let state = Mutex<(waiting: [Call], threadCount: Int)>(([], 0))
+
+    /// Requests beyond `threadLimit` wait in their order, which counts towards `timeLimit`.
+    package init(timeLimit: Duration = .seconds(60), answerLimitBytes: Int = 8 << 20, threadLimit: Int = 32) {
+        (self.timeLimit, self.answerLimitBytes, self.threadLimit) = (timeLimit, answerLimitBytes, threadLimit)
+    }
+
+    package func send(_ request: HTTPRequest) async throws(ProviderError) -> HTTPAnswer {
+        guard !Task.isCancelled else { throw .cancelled }
+        // A stream ends when its reader is cancelled, so the caller never waits for the thread to notice.
+        let (outcomes, continuation) = AsyncStream.makeStream(of: Outcome.self)
+        let call = Call(request, until: .now + timeLimit, continuation)
+        try enqueue(call)
+        for await outcome in outcomes { return try outcome.get() }
+        call.isAbandoned.store(true, ordering: .relaxed)
+        throw .cancelled
+    }
+
+    private func enqueue(_ call: Call) throws(ProviderError) {
+        try state.withLock { state throws(ProviderError) in
+            if state.threadCount < threadLimit {
+                do throws(SystemError) { try SystemThread.start(name: "http") { self.work() } } catch {
+                    throw ProviderError(.uncertain, error.description)
+                }
+                state.threadCount += 1
+            }
+            state.waiting.append(call)
+        }
+    }
+
+    private func work() {
+        while let call = next() {
+            let transfer = CurlTransfer(limitBytes: answerLimitBytes) { call.isAbandoned.load(ordering: .relaxed) }
+            do throws(ProviderError) {
+                call.outcome.yield(.success(try transfer.run(call.request, within: call.deadline - .now)))
+            } catch {
+                call.outcome.yield(.failure(error))
+            }
+        }
+    }
+
+    private func next() -> Call? {
+        state.withLock { state in
+            guard state.waiting.isEmpty else { return state.waiting.removeFirst() }
+            state.threadCount -= 1
+            return nil
+        }
+    }
+}

@@ -1,0 +1,124 @@
+internal import CCurl
+internal import ClusterModel
+
+/// One request through libcurl; it blocks its thread.
+final class CurlTransfer {
+    private let limitBytes: Int
+    private let isAbandoned: () -> Bool
+    private var answer = HTTPAnswer(status: 0)
+    private var receivedBytes = 0
+
+    init(limitBytes: Int, isAbandoned: @escaping () -> Bool) {
+        (self.limitBytes, self.isAbandoned) = (limitBytes, isAbandoned)
+    }
+
+    func run(_ request: HTTPRequest, within time: Duration) throws(ProviderError) -> HTTPAnswer {
+        guard !isAbandoned() else { throw .cancelled }
+        // Zero would mean no limit to libcurl.
+        guard time >= .milliseconds(1) else { throw failure(CURLE_OPERATION_TIMEDOUT, request) }
+        guard godwit_curl_load(), let handle = unsafe godwit_curl_open() else {
+            throw ProviderError(.refused, "libcurl.so.4 cannot be loaded; install libcurl4 and restart the agent")
+        }
+        var headers: UnsafeMutablePointer<curl_slist>? = nil
+        defer {
+            unsafe godwit_curl_close(handle)
+            unsafe godwit_curl_free(headers)
+        }
+        for (name, value) in request.headers {
+            let line = "\(name): \(value)"
+            guard line.utf8.allSatisfy({ (32..<127).contains($0) }),
+                let longer = unsafe godwit_curl_append(headers, line)
+            else { throw ProviderError(.refused, "the header \(name) has characters that HTTP does not allow") }
+            unsafe headers = longer
+        }
+        guard unsafe describe(request, within: time, to: handle), unsafe listen(to: handle),
+            unsafe godwit_curl_set_pointer(handle, CURLOPT_HTTPHEADER, headers) == CURLE_OK
+        else { throw ProviderError(.refused, "this libcurl lacks what is needed; install 7.85 or newer, with TLS") }
+        let code = unsafe godwit_curl_perform(handle)
+        guard code == CURLE_OK else { throw failure(code, request) }
+        answer.status = unsafe godwit_curl_status(handle)
+        return answer
+    }
+
+    private func describe(_ request: HTTPRequest, within time: Duration, to handle: UnsafeMutableRawPointer) -> Bool {
+        var numbers = [
+            (CURLOPT_NOSIGNAL, 1), (CURLOPT_NOPROGRESS, 0), (CURLOPT_FOLLOWLOCATION, 0), (CURLOPT_SSL_VERIFYPEER, 1),
+            (CURLOPT_SSL_VERIFYHOST, 2), (CURLOPT_CONNECTTIMEOUT_MS, 15_000),
+            (CURLOPT_TIMEOUT_MS, Int(time.nanoseconds / 1_000_000)),
+        ]
+        var texts: [(CURLoption, String?)] = [
+            (CURLOPT_PROTOCOLS_STR, "http,https"), (CURLOPT_URL, request.url), (CURLOPT_CUSTOMREQUEST, request.method),
+            (CURLOPT_USERAGENT, "godwit"),
+        ]
+        if let body = request.body {
+            numbers.append((CURLOPT_POSTFIELDSIZE, body.utf8.count))
+            texts.append((CURLOPT_COPYPOSTFIELDS, body))
+        }
+        if let signature = request.signature {
+            texts.append((CURLOPT_AWS_SIGV4, "aws:amz:\(signature.scope)"))
+            texts += [(CURLOPT_USERNAME, signature.key), (CURLOPT_PASSWORD, signature.secret)]
+        }
+        if let file = request.caFile { texts += [(CURLOPT_CAINFO, file), (CURLOPT_CAPATH, nil)] }
+        if request.isDirect { texts.append((CURLOPT_PROXY, "")) }
+        // Numbers first: the size of the body says how much of it is copied.
+        return numbers.allSatisfy { unsafe godwit_curl_set_number(handle, $0.0, $0.1) == CURLE_OK }
+            && texts.allSatisfy { unsafe godwit_curl_set_text(handle, $0.0, $0.1) == CURLE_OK }
+    }
+
+    private func listen(to handle: UnsafeMutableRawPointer) -> Bool {
+        let context = unsafe Unmanaged.passUnretained(self).toOpaque()
+        let body = unsafe godwit_curl_set_receiver(handle, CURLOPT_WRITEFUNCTION) { bytes, _, count, context in
+            unsafe CurlTransfer.at(context)?.receive(
+                UnsafeRawBufferPointer(start: bytes, count: count),
+                isHeader: false
+            ) ?? 0
+        }
+        let header = unsafe godwit_curl_set_receiver(handle, CURLOPT_HEADERFUNCTION) { bytes, _, count, context in
+            unsafe CurlTransfer.at(context)?.receive(UnsafeRawBufferPointer(start: bytes, count: count), isHeader: true)
+                ?? 0
+        }
+        // Called at least once a second.
+        let watcher = unsafe godwit_curl_set_watcher(handle) { context, _, _, _, _ in
+            unsafe CurlTransfer.at(context)?.isAbandoned() == false ? 0 : 1
+        }
+        return [body, header, watcher].allSatisfy { $0 == CURLE_OK }
+            && [CURLOPT_WRITEDATA, CURLOPT_HEADERDATA, CURLOPT_XFERINFODATA].allSatisfy {
+                unsafe godwit_curl_set_pointer(handle, $0, context) == CURLE_OK
+            }
+    }
+
+    private static func at(_ context: UnsafeMutableRawPointer?) -> CurlTransfer? {
+        guard let context = unsafe context else { return nil }
+        return unsafe Unmanaged<CurlTransfer>.fromOpaque(context).takeUnretainedValue()
+    }
+
+    /// How many bytes were taken; fewer than all end the transfer.
+    private func receive(_ buffer: UnsafeRawBufferPointer, isHeader: Bool) -> Int {
+        let bytes = unsafe [UInt8](buffer)
+        receivedBytes += bytes.count
+        guard receivedBytes <= limitBytes else { return 0 }
+        if !isHeader {
+            answer.body += bytes
+        } else if let colon = bytes.firstIndex(of: UInt8(ascii: ":")) {
+            let name = String(decoding: bytes[..<colon], as: UTF8.self).lowercased()
+            answer.headers[name] = trimmed(String(decoding: bytes[(colon + 1)...], as: UTF8.self))
+        }
+        return bytes.count
+    }
+
+    private func failure(_ code: CURLcode, _ request: HTTPRequest) -> ProviderError {
+        let server = printable(request.url.split(separator: "/").prefix(2).joined(separator: "//"))
+        switch code {
+        case CURLE_OPERATION_TIMEDOUT: return ProviderError(.uncertain, "\(server) has not answered in time")
+        case CURLE_WRITE_ERROR: return ProviderError(.uncertain, "\(server) answers with more than \(limitBytes) bytes")
+        case CURLE_UNSUPPORTED_PROTOCOL where receivedBytes == 0 && !request.url.hasPrefix("http"), CURLE_URL_MALFORMAT:
+            return ProviderError(.refused, "\(server) is no address with http or https")
+        case CURLE_PEER_FAILED_VERIFICATION:
+            let remedy = "check its name, or name its authority in the setting caFile"
+            return ProviderError(.refused, "the certificate of \(server) is not trusted; \(remedy)")
+        case CURLE_SSL_CACERT_BADFILE:
+            return ProviderError(.refused, "no certificates can be read from \(request.caFile ?? "the system's file")")
+        default: return ProviderError(.uncertain, "\(server): \(unsafe String(cString: godwit_curl_reason(code)))")
+        }
+    }
+}

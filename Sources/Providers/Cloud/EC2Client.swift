@@ -1,0 +1,91 @@
+/// Calls of EC2's Query API.
+struct EC2Client: Sendable {
+    /// Why a call has failed.
+    struct Failure: Error {
+        /// EC2's word for it; empty when it said none.
+        var code = ""
+        var error: ProviderError
+    }
+
+    let configuration: EC2Provider.Configuration
+    let http: any HTTPClient
+
+    /// Makes a call, and again while it is throttled or its instance is not known yet: then nothing was done.
+    func call(
+        _ action: String,
+        _ parameters: [String: String],
+        hiding secrets: [String] = []
+    ) async throws(Failure) -> XMLElement {
+        let failure: Failure
+        do throws(ProviderError) {
+            try XMLElement.requireLibrary()
+            var attempt = 0
+            while true {
+                let key = try AWSKey(from: configuration.credentials, profile: configuration.profile)
+                let answer = try await http.send(request(action, parameters, key))
+                let root = XMLElement.parse(answer.body)
+                if answer.isSuccess, let root, root.name == "\(action)Response" { return root }
+                let code = root?.descendant("Code")?.text ?? ""
+                let isPassing = Self.passing.contains(code) || answer.status == 429
+                guard isPassing, try await configuration.patience.pause(after: attempt) else {
+                    let message = root?.descendant("Message")?.text ?? ""
+                    let words = code.isEmpty ? "status \(answer.status), no answer of EC2" : "\(code): \(message)"
+                    let (kind, remedy) = Self.meaning(of: code, status: answer.status)
+                    let shown = printable(words, hiding: secrets + [key.id, key.secret, key.sessionToken ?? ""])
+                    failure = Failure(code: code, error: ProviderError(kind, "EC2 \(action): \(shown); \(remedy)"))
+                    break
+                }
+                attempt += 1
+            }
+        } catch {
+            throw Failure(error: error)
+        }
+        throw failure
+    }
+
+    private func request(_ action: String, _ parameters: [String: String], _ key: AWSKey) -> HTTPRequest {
+        // As a form: libcurl 7.88 signs queries wrongly.
+        let fields =
+            [("Action", action), ("Version", "2016-11-15")]
+            + parameters.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
+        var request = HTTPRequest(
+            "POST",
+            configuration.endpoint + "/",
+            headers: ["Content-Type": "application/x-www-form-urlencoded"],
+            body: fields.map { "\($0.0)=\(percentEncoded($0.1))" }.joined(separator: "&")
+        )
+        request.headers["X-Amz-Security-Token"] = key.sessionToken
+        request.signature = HTTPRequest.Signature(scope: "\(configuration.region):ec2", key: key.id, secret: key.secret)
+        request.caFile = configuration.caFile
+        return request
+    }
+
+    static let notFound = "InvalidInstanceID.NotFound"
+    private static let passing = [
+        "RequestLimitExceeded", "RequestResourceCountExceeded", "Throttling", "ThrottlingException", notFound,
+    ]
+
+    private static func meaning(of code: String, status: Int) -> (ProviderError.Kind, remedy: String) {
+        switch code {
+        case notFound, "IncorrectInstanceState", "IncorrectState", "IncorrectSpotRequestState", "ConcurrentTagAccess":
+            (.uncertain, "it is asked again later")
+        case _ where passing.contains(code) || status == 429:
+            (.uncertain, "it is asked again later; if that lasts, ask AWS for a higher rate of requests")
+        // These come with status 500, and yet nothing was done.
+        case _ where code.hasPrefix("Insufficient") && code.hasSuffix("Capacity"), "UnfulfillableCapacity":
+            (.refused, "wait, or add a class of another type or in another subnet")
+        case "InsufficientFreeAddressesInSubnet": (.refused, "name a subnet with free addresses")
+        case "SpotMaxPriceTooLow": (.refused, "raise the option spotPrice, or leave it out")
+        case _ where code.hasSuffix("LimitExceeded"), "MaxSpotInstanceCountExceeded":
+            (.refused, "ask AWS for a higher quota, or allow the class fewer machines")
+        case "AuthFailure", "SignatureDoesNotMatch", "InvalidClientTokenId", "ExpiredToken", "RequestExpired":
+            (.refused, "check the credentials, the region and this machine's clock")
+        case "UnauthorizedOperation", "AccessDenied": (.refused, "allow the action in the policy of the credentials")
+        case "UnsupportedOperation": (.refused, "check the options of the class; spot machines cannot be suspended")
+        case "OperationNotPermitted": (.refused, "switch off the instance's protection against stop and termination")
+        case "" where status < 500: (.uncertain, "check the setting endpoint")
+        case _ where (400..<500).contains(status): (.refused, "check the options of the class, and the region")
+        default: (.uncertain, "it is asked again later")
+        }
+    }
+}

@@ -1,0 +1,101 @@
+internal import ClusterModel
+
+/// An instance as EC2 describes it.
+struct EC2Instance {
+    static let (ownerTag, nameTag, tokenTag) = ("godwit:owner", "godwit:name", "godwit:token")
+
+    let id: String
+    let state: String
+    let mark: MachineMark
+    let canHibernate: Bool
+    /// Why it is in its state, where EC2 says so.
+    let reason: String
+
+    init(_ item: XMLElement) {
+        func tag(_ key: String) -> String {
+            item["tagSet"].children.first { $0["key"].text == key }?["value"].text ?? ""
+        }
+        (id, state) = (item["instanceId"].text, item["instanceState"]["name"].text)
+        mark = MachineMark(owner: tag(Self.ownerTag), name: tag(Self.nameTag), token: tag(Self.tokenTag))
+        canHibernate = item["hibernationOptions"]["configured"].text == "true"
+        reason = item["stateReason"]["message"].text
+    }
+
+    var isEnding: Bool { state == "shutting-down" || state == "terminated" }
+
+    /// Nil when it is gone.
+    var condition: FoundMachine.Condition? {
+        switch state {
+        case "terminated": nil
+        case "stopping", "shutting-down": .stopping
+        case "stopped": .suspended
+        default: .running
+        }
+    }
+}
+
+/// The parameters of RunInstances.
+struct EC2Order {
+    private(set) var parameters = [
+        "MinCount": "1", "MaxCount": "1", "TagSpecification.1.ResourceType": "instance",
+        // User data has the node's key, and containers are one hop further away than the agent.
+        "MetadataOptions.HttpEndpoint": "enabled", "MetadataOptions.HttpTokens": "required",
+        "MetadataOptions.HttpPutResponseHopLimit": "1",
+    ]
+    let secrets: [String]
+
+    init(_ machine: MachineMark, _ launch: Launch, noticeAddress: String) throws(ProviderError) {
+        let options = try ClassOptions(launch, known: EC2Provider.options)
+        parameters["ImageId"] = try options.required("image", example: "the id of an image, ami-...")
+        parameters["InstanceType"] = try options.required("type", example: "an instance type such as m7i.large")
+        parameters["SubnetId"] = options["subnet"]
+        parameters["KeyName"] = options["keyName"]
+        let groups = Dictionary(grouping: options.list("securityGroups")) {
+            $0.hasPrefix("sg-") ? "SecurityGroupId" : "SecurityGroup"
+        }
+        for (key, values) in groups {
+            for (index, value) in values.enumerated() { parameters["\(key).\(index + 1)"] = value }
+        }
+        let isSpot = try options.flag("spot")
+        if isSpot {
+            parameters["InstanceMarketOptions.MarketType"] = "spot"
+            // A persistent request would make a new instance for each that is destroyed.
+            parameters["InstanceMarketOptions.SpotOptions.SpotInstanceType"] = "one-time"
+        }
+        if let price = options["spotPrice"] {
+            guard isSpot else { throw options.refusal("the option 'spotPrice' needs spot: true") }
+            guard price.allSatisfy("0123456789.".contains), let number = decimalNumber(price), number > 0 else {
+                throw options.refusal("the option 'spotPrice' is '\(printable(price))'; write dollars an hour: 0.05")
+            }
+            parameters["InstanceMarketOptions.SpotOptions.MaxPrice"] = price
+        }
+        if try options.flag("hibernate") {
+            guard !isSpot else { throw options.refusal("spot machines cannot be suspended; leave out 'hibernate'") }
+            parameters["HibernationOptions.Configured"] = "true"
+        }
+        let tags = [
+            (EC2Instance.ownerTag, machine.owner), (EC2Instance.nameTag, machine.name),
+            (EC2Instance.tokenTag, machine.token), ("Name", machine.name),
+        ]
+        for (index, tag) in tags.enumerated() {
+            parameters["TagSpecification.1.Tag.\(index + 1).Key"] = tag.0
+            parameters["TagSpecification.1.Tag.\(index + 1).Value"] = tag.1
+        }
+        parameters["ClientToken"] = Self.clientToken(of: machine)
+        let data = try options.userData(
+            name: machine.name,
+            noticeAddress: isSpot ? noticeAddress : "",
+            limitBytes: 16 << 10
+        )
+        parameters["UserData"] = data.encoded
+        secrets = data.secrets
+    }
+
+    /// The same for every agent and every release; a whole mark is too long for EC2's 64 characters, hence FNV-1a.
+    private static func clientToken(of machine: MachineMark) -> String {
+        let hash = "\(machine.owner)/\(machine.name)".utf8.reduce(0xcbf2_9ce4_8422_2325 as UInt64) {
+            ($0 ^ UInt64($1)) &* 0x100_0000_01b3
+        }
+        return "godwit-\(machine.token)-\(String(hash, radix: 16))"
+    }
+}

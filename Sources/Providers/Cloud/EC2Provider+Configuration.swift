@@ -1,0 +1,66 @@
+package import ClusterModel
+
+extension EC2Provider {
+    /// Where EC2 is, and who asks.
+    package struct Configuration: Sendable {
+        /// Such as `eu-central-1`.
+        package var region: String
+        /// A URL without a slash at its end.
+        package var endpoint: String
+        package var credentials: CredentialSource
+        /// The section of a file of credentials.
+        package var profile = "default"
+        /// PEM with the authorities to trust instead of the system's.
+        package var caFile: String?
+        /// Where spot machines read their notice; only written into their user data.
+        package var noticeAddress = "http://169.254.169.254"
+        /// Instances in one answer, 5 to 1,000; each takes some 10 KB of it.
+        package var pageSize = 200
+        package var patience = Patience()
+
+        /// Without an endpoint it is AWS's own for the region.
+        package init(region: String, endpoint: String? = nil, credentials: CredentialSource) {
+            (self.region, self.credentials) = (region, credentials)
+            self.endpoint = endpoint ?? "https://ec2.\(region).amazonaws.com\(region.hasPrefix("cn-") ? ".cn" : "")"
+        }
+    }
+
+    /// The keys of its settings, beside `kind`.
+    package static let keys = ["region", "credentials", "profile", "endpoint", "caFile", "noticeAddress"]
+
+    /// Reads the settings and tries to read the credentials, without a request; nil when it has reported a problem.
+    package init?(
+        _ settings: DocumentMapping,
+        reader: inout DocumentReader,
+        environment: [String: String],
+        http: any HTTPClient = CurlClient.shared
+    ) {
+        let problemCount = reader.problems.count
+        let region =
+            reader.text("region", in: settings) ?? environment["AWS_REGION"] ?? environment["AWS_DEFAULT_REGION"] ?? ""
+        if !isLabel(region) { reader.report("region", in: settings, "expected a region such as eu-central-1") }
+        let file = reader.file("credentials", in: settings)
+        var configuration = Configuration(
+            region: region,
+            endpoint: reader.url("endpoint", in: settings),
+            credentials: file.map { .file($0) } ?? .environment(environment.filter { $0.key.hasPrefix("AWS_") })
+        )
+        if let profile = reader.text("profile", in: settings) {
+            configuration.profile = profile
+            if settings["credentials"] == nil {
+                reader.report("profile", in: settings, "a profile is a part of a file; name that in credentials")
+            }
+        }
+        configuration.caFile = reader.file("caFile", in: settings)
+        configuration.noticeAddress = reader.url("noticeAddress", in: settings) ?? configuration.noticeAddress
+        if file != nil || settings["credentials"] == nil {
+            do throws(ProviderError) {
+                _ = try AWSKey(from: configuration.credentials, profile: configuration.profile)
+            } catch {
+                reader.report("credentials", in: settings, error.description)
+            }
+        }
+        guard reader.problems.count == problemCount else { return nil }
+        self.init(configuration, http: http)
+    }
+}

@@ -1,0 +1,143 @@
+/// Machines that are instances of Amazon's EC2, on demand or spot.
+///
+/// Tags carry the mark, and a client token made of it lets EC2 itself refuse a second instance.
+package struct EC2Provider: Provider {
+    /// What a class can say.
+    package static let options = [
+        "image", "type", "subnet", "securityGroups", "keyName", "spot", "spotPrice", "hibernate",
+        CloudInit.packageOption, CloudInit.digestOption,
+    ]
+
+    private let client: EC2Client
+    private let recent: RecentStarts
+
+    package init(_ configuration: Configuration, http: any HTTPClient = CurlClient.shared) {
+        client = EC2Client(configuration: configuration, http: http)
+        recent = RecentStarts(configuration.patience)
+    }
+
+    package func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {
+        // Even before the options are read: they may have changed since a call that made it.
+        let found = try await lookBeforeRefusing(machine)
+        if let instance = found.first(where: { !$0.isEnding }) {
+            do { return try await wake(instance) } catch { throw launch.isWaking ? error : error.doubted }
+        }
+        if let instance = found.first { throw ended(machine, instance) }
+        guard !launch.isWaking else {
+            try recent.requireSettled(machine)
+            throw ProviderError(.refused, "machine \(machine.name) is not there to be woken")
+        }
+        do { try await create(machine, launch) } catch { throw recent.qualify(error, of: machine) }
+    }
+
+    package func suspend(_ machine: MachineMark) async throws(ProviderError) {
+        let found = try await instances(of: machine)
+        if found.isEmpty { try recent.requireSettled(machine) }
+        for instance in found where instance.condition == .running {
+            let parameters = ["InstanceId.1": instance.id]
+            do throws(EC2Client.Failure) {
+                if instance.canHibernate, try await hibernate(parameters) { continue }
+                _ = try await client.call("StopInstances", parameters)
+            } catch {
+                throw error.error
+            }
+        }
+    }
+
+    package func destroy(_ machine: MachineMark) async throws(ProviderError) {
+        let found = try await instances(of: machine)
+        var ids = found.filter { !$0.isEnding }.map(\.id)
+        if found.isEmpty {
+            if let id = recent[machine]?.id { ids = [id] } else { try recent.requireSettled(machine) }
+        }
+        for id in ids {
+            do { _ = try await client.call("TerminateInstances", ["InstanceId.1": id]) } catch { throw error.error }
+        }
+        recent.forget(machine)
+    }
+
+    package func list(of owner: String) async throws(ProviderError) -> [FoundMachine] {
+        let states = ["pending", "running", "stopping", "stopped", "shutting-down"]
+        let found = try await describe([("tag:\(EC2Instance.ownerTag)", [owner]), ("instance-state-name", states)])
+            .filter { $0.mark.owner == owner && !$0.mark.name.isEmpty && !$0.mark.token.isEmpty }
+        var seen: Set<MachineMark> = []
+        // Of two with one mark, the one that stays.
+        return (found.filter { !$0.isEnding } + found.filter(\.isEnding)).compactMap { instance in
+            guard let condition = instance.condition, seen.insert(instance.mark).inserted else { return nil }
+            return FoundMachine(instance.mark, condition)
+        }
+    }
+
+    private func create(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {
+        let order = try EC2Order(machine, launch, noticeAddress: client.configuration.noticeAddress)
+        let answer: XMLElement
+        do { answer = try await client.call("RunInstances", order.parameters, hiding: order.secrets) } catch {
+            // Made already, with another certificate in its user data.
+            guard error.code != "IdempotentParameterMismatch" else { return recent.note(machine) }
+            guard error.error.kind == .refused else {
+                recent.note(machine)
+                throw error.error
+            }
+            // Another agent's instance may be the one that has used up the quota.
+            if try await lookBeforeRefusing(machine).contains(where: { !$0.isEnding }) { return }
+            throw error.error
+        }
+        let instance = answer["instancesSet"].children.first.map(EC2Instance.init)
+        if let instance, instance.isEnding { throw ended(machine, instance) }
+        recent.note(machine, id: instance?.id)
+    }
+
+    private func ended(_ machine: MachineMark, _ instance: EC2Instance) -> ProviderError {
+        recent.forget(machine)
+        let reason = instance.reason.isEmpty ? "" : ": \(printable(instance.reason))"
+        return ProviderError(.refused, "machine \(machine.name) was terminated\(reason)")
+    }
+
+    private func wake(_ instance: EC2Instance) async throws(ProviderError) {
+        guard instance.condition != .running else { return }
+        guard instance.condition == .suspended else {
+            throw ProviderError(.uncertain, "machine \(instance.mark.name) is still stopping; it is woken later")
+        }
+        do { _ = try await client.call("StartInstances", ["InstanceId.1": instance.id]) } catch { throw error.error }
+    }
+
+    /// False when the instance cannot, as in its first minutes; stopping it saves as much.
+    private func hibernate(_ parameters: [String: String]) async throws(EC2Client.Failure) -> Bool {
+        do { _ = try await client.call("StopInstances", parameters.merging(["Hibernate": "true"]) { $1 }) } catch {
+            guard error.code.hasPrefix("Unsupported") else { throw error }
+            return false
+        }
+        return true
+    }
+
+    /// Who cannot look does not know that there is no machine, so no failure here is a refusal.
+    private func lookBeforeRefusing(_ machine: MachineMark) async throws(ProviderError) -> [EC2Instance] {
+        do { return try await instances(of: machine) } catch { throw error.doubted }
+    }
+
+    private func instances(of machine: MachineMark) async throws(ProviderError) -> [EC2Instance] {
+        let filters = [
+            ("tag:\(EC2Instance.ownerTag)", [machine.owner]), ("tag:\(EC2Instance.tokenTag)", [machine.token]),
+        ]
+        return try await describe(filters).filter { $0.mark == machine }
+    }
+
+    private func describe(_ filters: [(name: String, values: [String])]) async throws(ProviderError) -> [EC2Instance] {
+        var parameters = ["MaxResults": String(client.configuration.pageSize)]
+        for (number, filter) in zip(1..., filters) {
+            parameters["Filter.\(number).Name"] = filter.name
+            for (index, value) in zip(1..., filter.values) { parameters["Filter.\(number).Value.\(index)"] = value }
+        }
+        var found: [EC2Instance] = []
+        // Pages can be empty: EC2 filters after it has cut them.
+        for _ in 0..<500 {
+            let page: XMLElement
+            do { page = try await client.call("DescribeInstances", parameters) } catch { throw error.error }
+            found += page["reservationSet"].children.flatMap { $0["instancesSet"].children.map(EC2Instance.init) }
+            let next = page["nextToken"].text
+            if next.isEmpty { return found }
+            guard parameters.updateValue(next, forKey: "NextToken") != next else { break }
+        }
+        throw ProviderError(.uncertain, "EC2 DescribeInstances: the pages do not end")
+    }
+}

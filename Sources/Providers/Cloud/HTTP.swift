@@ -1,0 +1,75 @@
+/// Sends one request and gives its answer; tests put scripted answers in its place.
+package protocol HTTPClient: Sendable {
+    /// Any status is an answer. An error is `refused` only when nothing was sent and asking again would not help.
+    func send(_ request: HTTPRequest) async throws(ProviderError) -> HTTPAnswer
+}
+
+/// What is asked of a server; it may hold secrets.
+package struct HTTPRequest: Sendable {
+    /// A key with which the request is signed by AWS's Signature Version 4.
+    package struct Signature: Sendable, Equatable {
+        /// Such as `us-east-1:ec2`.
+        package var scope: String
+        /// The access key's id.
+        package var key: String
+        /// The secret access key.
+        package var secret: String
+    }
+
+    /// In capitals.
+    package var method: String
+    /// With http or https.
+    package var url: String
+    /// By name.
+    package var headers: [String: String]
+    /// Nil sends none.
+    package var body: String?
+    package var signature: Signature?
+    /// PEM with the authorities to trust instead of the system's.
+    package var caFile: String?
+    /// Whether proxies that the environment names are passed by.
+    package var isDirect = false
+
+    package init(_ method: String, _ url: String, headers: [String: String] = [:], body: String? = nil) {
+        (self.method, self.url, self.headers, self.body) = (method, url, headers, body)
+    }
+}
+
+/// What a server said.
+package struct HTTPAnswer: Sendable {
+    /// Such as 200.
+    package var status: Int
+    /// By their names in small letters.
+    package var headers: [String: String]
+    /// As it came.
+    package var body: [UInt8]
+
+    package init(status: Int, headers: [String: String] = [:], body: [UInt8] = []) {
+        (self.status, self.headers, self.body) = (status, headers, body)
+    }
+
+    var isSuccess: Bool { (200..<300).contains(status) }
+    var text: String { String(decoding: body, as: UTF8.self) }
+}
+
+/// The text with all but the unreserved characters of RFC 3986 escaped, as signatures need it.
+func percentEncoded(_ text: String) -> String {
+    let digits = Array("0123456789ABCDEF".utf8)
+    var result: [UInt8] = []
+    for byte in text.utf8 {
+        switch Unicode.Scalar(byte) {
+        case "a"..."z", "A"..."Z", "0"..."9", "-", ".", "_", "~": result.append(byte)
+        default: result += [UInt8(ascii: "%"), digits[Int(byte >> 4)], digits[Int(byte & 15)]]
+        }
+    }
+    return String(decoding: result, as: UTF8.self)
+}
+
+/// A URL to which paths can be added; nil unless it is http or https without a user, which would show in errors.
+func baseURL(_ text: String) -> String? {
+    guard let scheme = ["http://", "https://"].first(where: text.hasPrefix),
+        text.utf8.allSatisfy({ (33..<127).contains($0) && !"@?#".utf8.contains($0) }),
+        let first = text.dropFirst(scheme.count).first, first != "/"
+    else { return nil }
+    return String(text.dropLast(text.reversed().prefix { $0 == "/" }.count))
+}

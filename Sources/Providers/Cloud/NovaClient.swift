@@ -1,0 +1,145 @@
+internal import FoundationEssentials
+internal import Synchronization
+
+/// Calls of OpenStack's compute service, with a token from Keystone.
+final class NovaClient: Sendable {
+    /// An answer, whatever its status.
+    struct Reply {
+        let answer: HTTPAnswer
+        /// Such as `Nova POST /servers`.
+        let subject: String
+        let secrets: [String]
+
+        func value<Value: Decodable>(_ type: Value.Type) throws(ProviderError) -> Value {
+            guard answer.isSuccess else { throw error }
+            guard let value = try? JSONDecoder().decode(type, from: Data(answer.body)) else {
+                throw ProviderError(.uncertain, "\(subject): the answer is not OpenStack's; check the address")
+            }
+            return value
+        }
+
+        /// What an answer that is no success means.
+        var error: ProviderError {
+            struct Fault: Decodable { let message: String }
+            let faults = try? JSONDecoder().decode([String: Fault].self, from: Data(answer.body))
+            let message = faults?.values.first?.message ?? ""
+            let (kind, remedy): (ProviderError.Kind, String) =
+                switch answer.status {
+                case 401: (.refused, "check the credentials")
+                case 403 where message.lowercased().contains("quota"), 413:
+                    (.refused, "ask for a higher quota, or allow the class fewer machines")
+                case 403: (.refused, "give the credentials the role member in the project")
+                case 300..<400, 404, 405: (.refused, "check the address; redirects are not followed")
+                case 406: (.refused, "Nova must know microversion 2.90, which came with Xena")
+                case 408, 429: (.uncertain, "it is asked again later")
+                case 400..<500: (.refused, "check the options of the class")
+                default: (.uncertain, "it is asked again later")
+                }
+            let words = message.isEmpty ? "" : ": \(printable(message, hiding: secrets))"
+            return ProviderError(kind, "\(subject): status \(answer.status)\(words); \(remedy)")
+        }
+    }
+
+    private struct Session {
+        let credentials: OpenRC
+        let token: String
+        let endpoint: String
+    }
+
+    private struct Grant: Decodable {
+        struct Endpoint: Decodable {
+            let interface: String
+            let region: String?
+            let url: String
+        }
+        struct Service: Decodable {
+            let type: String
+            let endpoints: [Endpoint]
+        }
+        struct Token: Decodable { let catalog: [Service]? }
+        let token: Token
+    }
+
+    let configuration: OpenStackProvider.Configuration
+    private let http: any HTTPClient
+    private let cached = Mutex<Session?>(nil)
+
+    init(_ configuration: OpenStackProvider.Configuration, http: any HTTPClient) {
+        (self.configuration, self.http) = (configuration, http)
+    }
+
+    func call(
+        _ method: String,
+        _ path: String,
+        body: String? = nil,
+        hiding secrets: [String] = []
+    ) async throws(ProviderError) -> Reply {
+        let credentials = try OpenRC(from: configuration.credentials)
+        var known = cached.withLock { $0?.credentials == credentials ? $0 : nil }
+        while true {
+            let session = if let known { known } else { try await logIn(credentials) }
+            let headers = ["X-Auth-Token": session.token, "OpenStack-API-Version": "compute 2.90"]
+            let answer = try await send(
+                HTTPRequest(method, session.endpoint + path, headers: headers, body: body),
+                credentials
+            )
+            guard answer.status == 401, known != nil else {
+                let subject = "Nova \(method) \(printable(String(path.prefix { $0 != "?" })))"
+                return Reply(answer: answer, subject: subject, secrets: secrets + credentials.secrets + [session.token])
+            }
+            // It has expired or was revoked; a new one that is refused too is an answer.
+            known = nil
+        }
+    }
+
+    /// Sends again while it is throttled: then nothing was done.
+    private func send(_ request: HTTPRequest, _ credentials: OpenRC) async throws(ProviderError) -> HTTPAnswer {
+        var request = request
+        request.headers["Accept"] = "application/json"
+        if request.body != nil { request.headers["Content-Type"] = "application/json" }
+        request.caFile = configuration.caFile ?? credentials["CACERT"]
+        var attempt = 0
+        while true {
+            let answer = try await http.send(request)
+            guard answer.status == 429, try await configuration.patience.pause(after: attempt) else { return answer }
+            attempt += 1
+        }
+    }
+
+    private func logIn(_ credentials: OpenRC) async throws(ProviderError) -> Session {
+        let keystone = try configuration.keystone(credentials)
+        let answer = try await send(
+            HTTPRequest("POST", "\(keystone)/auth/tokens", body: credentials.login),
+            credentials
+        )
+        let grant = try Reply(answer: answer, subject: "Keystone", secrets: credentials.secrets).value(Grant.self)
+        guard let token = answer.headers["x-subject-token"], !token.isEmpty else {
+            throw ProviderError(.uncertain, "Keystone: the answer has no token; check the address")
+        }
+        let endpoint = try endpoint(in: grant, credentials, isSecure: keystone.hasPrefix("https:"))
+        let session = Session(credentials: credentials, token: token, endpoint: endpoint)
+        cached.withLock { $0 = session }
+        return session
+    }
+
+    private func endpoint(in grant: Grant, _ credentials: OpenRC, isSecure: Bool) throws(ProviderError) -> String {
+        if let endpoint = configuration.endpoint { return endpoint }
+        let region = configuration.region ?? credentials["REGION_NAME"]
+        // Older files write publicURL.
+        let interface =
+            configuration.interface?.rawValue ?? String((credentials["INTERFACE"] ?? "public").prefix { $0 != "U" })
+        let all = (grant.token.catalog ?? []).filter { $0.type == "compute" }.flatMap(\.endpoints)
+        let fitting = all.filter { $0.interface == interface && (region == nil || $0.region == region) }
+        guard Set(fitting.map(\.region)).count == 1, let url = fitting.first.flatMap({ baseURL($0.url) }) else {
+            let offers = all.map { "\($0.region ?? "") \($0.interface)" }.sorted().joined(separator: ", ")
+            let words = all.isEmpty ? "has no compute service" : "offers compute as \(printable(offers))"
+            throw ProviderError(.refused, "Keystone's catalog \(words); set region and interface, or endpoint")
+        }
+        // Tokens and the keys of nodes would travel in the clear without anybody having chosen that.
+        guard !isSecure || url.hasPrefix("https:") else {
+            let remedy = "to use it all the same, write it into the setting endpoint"
+            throw ProviderError(.refused, "Keystone's catalog names \(printable(url)), without TLS; \(remedy)")
+        }
+        return url
+    }
+}

@@ -1,0 +1,91 @@
+internal import ClusterModel
+
+/// A server as Nova describes it.
+struct NovaServer: Decodable {
+    /// A tag has at most 60 characters, too few for a name; that is in the metadata, where renaming leaves it.
+    static let (ownerTag, tokenTag, nameKey) = ("godwit:", "godwit-token:", "godwit:name")
+
+    struct Fault: Decodable { let message: String? }
+
+    private enum CodingKeys: String, CodingKey {
+        case id, name, status, created, tags, metadata, fault
+        case task = "OS-EXT-STS:task_state"
+    }
+
+    let id: String
+    let name: String?
+    let status: String
+    /// ISO 8601 in UTC, which sorts as text.
+    let created: String?
+    let tags: [String]?
+    let metadata: [String: String]?
+    let fault: Fault?
+    /// What is being done to it; its status changes only afterwards.
+    let task: String?
+
+    var mark: MachineMark? {
+        func tag(_ prefix: String) -> String? {
+            tags?.first { $0.hasPrefix(prefix) }.map { String($0.dropFirst(prefix.count)) }
+        }
+        guard let owner = tag(Self.ownerTag), let token = tag(Self.tokenTag), let name = metadata?[Self.nameKey] ?? name
+        else { return nil }
+        return MachineMark(owner: owner, name: name, token: token)
+    }
+
+    var isGone: Bool { status == "DELETED" || status == "SOFT_DELETED" }
+    var isEnding: Bool { task == "deleting" || task == "soft-deleting" }
+
+    /// The action that makes it run; nil unless it rests.
+    var waking: String? {
+        [
+            "SHUTOFF": "os-start", "SUSPENDED": "resume", "PAUSED": "unpause", "SHELVED": "unshelve",
+            "SHELVED_OFFLOADED": "unshelve",
+        ][status]
+    }
+
+    var condition: FoundMachine.Condition {
+        if isEnding { return .stopping }
+        if status == "ERROR" { return .failed(printable(fault?.message ?? "Nova gives no reason")) }
+        switch task ?? "" {
+        case "powering-on", "resuming", "unpausing", "unshelving", "spawning": return .running
+        case "powering-off", "suspending", "pausing", "shelving": return .stopping
+        default: return waking == nil ? .running : .suspended
+        }
+    }
+}
+
+/// The request for a new server.
+struct NovaOrder {
+    /// An id or a name.
+    let flavor: String
+    let secrets: [String]
+    /// JSON by key.
+    private var fields: [String: String] = [:]
+
+    init(_ machine: MachineMark, _ launch: Launch) throws(ProviderError) {
+        func objects(_ key: String, _ values: [String]) -> String {
+            "[\(values.map { #"{"\#(key)":\#(jsonString($0))}"# }.joined(separator: ","))]"
+        }
+        let options = try ClassOptions(launch, known: OpenStackProvider.options)
+        fields["imageRef"] = jsonString(try options.required("image", example: "an id from `openstack image list`"))
+        flavor = try options.required("flavor", example: "a name or an id from `openstack flavor list`")
+        let (networks, groups) = (options.list("network"), options.list("securityGroups"))
+        fields["networks"] = networks.isEmpty || networks == ["auto"] ? #""auto""# : objects("uuid", networks)
+        fields["security_groups"] = groups.isEmpty ? nil : objects("name", groups)
+        fields["key_name"] = options["keyName"].map(jsonString)
+        fields["availability_zone"] = options["availabilityZone"].map(jsonString)
+        fields["name"] = jsonString(machine.name)
+        fields["metadata"] = "{\(jsonString(NovaServer.nameKey)):\(jsonString(machine.name))}"
+        let tags = [NovaServer.ownerTag + machine.owner, NovaServer.tokenTag + machine.token]
+        fields["tags"] = "[\(tags.map(jsonString).joined(separator: ","))]"
+        // Nova takes 65,535 bytes of Base64.
+        let data = try options.userData(name: machine.name, limitBytes: 49_149)
+        fields["user_data"] = jsonString(data.encoded)
+        secrets = data.secrets
+    }
+
+    func body(flavorID: String) -> String {
+        let members = fields.map { #""\#($0.key)":\#($0.value)"# }.sorted().joined(separator: ",")
+        return #"{"server":{"flavorRef":\#(jsonString(flavorID)),\#(members)}}"#
+    }
+}

@@ -1,0 +1,203 @@
+internal import ClusterModel
+
+/// Machines that are servers of an OpenStack cloud.
+///
+/// Nova has no client token, so two agents at once can make two servers with one mark. Whoever sees them keeps the
+/// oldest and deletes the others; all choose the same one.
+package struct OpenStackProvider: Provider {
+    /// What a class can say.
+    package static let options = [
+        "image", "flavor", "network", "securityGroups", "keyName", "availabilityZone", CloudInit.packageOption,
+        CloudInit.digestOption,
+    ]
+
+    private struct Flavor: Decodable {
+        let id: String
+        let name: String
+    }
+
+    /// One of the two lists that are read, with the link that says whether it goes on.
+    private struct Page<Item: Decodable>: Decodable {
+        private struct Link: Decodable { let rel: String }
+        private enum Key: String, CodingKey {
+            case servers, flavors
+            case serverLinks = "servers_links"
+            case flavorLinks = "flavors_links"
+        }
+
+        let items: [Item]
+        let hasNext: Bool
+
+        init(from decoder: any Decoder) throws {
+            let values = try decoder.container(keyedBy: Key.self)
+            let keys: (Key, Key) = values.contains(.flavors) ? (.flavors, .flavorLinks) : (.servers, .serverLinks)
+            items = try values.decode([Item].self, forKey: keys.0)
+            hasNext = try values.decodeIfPresent([Link].self, forKey: keys.1)?.contains { $0.rel == "next" } ?? false
+        }
+    }
+
+    private let nova: NovaClient
+    private let recent: RecentStarts
+
+    package init(_ configuration: Configuration, http: any HTTPClient = CurlClient.shared) {
+        nova = NovaClient(configuration, http: http)
+        recent = RecentStarts(configuration.patience)
+    }
+
+    package func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {
+        // Even before the options are read: they may have changed since a call that made it.
+        if let server = try await lookBeforeRefusing(machine) {
+            guard !server.isEnding else { throw ProviderError(.refused, "machine \(machine.name) is being deleted") }
+            do { return try await wake(server, machine) } catch { throw launch.isWaking ? error : error.doubted }
+        }
+        guard !launch.isWaking else {
+            try recent.requireSettled(machine)
+            throw ProviderError(.refused, "machine \(machine.name) is not there to be woken")
+        }
+        // Nova has said that it makes it.
+        if recent[machine]?.id != nil { return }
+        do { try await create(machine, launch) } catch { throw recent.qualify(error, of: machine) }
+    }
+
+    package func suspend(_ machine: MachineMark) async throws(ProviderError) {
+        guard let server = await sole(of: try await servers(of: machine)) else {
+            return try recent.requireSettled(machine)
+        }
+        guard server.condition == .running else { return }
+        // Not `suspend`: not every hypervisor can.
+        try await act("os-stop", on: server, machine) { $0?.condition != .running }
+    }
+
+    package func destroy(_ machine: MachineMark) async throws(ProviderError) {
+        // Also what is being deleted: Nova can get stuck in that, and a second order helps.
+        var ids = try await servers(of: machine).map(\.id)
+        if ids.isEmpty {
+            if let id = recent[machine]?.id { ids = [id] } else { try recent.requireSettled(machine) }
+        }
+        for id in ids { try await delete(id) }
+        recent.forget(machine)
+    }
+
+    package func list(of owner: String) async throws(ProviderError) -> [FoundMachine] {
+        var found: [FoundMachine] = []
+        for (mark, group) in Dictionary(grouping: try await servers(tagged: [NovaServer.ownerTag + owner]), by: \.mark)
+        {
+            guard let mark, mark.owner == owner, let server = await sole(of: group) else { continue }
+            found.append(FoundMachine(mark, server.condition))
+        }
+        return found.sorted { ($0.mark.name, $0.mark.token) < ($1.mark.name, $1.mark.token) }
+    }
+
+    private func create(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {
+        struct Created: Decodable {
+            struct Server: Decodable { let id: String }
+            let server: Server
+        }
+        let order = try NovaOrder(machine, launch)
+        let body = order.body(flavorID: try await flavorID(order.flavor, of: launch))
+        do throws(ProviderError) {
+            let reply = try await nova.call("POST", "/servers", body: body, hiding: order.secrets)
+            recent.note(machine, id: try reply.value(Created.self).server.id)
+        } catch {
+            guard error.kind == .refused else {
+                recent.note(machine)
+                throw error
+            }
+            // Another agent's server may be the one that has used up the quota.
+            if try await lookBeforeRefusing(machine)?.isEnding == false { return }
+            throw error
+        }
+        // Deletes a twin before it boots; should that fail, the next list does.
+        _ = try? await lookBeforeRefusing(machine)
+    }
+
+    private func flavorID(_ wanted: String, of launch: Launch) async throws(ProviderError) -> String {
+        let flavors: [Flavor] = try await pages("/flavors?", id: \.id)
+        if let flavor = flavors.first(where: { $0.id == wanted }) ?? flavors.first(where: { $0.name == wanted }) {
+            return flavor.id
+        }
+        let remedy =
+            closestText(to: wanted, among: flavors.map(\.name)).map { "did you mean '\(printable($0))'?" }
+            ?? "see `openstack flavor list`"
+        throw ProviderError(.refused, "class \(launch.className): no flavor '\(printable(wanted))'; \(remedy)")
+    }
+
+    private func wake(_ server: NovaServer, _ machine: MachineMark) async throws(ProviderError) {
+        if server.condition == .stopping {
+            throw ProviderError(.uncertain, "machine \(machine.name) is still stopping; it is woken later")
+        }
+        // One that has failed is there, too; the list tells of it.
+        guard server.condition == .suspended, let action = server.waking else { return }
+        try await act(action, on: server, machine) { $0?.condition == .running }
+    }
+
+    private func act(
+        _ action: String,
+        on server: NovaServer,
+        _ machine: MachineMark,
+        isReached: (NovaServer?) -> Bool
+    ) async throws(ProviderError) {
+        let reply = try await nova.call(
+            "POST",
+            "/servers/\(percentEncoded(server.id))/action",
+            body: #"{"\#(action)":null}"#
+        )
+        if reply.answer.isSuccess { return }
+        guard [404, 409].contains(reply.answer.status) else { throw reply.error }
+        // Another agent may have been quicker.
+        guard !isReached(try await lookBeforeRefusing(machine)) else { return }
+        throw ProviderError(
+            .uncertain,
+            "machine \(machine.name) is busy or locked in Nova; \(action) is asked again later"
+        )
+    }
+
+    private func delete(_ id: String) async throws(ProviderError) {
+        let reply = try await nova.call("DELETE", "/servers/\(percentEncoded(id))")
+        guard !reply.answer.isSuccess, reply.answer.status != 404 else { return }
+        guard reply.answer.status == 409 else { throw reply.error }
+        throw ProviderError(.uncertain, "server \(printable(id)) is busy or locked in Nova; it is deleted later")
+    }
+
+    /// Of servers with one mark the one that counts; the others are deleted, now or by a later call.
+    private func sole(of servers: [NovaServer]) async -> NovaServer? {
+        let staying = servers.filter { !$0.isEnding }.sorted { ($0.created ?? "", $0.id) < ($1.created ?? "", $1.id) }
+        for twin in staying.dropFirst() where twin.id != staying[0].id { try? await delete(twin.id) }
+        return staying.first ?? servers.first
+    }
+
+    /// Who cannot look does not know that there is no machine, so no failure here is a refusal.
+    private func lookBeforeRefusing(_ machine: MachineMark) async throws(ProviderError) -> NovaServer? {
+        do { return await sole(of: try await servers(of: machine)) } catch { throw error.doubted }
+    }
+
+    private func servers(of machine: MachineMark) async throws(ProviderError) -> [NovaServer] {
+        try await servers(tagged: [NovaServer.ownerTag + machine.owner, NovaServer.tokenTag + machine.token])
+            .filter { $0.mark == machine }
+    }
+
+    private func servers(tagged tags: [String]) async throws(ProviderError) -> [NovaServer] {
+        let path = "/servers/detail?tags=\(percentEncoded(tags.joined(separator: ",")))&"
+        let found = try await pages(path, id: \NovaServer.id)
+        // What Nova has listed once, it lists until it is gone.
+        for mark in found.compactMap(\.mark) { recent.forget(mark) }
+        return found.filter { !$0.isGone }
+    }
+
+    /// By markers, not by the links: those may name another host, which must not get the token.
+    private func pages<Item: Decodable>(_ path: String, id: (Item) -> String) async throws(ProviderError) -> [Item] {
+        var (items, marker): ([Item], String) = ([], "")
+        for _ in 0..<500 {
+            let reply = try await nova.call("GET", "\(path)limit=\(nova.configuration.pageSize)\(marker)")
+            // The marker's server has gone since the last page.
+            if reply.answer.status == 400, !marker.isEmpty { throw reply.error.doubted }
+            let page = try reply.value(Page<Item>.self)
+            items += page.items
+            guard page.hasNext, let last = page.items.last else { return items }
+            let next = "&marker=\(percentEncoded(id(last)))"
+            guard next != marker else { break }
+            marker = next
+        }
+        throw ProviderError(.uncertain, "Nova: the pages of a list do not end")
+    }
+}

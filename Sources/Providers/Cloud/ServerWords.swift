@@ -1,0 +1,38 @@
+internal import ClusterModel
+
+/// Somebody else's words as one short line without secrets.
+///
+/// Servers quote what they were sent, also in part or encoded as it came, so every twelve bytes in a row that a secret
+/// has too are left out.
+func printable(_ words: String, hiding secrets: [String] = []) -> String {
+    let (limit, window) = (300, 12)
+    // A little more than is shown, so that a secret is still recognised where the cut goes through it.
+    let bytes = Array(words.utf8.prefix(limit + window))
+    var isHidden = [Bool](repeating: false, count: bytes.count)
+    for secret in Set(secrets + secrets.map(percentEncoded)).map({ Array($0.utf8) }) {
+        let width = min(window, secret.count)
+        guard width > 0, width <= bytes.count else { continue }
+        let pieces = Set((0...secret.count - width).map { secret[$0..<$0 + width] })
+        for start in 0...bytes.count - width where pieces.contains(bytes[start..<start + width]) {
+            for index in start..<start + width { isHidden[index] = true }
+        }
+    }
+    var shown: [UInt8] = []
+    for index in bytes.indices.prefix(limit) {
+        if !isHidden[index] {
+            shown.append(bytes[index])
+        } else if index == 0 || !isHidden[index - 1] {
+            shown += "[hidden]".utf8
+        }
+    }
+    let scalars = String(decoding: shown, as: UTF8.self).unicodeScalars.map { scalar -> Unicode.Scalar in
+        scalar.isControl ? " " : scalar
+    }
+    let line = String(String.UnicodeScalarView(scalars)).split(whereSeparator: \.isWhitespace).joined(separator: " ")
+    return bytes.count > limit ? line + "..." : line
+}
+
+/// The text without white space at its ends.
+func trimmed(_ text: some StringProtocol) -> String {
+    String(text.drop(while: \.isWhitespace).reversed().drop(while: \.isWhitespace).reversed())
+}

@@ -1,0 +1,30 @@
+internal import ClusterModel
+
+/// The kinds of values that the settings of clouds share.
+extension DocumentReader {
+    mutating func text(_ key: String, in settings: DocumentMapping) -> String? {
+        settings[key].flatMap { text($0, path: settings.path(key)) }
+    }
+
+    mutating func url(_ key: String, in settings: DocumentMapping) -> String? {
+        guard let text = text(key, in: settings) else { return nil }
+        let url = baseURL(text)
+        // Without what was found, which may have a password in it.
+        if url == nil { report(key, in: settings, "expected a URL with https:// or http://, without user or query") }
+        return url
+    }
+
+    mutating func file(_ key: String, in settings: DocumentMapping) -> String? {
+        guard let text = text(key, in: settings) else { return nil }
+        guard text.hasPrefix("/") else {
+            report(key, in: settings, "expected the path of a file that begins with /")
+            return nil
+        }
+        return text
+    }
+
+    /// Adds a problem at a key's value, or at the mapping where it has none.
+    mutating func report(_ key: String, in settings: DocumentMapping, _ message: String) {
+        report(settings[key]?.place ?? settings.place, settings.path(key), message)
+    }
+}

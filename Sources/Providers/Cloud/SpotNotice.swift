@@ -1,0 +1,54 @@
+package import ClusterModel
+internal import FoundationEssentials
+
+/// Reads on a spot machine of EC2 whether it is about to be taken back, by version 2 of the metadata service.
+package struct SpotNotice: Sendable {
+    private struct Action: Decodable { let time: String }
+
+    private let address: String
+    private let http: any HTTPClient
+
+    /// `address` is the URL of the metadata service, without a path.
+    package init(address: String) {
+        // Its own, so that it never waits behind the calls of providers: the notice comes two minutes before the end.
+        self.init(
+            address: address,
+            http: CurlClient(timeLimit: .seconds(5), answerLimitBytes: 16 << 10, threadLimit: 2)
+        )
+    }
+
+    package init(address: String, http: any HTTPClient) { (self.address, self.http) = (address, http) }
+
+    /// The moment at which the machine is taken back; nil while none is announced.
+    package func read() async throws(ProviderError) -> Timestamp? {
+        guard let base = baseURL(address) else {
+            throw ProviderError(.refused, "the address of spot notices is no URL; write http://HOST")
+        }
+        let lifetime = ["X-aws-ec2-metadata-token-ttl-seconds": "60"]
+        let token = try await send(HTTPRequest("PUT", "\(base)/latest/api/token", headers: lifetime, body: ""))
+        guard token.status == 200, !token.body.isEmpty else { throw failure("token", token) }
+        let headers = ["X-aws-ec2-metadata-token": trimmed(token.text)]
+        let answer = try await send(
+            HTTPRequest("GET", "\(base)/latest/meta-data/spot/instance-action", headers: headers)
+        )
+        if answer.status == 404 { return nil }
+        // Whether it says terminate, stop or hibernate: the jobs must be gone by then.
+        guard answer.status == 200, let action = try? JSONDecoder().decode(Action.self, from: Data(answer.body)),
+            let moment = Timestamp(text: action.time)
+        else { throw failure("readable notice", answer) }
+        return moment
+    }
+
+    private func send(_ request: HTTPRequest) async throws(ProviderError) -> HTTPAnswer {
+        var request = request
+        // A proxy would tell of its own machine.
+        request.isDirect = true
+        return try await http.send(request)
+    }
+
+    private func failure(_ wanted: String, _ answer: HTTPAnswer) -> ProviderError {
+        let words = "the metadata service at \(address) gave no \(wanted) (status \(answer.status))"
+        guard answer.status == 403 else { return ProviderError(.uncertain, words) }
+        return ProviderError(.refused, "\(words); switch it on for this instance")
+    }
+}

@@ -1,0 +1,65 @@
+internal import CExpat
+
+/// An element of an XML document, without its attributes.
+struct XMLElement {
+    var name = ""
+    var text = ""
+    var children: [XMLElement] = []
+
+    /// The first child of a name; an empty element where there is none.
+    subscript(name: String) -> XMLElement { children.first { $0.name == name } ?? XMLElement() }
+
+    /// The first element of a name at any depth.
+    func descendant(_ name: String) -> XMLElement? {
+        for child in children {
+            if let found = child.name == name ? child : child.descendant(name) { return found }
+        }
+        return nil
+    }
+
+    /// Throws unless documents can be read, which is worth knowing before something is asked for.
+    static func requireLibrary() throws(ProviderError) {
+        guard !godwit_expat_load() else { return }
+        throw ProviderError(.refused, "libexpat.so.1 cannot be loaded; install libexpat1 and restart the agent")
+    }
+
+    /// The root of a document; nil for what is none.
+    static func parse(_ bytes: [UInt8]) -> XMLElement? {
+        guard godwit_expat_load(), let count = Int32(exactly: bytes.count) else { return nil }
+        let builder = Builder()
+        let reader = unsafe godwit_expat_reader(
+            context: Unmanaged.passUnretained(builder).toOpaque(),
+            open: { context, name in
+                guard let name = unsafe name else { return }
+                unsafe Builder.at(context)?.open.append(XMLElement(name: String(cString: name)))
+            },
+            text: { context, bytes, count in
+                let text = unsafe String(
+                    decoding: UnsafeRawBufferPointer(start: bytes, count: Int(count)),
+                    as: UTF8.self
+                )
+                unsafe Builder.at(context)?.add(text)
+            },
+            close: { context in unsafe Builder.at(context)?.close() }
+        )
+        return unsafe godwit_expat_parse(bytes, count, 32, reader) ? builder.open.first?.children.first : nil
+    }
+
+    private final class Builder {
+        /// The first stands for the document.
+        var open = [XMLElement()]
+
+        static func at(_ context: UnsafeMutableRawPointer?) -> Builder? {
+            guard let context = unsafe context else { return nil }
+            return unsafe Unmanaged<Builder>.fromOpaque(context).takeUnretainedValue()
+        }
+
+        func add(_ text: String) { open[open.count - 1].text += text }
+
+        func close() {
+            guard open.count > 1 else { return }
+            let element = open.removeLast()
+            open[open.count - 1].children.append(element)
+        }
+    }
+}
