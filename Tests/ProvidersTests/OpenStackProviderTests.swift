@@ -124,6 +124,14 @@ struct OpenStackProviderTests {
         }
     }
 
+    @Test func aNearlyFullPageIsNotTakenForTheLast() async throws {
+        let page = (1...199).map { #"{"id":"s\#($0)","status":"ACTIVE"}"# }.joined(separator: ",")
+        try await play([listed(page), listed(server("a", "ACTIVE"), wanting: "marker=s199")]) { provider in
+            let found = try await provider.list(of: machine.owner)
+            #expect(found == [FoundMachine(machine, .running)])
+        }
+    }
+
     @Test(arguments: [
         ("ERROR", #""fault":{"message":"No valid\nhost\u001b"},"#, FoundMachine.Condition.failed("No valid host")),
         ("ERROR", #""OS-EXT-STS:task_state":"deleting","#, .stopping),
@@ -137,10 +145,12 @@ struct OpenStackProviderTests {
         }
     }
 
-    @Test func aConflictIsNoErrorWhenAnotherWasQuicker() async throws {
+    @Test func aConflictIsWaitedOutUnlessAnotherWasQuicker() async throws {
         let (active, conflict) = (listed(server("a", "ACTIVE")), failed("os-stop", 409))
-        try await play([active, conflict, listed(server("a", "SHUTOFF")), active, conflict, active]) { provider in
-            try await provider.suspend(machine)
+        let waited = [active, conflict, active, ScriptedCloud.step("os-stop", 202)]
+        let endless = [active, conflict, active, conflict, active, conflict, active]
+        try await play([active, conflict, listed(server("a", "SHUTOFF"))] + waited + endless) { provider in
+            for _ in 0..<2 { try await provider.suspend(machine) }
             await expectFailure(.uncertain, saying: "busy") { try await provider.suspend(machine) }
         }
     }
@@ -164,7 +174,7 @@ struct OpenStackProviderTests {
             await expectFailure(.uncertain, saying: "504") { try await provider.start(machine, launch) }
             await expectFailure(.uncertain, saying: "higher quota") { try await provider.start(machine, launch) }
             try await provider.start(machine, launch)
-            await expectFailure(.uncertain, saying: "role member") { try await provider.start(machine, launch) }
+            await expectFailure(.uncertain, saying: "roles member") { try await provider.start(machine, launch) }
         }
     }
 

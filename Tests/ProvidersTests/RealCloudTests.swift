@@ -46,6 +46,8 @@ struct RealCloudTests {
     private func openStack(_ file: String = "openrc") -> OpenStackProvider {
         var configuration = OpenStackProvider.Configuration(credentials: .file("\(folder)/\(file)"))
         configuration.pageSize = 2
+        // On a busy machine a server is built for longer than a call waits by default.
+        configuration.patience.pauses = Array(repeating: .seconds(1), count: 120)
         return OpenStackProvider(configuration)
     }
 
@@ -88,7 +90,7 @@ struct RealCloudTests {
 
     @Test(arguments: [
         ("flavor", "greedy", "higher quota"), ("flavor", "smal", "did you mean 'small'?"),
-        ("image", "99999999-1111-4111-8111-111111111111", "could not be found"), ("keyName", "none", "key_name"),
+        ("image", "99999999-1111-4111-8111-111111111111", "requested image"), ("keyName", "none", "key_name"),
     ])
     mutating func openStackRefuses(option: String, value: String, words: String) async throws {
         server.options[option] = value
@@ -114,8 +116,7 @@ struct RealCloudTests {
 
     @Test func twoAgentsLeaveOneServer() async throws {
         let blinkers = Blinkers()
-        var configuration = OpenStackProvider.Configuration(credentials: .file("\(folder)/openrc"))
-        configuration.interface = .public
+        let configuration = OpenStackProvider.Configuration(credentials: .file("\(folder)/openrc"))
         let second = OpenStackProvider(configuration, http: blinkers)
         try await openStack().start(machine, server)
         try await second.start(machine, server)

@@ -110,7 +110,7 @@ def start_keystone(server, compute_url):
     secret = uuid.uuid4().hex
     credential = apis.application_credential_api.create_application_credential({
         'id': uuid.uuid4().hex, 'name': 'godwit', 'secret': secret, 'user_id': user['id'], 'project_id': project,
-        'roles': [{'id': first.member_role_id}], 'unrestricted': False})
+        'roles': [{'id': first.member_role_id}, {'id': first.reader_role_id}], 'unrestricted': False})
     (FOLDER / 'openrc-application').write_text(
         f'OS_AUTH_URL={server.url}\nOS_APPLICATION_CREDENTIAL_ID={credential["id"]}\n'
         f'OS_APPLICATION_CREDENTIAL_SECRET={secret}\n')

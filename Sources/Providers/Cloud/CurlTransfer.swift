@@ -111,7 +111,8 @@ final class CurlTransfer {
         switch code {
         case CURLE_OPERATION_TIMEDOUT: return ProviderError(.uncertain, "\(server) has not answered in time")
         case CURLE_WRITE_ERROR: return ProviderError(.uncertain, "\(server) answers with more than \(limitBytes) bytes")
-        case CURLE_UNSUPPORTED_PROTOCOL where receivedBytes == 0 && !request.url.hasPrefix("http"), CURLE_URL_MALFORMAT:
+        // It says the same of a server that does not answer in HTTP.
+        case CURLE_UNSUPPORTED_PROTOCOL where !request.url.hasPrefix("http"), CURLE_URL_MALFORMAT:
             return ProviderError(.refused, "\(server) is no address with http or https")
         case CURLE_PEER_FAILED_VERIFICATION:
             let remedy = "check its name, or name its authority in the setting caFile"

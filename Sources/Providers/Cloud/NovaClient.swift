@@ -28,7 +28,7 @@ final class NovaClient: Sendable {
                 case 401: (.refused, "check the credentials")
                 case 403 where message.lowercased().contains("quota"), 413:
                     (.refused, "ask for a higher quota, or allow the class fewer machines")
-                case 403: (.refused, "give the credentials the role member in the project")
+                case 403: (.refused, "give the credentials the roles member and reader in the project")
                 case 300..<400, 404, 405: (.refused, "check the address; redirects are not followed")
                 case 406: (.refused, "Nova must know microversion 2.90, which came with Xena")
                 case 408, 429: (.uncertain, "it is asked again later")

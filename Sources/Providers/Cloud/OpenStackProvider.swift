@@ -137,15 +137,16 @@ package struct OpenStackProvider: Provider {
         _ machine: MachineMark,
         isReached: (NovaServer?) -> Bool
     ) async throws(ProviderError) {
-        let reply = try await nova.call(
-            "POST",
-            "/servers/\(percentEncoded(server.id))/action",
-            body: #"{"\#(action)":null}"#
-        )
-        if reply.answer.isSuccess { return }
-        guard [404, 409].contains(reply.answer.status) else { throw reply.error }
-        // Another agent may have been quicker.
-        guard !isReached(try await lookBeforeRefusing(machine)) else { return }
+        let path = "/servers/\(percentEncoded(server.id))/action"
+        var attempt = 0
+        repeat {
+            let reply = try await nova.call("POST", path, body: #"{"\#(action)":null}"#)
+            if reply.answer.isSuccess { return }
+            guard [404, 409].contains(reply.answer.status) else { throw reply.error }
+            // Another agent may have been quicker; if not, Nova is still building or waking it.
+            if isReached(try await lookBeforeRefusing(machine)) { return }
+            attempt += 1
+        } while try await nova.configuration.patience.pause(after: attempt - 1)
         throw ProviderError(
             .uncertain,
             "machine \(machine.name) is busy or locked in Nova; \(action) is asked again later"
@@ -193,7 +194,9 @@ package struct OpenStackProvider: Provider {
             if reply.answer.status == 400, !marker.isEmpty { throw reply.error.doubted }
             let page = try reply.value(Page<Item>.self)
             items += page.items
-            guard page.hasNext, let last = page.items.last else { return items }
+            // Nova counts a server twice while it is placed, shows it once, and takes the short page for the last.
+            let mayGoOn = page.hasNext || page.items.count * 2 >= nova.configuration.pageSize
+            guard mayGoOn, let last = page.items.last else { return items }
             let next = "&marker=\(percentEncoded(id(last)))"
             guard next != marker else { break }
             marker = next
