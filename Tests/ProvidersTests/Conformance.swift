@@ -78,7 +78,7 @@ struct Conformance {
             if found == wanted || ContinuousClock.now > end {
                 return try #require(found == wanted, sourceLocation: sourceLocation)
             }
-            try await Task.sleep(for: .milliseconds(100))
+            try await Task.sleep(for: .milliseconds(100))  // polls: the provider
         }
     }
 }
