@@ -280,8 +280,7 @@ let package = Package(
             name: "integration",
             dependencies: [
                 "ControlAPI", "ControlMessages", "Methods", "ClusterModel", "Transport", "TLS", "LinuxSystem",
-                "ResourceSamples",
-                nio,
+                "ResourceSamples", "Providers", nio, protobuf,
             ],
             path: "integration",
             exclude: [

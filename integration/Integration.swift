@@ -18,7 +18,7 @@ let scenarios: [any Scenario.Type] = [
     NetworkOfASite.self, AddressMoves.self,
     CheckpointOutlivesNode.self, Migration.self, NetworkedContainers.self, DeadlinesAreSaved.self,
     MigrationUnderFaults.self, KillNine.self, Partitions.self,
-    QueueOrder.self, QueueTraces.self,
+    QueueOrder.self, QueueTraces.self, MachinesComeAndGo.self, ProvidersFail.self,
     EverythingAtOnce.self, LeastRights.self, RulesNamesGuests.self,
 ]
 

@@ -12,6 +12,7 @@ import Logging
 import NIO
 import Network
 import Peers
+import Providers
 import Replication
 import ServiceLifecycle
 import Sites
@@ -83,6 +84,9 @@ struct SystemAgent: Sendable {
             relay: relay
         )
         boundaries.providers = try AgentProgram.providers(configuration)
+        if let notice = configuration.machines.noticeAddress.map(SpotNotice.init(address:)) {
+            boundaries.reclaimNotice = { try await notice.read() != nil }
+        }
         boundaries.outputFolders = OutputFolders(stateFolder: configuration.folders.state)
         assembly = try await Assembly(base, boundaries)
         var serving = AgentProgram.serverConfiguration(configuration, handler: assembly.handler, logger: base.logger)

@@ -9,7 +9,11 @@ extension [JobSpecification.Label] {
     package var byKey: [String: String] { Dictionary(map { ($0.key, $0.value) }) { first, _ in first } }
 
     /// With more pairs and without some keys, sorted by key; `noun` is what people call a pair.
-    package func setting(_ new: [String: String], removing keys: [String], called noun: String) throws(MissingKey) -> Self {
+    package func setting(
+        _ new: [String: String],
+        removing keys: [String],
+        called noun: String
+    ) throws(MissingKey) -> Self {
         var all = byKey
         for key in Set(keys).sorted() where all.removeValue(forKey: key) == nil {
             throw MissingKey(description: "there is no \(noun) '\(key.prefix(70))' to remove")

@@ -125,7 +125,9 @@ extension ControlService {
     /// Learners that the cluster can use as voters, and that have not answered for long enough yet.
     static func futureVoters(_ there: [NodeRecord], _ membership: Raft.Membership) -> [String] {
         func isVoter(_ record: NodeRecord) -> Bool { membership.isVoter(RaftMemberID(rawValue: record.member)) }
-        let able = there.filter { isVoter($0) || $0.machineRank == nil && $0.label(NodeOffer.noVote.key) != NodeOffer.noVote.value }
+        let able = there.filter {
+            isVoter($0) || $0.machineRank == nil && $0.label(NodeOffer.noVote.key) != NodeOffer.noVote.value
+        }
         guard VoterPlan.wantedCount(at: able.map(\.site)) > membership.voters.count else { return [] }
         return able.filter { !isVoter($0) }.map(\.node.rawValue)
     }

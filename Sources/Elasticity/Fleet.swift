@@ -19,7 +19,9 @@ package struct Fleet: Sendable {
         for kind in classes.indices.sorted(by: { (price($0), $0) < (price($1), $1) }) {
             let names = classes[kind].names ?? (0..<classes[kind].maximum).map { "\(classes[kind].name)-\($0 + 1)" }
             ranges[kind] = machines.count..<machines.count + names.count
-            machines += names.map { Machine(name: $0, kind: kind, power: classes[kind].wake == nil ? .off : .suspended) }
+            machines += names.map {
+                Machine(name: $0, kind: kind, power: classes[kind].wake == nil ? .off : .suspended)
+            }
         }
         records = zip(classes, ranges).map { ClassRecord($0, machines: $1, now: now) }
     }
@@ -28,7 +30,13 @@ package struct Fleet: Sendable {
     package mutating func restore(_ history: ClassHistory, of kind: Int) { records[kind].take(history) }
 
     /// Goes on with a machine from its record; before anything else is done to the fleet.
-    package mutating func restore(_ record: MachineRecord, as number: Int, lastUsed: Double, isKept: Bool, isBarred: Bool) {
+    package mutating func restore(
+        _ record: MachineRecord,
+        as number: Int,
+        lastUsed: Double,
+        isKept: Bool,
+        isBarred: Bool
+    ) {
         records[machines[number].kind].paidCount += record.power.isPaid ? 1 : 0
         (machines[number].power, machines[number].since) = (record.power, record.since.seconds)
         (machines[number].suspends, machines[number].lastUsed) = (record.suspends, lastUsed)
@@ -130,7 +138,9 @@ package struct Fleet: Sendable {
     }
 
     /// Seconds until a machine that is started now takes jobs, by what was learnt.
-    package func lead(of kind: Int, isSuspended: Bool) -> Double { isSuspended ? records[kind].wake : records[kind].boot }
+    package func lead(of kind: Int, isSuspended: Bool) -> Double {
+        isSuspended ? records[kind].wake : records[kind].boot
+    }
 
     /// What has failed is not suspended: it would wake as it is.
     package mutating func destroy(_ machine: Int, because reason: Order.Reason, now: Double) -> Order {

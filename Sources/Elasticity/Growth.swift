@@ -55,7 +55,9 @@ struct Growth {
             guard let best = ranking.first else { break }
             let rival = ranking.dropFirst().first.map { bids[$0][0] } ?? .infinity
             let (count, source) = (bids[best].count { $0 <= rival }, sources[best])
-            chosen += source.machines.prefix(count).map { Arrival(machine: $0, kind: source.kind, group: source.group, time: source.ready) }
+            chosen += source.machines.prefix(count).map {
+                Arrival(machine: $0, kind: source.kind, group: source.group, time: source.ready)
+            }
             sources[best].machines.removeFirst(count)
             allowances[source.kind] -= count
             outlook = rehearse(coming + chosen, sources)

@@ -34,11 +34,16 @@ package struct OutputFolders: Sendable {
         where FileSystem.status("\(folder)/\(job)")?.modified ?? .epoch >= moment {
             for incarnation in ((try? FileSystem.list("\(folder)/\(job)")) ?? []).compactMap({ UInt32($0) }) {
                 let path = "\(folder)/\(job)/\(incarnation)"
-                for name in (try? FileSystem.list(path)) ?? [] where FileSystem.status("\(path)/\(name)")?.kind == .file {
+                for name in (try? FileSystem.list(path)) ?? [] where FileSystem.status("\(path)/\(name)")?.kind == .file
+                {
                     let file = try OwnedDescriptor(opening: "\(path)/\(name)", O_RDONLY)
                     while case let bytes = try file.read(upTo: Self.pieceSize), !bytes.isEmpty {
                         try await emit(
-                            .with { ($0.job, $0.incarnation, $0.file, $0.content) = (job.rawValue, incarnation, name, Data(bytes)) }
+                            .with {
+                                ($0.job, $0.incarnation, $0.file, $0.content) = (
+                                    job.rawValue, incarnation, name, Data(bytes)
+                                )
+                            }
                         )
                     }
                 }
@@ -77,6 +82,7 @@ package struct OutputFolders: Sendable {
     }
 
     private static func isPlain(_ name: String) -> Bool {
-        (1...128).contains(name.utf8.count) && !name.hasPrefix(".") && !name.utf8.contains { $0 == 0 || $0 == UInt8(ascii: "/") }
+        (1...128).contains(name.utf8.count) && !name.hasPrefix(".")
+            && !name.utf8.contains { $0 == 0 || $0 == UInt8(ascii: "/") }
     }
 }

@@ -121,11 +121,16 @@ package struct ClassSettings: Sendable, Codable, Equatable {
         let areShort = (labels + options).allSatisfy {
             (1...63).contains($0.key.utf8.count) && $0.value.utf8.count <= 1024 && isPlain($0.key + $0.value)
         }
-        try require(areShort && labels.count + options.count <= 60, "give up to 60 labels and options, each on one line")
+        try require(
+            areShort && labels.count + options.count <= 60,
+            "give up to 60 labels and options, each on one line"
+        )
         try require(!labels.contains { $0.key.hasPrefix("godwit-") }, "choose labels that do not begin with godwit-")
     }
 
     private func isPlain(_ text: String) -> Bool {
-        text.unicodeScalars.allSatisfy { ![.control, .lineSeparator, .paragraphSeparator].contains($0.properties.generalCategory) }
+        text.unicodeScalars.allSatisfy {
+            ![.control, .lineSeparator, .paragraphSeparator].contains($0.properties.generalCategory)
+        }
     }
 }

@@ -64,7 +64,12 @@ package struct MachineTable: Sendable, Codable, Equatable {
     // MARK: Classes
 
     /// Makes or changes a class; `nodes` are the cluster's nodes.
-    package mutating func set(_ new: ClassSettings, cluster: ClusterID, draw: String, beside nodes: [NodeID]) throws(Refusal) {
+    package mutating func set(
+        _ new: ClassSettings,
+        cluster: ClusterID,
+        draw: String,
+        beside nodes: [NodeID]
+    ) throws(Refusal) {
         try new.check()
         let (old, others) = (settings(new.name), classes.filter { $0.name != new.name })
         let room = Self.placeLimit - others.reduce(0) { $0 + places(of: $1).count }
@@ -96,10 +101,14 @@ package struct MachineTable: Sendable, Codable, Equatable {
         revision += 1
     }
 
-    private func requireOwnNames(_ new: ClassSettings, beside others: [ClassSettings], _ nodes: [NodeID]) throws(Refusal)
-    {
+    private func requireOwnNames(
+        _ new: ClassSettings,
+        beside others: [ClassSettings],
+        _ nodes: [NodeID]
+    ) throws(Refusal) {
         for other in others {
-            let shared = new.nodes.first { other.number(of: $0) != nil } ?? other.nodes.first { new.number(of: $0) != nil }
+            let shared =
+                new.nodes.first { other.number(of: $0) != nil } ?? other.nodes.first { new.number(of: $0) != nil }
             if let shared {
                 throw Refusal(.conflict, "Node \(shared) is a machine of class \(other.name). Choose another name.")
             }
@@ -146,8 +155,12 @@ package struct MachineTable: Sendable, Codable, Equatable {
     // MARK: By hand
 
     /// Takes note of what an administrator wants, for the leader to carry out; gives a sentence for the audit.
-    package mutating func scale(_ verb: ScaleVerb, _ name: String, count: Int, at time: Timestamp) throws(Refusal) -> String
-    {
+    package mutating func scale(
+        _ verb: ScaleVerb,
+        _ name: String,
+        count: Int,
+        at time: Timestamp
+    ) throws(Refusal) -> String {
         let node = NodeID(rawValue: name)
         let owning = settings(name) == nil ? classes.first { places(of: $0).contains(node) } : nil
         let chosen = if let owning { [owning] } else if name.isEmpty { classes } else { [try known(name)] }
@@ -195,11 +208,18 @@ package struct MachineTable: Sendable, Codable, Equatable {
             )
         }
         // What is suspended is there sooner.
-        let (asleep, off) = (free.filter { self[$0]?.power == .suspended }, free.filter { self[$0]?.power != .suspended })
+        let (asleep, off) = (
+            free.filter { self[$0]?.power == .suspended }, free.filter { self[$0]?.power != .suspended }
+        )
         return Array((asleep + off).prefix(count))
     }
 
-    private mutating func setHand(_ hand: MachineRecord.Hand?, on name: NodeID, of settings: ClassSettings, at time: Timestamp) {
+    private mutating func setHand(
+        _ hand: MachineRecord.Hand?,
+        on name: NodeID,
+        of settings: ClassSettings,
+        at time: Timestamp
+    ) {
         var record = record(name, of: settings, at: time)
         record.hand = hand
         put(record)
@@ -227,7 +247,8 @@ package struct MachineTable: Sendable, Codable, Equatable {
         for new in decision.keepers {
             let own = keepers.indices.filter { keepers[$0].machine == new.machine }
             // Keepers change with the leader only; the oldest of eight is long past what jobs are remembered for.
-            if let surplus = own.last.flatMap({ keepers[$0].keeper == new.keeper ? $0 : own.count >= 8 ? own[0] : nil }) {
+            if let surplus = own.last.flatMap({ keepers[$0].keeper == new.keeper ? $0 : own.count >= 8 ? own[0] : nil })
+            {
                 keepers.remove(at: surplus)
             }
             keepers.append(new)

@@ -15,3 +15,15 @@ extension Method<WireScaleActRequest, WireScaleReply> {
     /// Starts or stops machines by hand, or pauses or resumes a class.
     package static let scaleAct = Self(.scaleAct, place: .leader, right: .user(.admin), since: 9)
 }
+
+extension Method<WireEnrolRequest, WireCertifyReply> {
+    /// A new machine asks for the certificate of its node.
+    package static let enrol = Self(
+        .enrol,
+        place: .leader,
+        right: .newcomer,
+        on: .caller,
+        effect: .view,
+        repeated: { $0 }
+    )
+}

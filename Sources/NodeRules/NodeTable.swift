@@ -199,7 +199,8 @@ extension NodeTable {
     }
 
     /// Takes note of the labels that administrators gave a node, and of its queues; says whether that is news.
-    package mutating func bind(_ node: NodeID, labels: [JobSpecification.Label], queues: [QueueID], rank: Int?) -> Bool {
+    package mutating func bind(_ node: NodeID, labels: [JobSpecification.Label], queues: [QueueID], rank: Int?) -> Bool
+    {
         let isNews = try? change(node) {
             $0.machineRank = rank
             ($0.givenLabels, $0.queues) = (labels.isEmpty ? nil : labels, queues.isEmpty ? nil : queues)

@@ -67,7 +67,10 @@ package struct RouteTable: RPCHandler {
         case .newcomer:
             try gate?.requireOpen()
             guard case .newcomer = request.peer else {
-                throw RPCFailure(.forbidden, "\(request.peer) may not use method \(method.number.rawValue): new machines do")
+                throw RPCFailure(
+                    .forbidden,
+                    "\(request.peer) may not use method \(method.number.rawValue): new machines do"
+                )
             }
         case .user(let right):
             try gate?.requireOpen()

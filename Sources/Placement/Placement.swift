@@ -91,7 +91,9 @@ extension Placement {
             )
         }
         // No node keeps it surely. Where the schedule can be tight it is asked exactly, in the order of preference.
-        let ranked = possible.map { Ranked(job, $0, of: nodes, sites: sites, packs: packs) }.sorted { $0.isBetter(than: $1) }
+        let ranked = possible.map { Ranked(job, $0, of: nodes, sites: sites, packs: packs) }.sorted {
+            $0.isBetter(than: $1)
+        }
         if !isLate {
             for candidate in ranked.prefix(exactLimit) where exactBudget > 0 {
                 exactBudget -= 1

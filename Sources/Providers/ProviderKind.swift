@@ -2,7 +2,7 @@ package import ClusterModel
 
 /// The kinds of providers that a file can name.
 package enum ProviderKind: String, CaseIterable, Sendable {
-    case exec, local
+    case exec, ec2, openstack, local
 
     /// Makes the provider that a file describes; `folder` is for its own use, unless the file names another.
     package static func provider(
@@ -11,15 +11,20 @@ package enum ProviderKind: String, CaseIterable, Sendable {
         environment: [String: String]
     ) throws(DocumentProblems) -> any Provider {
         var reader = DocumentReader()
-        guard case .mapping(let pairs) = document.content, let word = pairs.first(where: { $0.key.text == "kind" }) else {
+        guard case .mapping(let pairs) = document.content, let word = pairs.first(where: { $0.key.text == "kind" })
+        else {
             let kinds = allCases.map(\.rawValue).joined(separator: ", ")
-            throw DocumentProblems(document.place, "say what provider it is, with `kind:` and one of \(kinds)")
+            throw DocumentProblems([
+                DocumentProblem(place: document.place, path: "kind", message: "is missing; write one of \(kinds)")
+            ])
         }
         guard let kind: Self = reader.choice(word.value, path: "kind") else { throw DocumentProblems(reader.problems) }
         reader = DocumentReader(keys: kind.keys)
         let provider: (any Provider)? = reader.mapping(document, path: "").flatMap { settings in
             switch kind {
             case .exec: ExecProvider(settings, reader: &reader, defaultFolder: folder)
+            case .ec2: EC2Provider(settings, reader: &reader, environment: environment)
+            case .openstack: OpenStackProvider(settings, reader: &reader, environment: environment)
             case .local: LocalProvider(settings, reader: &reader, defaultFolder: folder)
             }
         }
@@ -30,6 +35,8 @@ package enum ProviderKind: String, CaseIterable, Sendable {
     private var keys: [String] {
         switch self {
         case .exec: ExecProvider.keys
+        case .ec2: ["kind"] + EC2Provider.keys
+        case .openstack: ["kind"] + OpenStackProvider.keys
         case .local: LocalProvider.keys
         }
     }

@@ -62,7 +62,9 @@ struct Certifier: Sendable {
         isNewcomer: Bool
     ) async throws -> WireCertifyReply {
         let request = WireCertifyRequest.with {
-            ($0.request, $0.machine, $0.token, $0.isNewcomer) = (Data(pem), record.name.rawValue, record.token, isNewcomer)
+            ($0.request, $0.machine, $0.token, $0.isNewcomer) = (
+                Data(pem), record.name.rawValue, record.token, isNewcomer
+            )
         }
         var failure = "no agent has an issuer"
         for issuer in await means.replica.state.issuers(for: settings).prefix(5) {
@@ -93,7 +95,8 @@ struct Certifier: Sendable {
             let key = try publicKey(inRequest: pem)
             let state = try await means.state { state in
                 guard let record = state.machines[name] else { return false }
-                return record.power == .booting && record.token == request.token && (request.isNewcomer || record.key == key)
+                return record.power == .booting && record.token == request.token
+                    && (request.isNewcomer || record.key == key)
             }
             guard let record = state.machines[name], let settings = state.machines.settings(of: name) else {
                 throw RPCFailure(.conflict, "no class has machine \(name)")

@@ -44,7 +44,9 @@ actor ErrandService: Service {
     /// When a machine was last on its way up or down: a late answer may still leave an orphan.
     private var lastChange = ContinuousClock.now
 
-    init(_ means: ScalingMeans, desk: ScalingDesk) { (self.means, self.desk, calls) = (means, desk, ProviderCalls(means)) }
+    init(_ means: ScalingMeans, desk: ScalingDesk) {
+        (self.means, self.desk, calls) = (means, desk, ProviderCalls(means))
+    }
 
     func run() async throws {
         await cancelWhenGracefulShutdown { [self] in
@@ -75,7 +77,9 @@ actor ErrandService: Service {
             guard let settings = state.machines.settings(record.className) else { continue }
             let isChanging = record.power == .booting || record.power == .stopping
             if isChanging { lastChange = .now }
-            if isChanging || record.power.isPaid && doubted?.contains(record.name) == true { urgent.insert(Source(settings)) }
+            if isChanging || record.power.isPaid && doubted?.contains(record.name) == true {
+                urgent.insert(Source(settings))
+            }
             if isChanging || record.power == .draining && state.jobsLeft(on: record.name).isEmpty {
                 begin(record, settings, in: present)
             }
@@ -104,7 +108,11 @@ actor ErrandService: Service {
                     break
                 } catch {
                     let what = record.power == .booting ? "started" : record.power == .stopping ? "stopped" : "emptied"
-                    complain("Machine \(record.name) is not \(what) yet: \(error).", about: record.name.rawValue, in: term)
+                    complain(
+                        "Machine \(record.name) is not \(what) yet: \(error).",
+                        about: record.name.rawValue,
+                        in: term
+                    )
                     try? await Task.sleep(for: min(.milliseconds(500) * (1 << min(attempt, 6)), Self.pauseLimit))
                     attempt += 1
                 }
@@ -133,7 +141,8 @@ actor ErrandService: Service {
             do {
                 try await OutputFetch(means).fetch(from: record)
                 return .emptied(keeper: means.facts.node)
-            } catch  where attempt >= 3 {
+            } catch {
+                guard attempt >= 3 else { throw error }
                 means.logger.warning("scale.output.lost", metadata: ["machine": "\(record.name)", "error": "\(error)"])
                 return .emptied(keeper: nil)
             }
@@ -151,7 +160,10 @@ actor ErrandService: Service {
             if self.term == term { ordered.insert(step) }
             if record.power == .stopping { listings[Source(settings)]?.last = nil }
             return record.power == .stopping && !reply.canList ? .suspended : nil
-        } catch  where error.kind == .refused && record.power == .booting {
+        } catch {
+            guard error.kind == .refused else { throw error }
+            if action == .suspend, settings.nodes.isEmpty { return .failed(error.description) }
+            guard record.power == .booting else { throw error }
             // An earlier try may have made it.
             let mayExist = action == .start && (attempt > 0 || inherited.contains(step))
             return mayExist ? .failed(error.description) : .refused(error.description)
@@ -179,7 +191,11 @@ actor ErrandService: Service {
         listings[source]?.task = Task(name: "scale.list") {
             let subject = "provider \(settings.provider)"
             do {
-                complain(try await takeStock(for: settings, attempt: listing.failureCount, in: term), about: subject, in: term)
+                complain(
+                    try await takeStock(for: settings, attempt: listing.failureCount, in: term),
+                    about: subject,
+                    in: term
+                )
                 listings[source]?.failureCount = 0
             } catch {
                 listings[source]?.failureCount += 1
@@ -194,8 +210,12 @@ actor ErrandService: Service {
         let (before, taken) = (await means.replica.state.machines, ordered)
         let reply = try await calls.call(.list, for: settings, attempt: attempt)
         listings[Source(settings)]?.canList = reply.canList
-        guard reply.canList, await means.replica.isUpToDate(), await means.replica.leadingTerm == term else { return nil }
-        let (inventory, now) = (Inventory(found: reply.machines.map { FoundMachine($0, of: before.owner) }), means.now())
+        guard reply.canList, await means.replica.isUpToDate(), await means.replica.leadingTerm == term else {
+            return nil
+        }
+        let (inventory, now) = (
+            Inventory(found: reply.machines.map { FoundMachine($0, of: before.owner) }), means.now()
+        )
         let own = before.all.filter { before.settings($0.className).map(Source.init) == Source(settings) }
         desk.with(term) { papers in
             for record in own {
@@ -206,11 +226,17 @@ actor ErrandService: Service {
             }
         }
         for mark in inventory.orphans(in: await means.replica.state.machines) {
-            _ = try await calls.call(.destroy, for: settings, attempt: attempt) { ($0.machine, $0.token) = (mark.name, mark.token) }
-            let sentence = "Destroy an orphan \(ProviderCalls.plain(mark.name)) of provider \(settings.provider): it has "
+            _ = try await calls.call(.destroy, for: settings, attempt: attempt) {
+                ($0.machine, $0.token) = (mark.name, mark.token)
+            }
+            let sentence =
+                "Destroy an orphan \(ProviderCalls.plain(mark.name)) of provider \(settings.provider): it has "
                 + "this cluster's mark, and nothing waits for it."
             means.logger.notice("scale.decided", metadata: ["reason": "\(sentence)"])
-            try await means.replica.propose(.trust(.auditEntry(by: MachineTable.author, what: sentence, time: now)), in: term)
+            try await means.replica.propose(
+                .trust(.auditEntry(by: MachineTable.author, what: sentence, time: now)),
+                in: term
+            )
         }
         return own.first { inventory.isAstray($0, now: now) }.map {
             "Machine \($0.name) runs although it was stopped, and has not joined. Stop it at provider \(settings.provider) "

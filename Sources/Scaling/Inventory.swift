@@ -18,7 +18,7 @@ struct Inventory {
         case (.stopping, nil) where isOrdered: return .gone
         // What carries no mark is never gone, only switched off.
         case (.stopping, .suspended) where isOrdered && (record.suspends || own?.mark.token == ""): return .suspended
-        case (.stopping, .failed) where isOrdered && record.suspends: return .suspended
+        case (.stopping, .failed(let why)) where record.suspends: return .failed(why)
         case (.on, .suspended), (.draining, .suspended): return .suspended
         case (.on, nil), (.draining, nil): return now - record.since > Self.settlingTime ? .gone : nil
         case (.suspended, nil): return .gone

@@ -6,11 +6,6 @@ import Replication
 import TLS
 import Transport
 
-extension Method<WireEnrolRequest, WireCertifyReply> {
-    /// A new machine asks for the certificate of its node.
-    static let enrol = Self(.enrol, place: .leader, right: .newcomer, on: .caller, effect: .view, repeated: { $0 })
-}
-
 extension Method<WireCertifyRequest, WireCertifyReply> {
     /// Has an issuer sign for a machine that boots.
     static let certify = Self(.certify, place: .here, right: .node, on: .byVoters, lane: .cluster)
@@ -23,7 +18,14 @@ extension Method<WireProviderRequest, WireProviderReply> {
 
 extension Method<WireOutputFetchRequest, WireOutputFetchReply> {
     /// What jobs have written on a machine that is about to go.
-    static let outputFetch = Self(.outputFetch, place: .here, right: .node, on: .byVoters, flow: .replies, lane: .copies)
+    static let outputFetch = Self(
+        .outputFetch,
+        place: .here,
+        right: .node,
+        on: .byVoters,
+        flow: .replies,
+        lane: .copies
+    )
 }
 
 extension ScalingMeans {
@@ -31,6 +33,10 @@ extension ScalingMeans {
     func requireVoter(_ call: RPCCall) async throws {
         let caller = try call.request.callingNode()
         guard await !replica.votes(caller) else { return }
-        throw RPCFailure(.forbidden, "node \(caller) does not vote, and only a leader orders machines", wasNotBegun: true)
+        throw RPCFailure(
+            .forbidden,
+            "node \(caller) does not vote, and only a leader orders machines",
+            wasNotBegun: true
+        )
     }
 }

@@ -51,7 +51,9 @@ struct ProviderCalls: Sendable {
     }
 
     /// Words of others, fit for the replicated state.
-    static func plain(_ text: String) -> String { escapingControls(String(text.prefix(400))).replacing("\n", with: " ") }
+    static func plain(_ text: String) -> String {
+        escapingControls(String(text.prefix(400))).replacing("\n", with: " ")
+    }
 
     // MARK: On an agent with the provider
 

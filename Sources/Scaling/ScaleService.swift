@@ -41,18 +41,27 @@ struct ScaleService: Sendable {
         }
         for agent in new.via where old?.via.contains(agent) != true || new.provider != old?.provider {
             guard state.node(agent)?.has(provider: new.provider) != true else { continue }
-            throw Refusal(.invalid, "Node \(agent.rawValue.prefix(70)) has no provider \(new.provider.prefix(70)). " + remedy(new))
+            throw Refusal(
+                .invalid,
+                "Node \(agent.rawValue.prefix(70)) has no provider \(new.provider.prefix(70)). " + remedy(new)
+            )
         }
         let draw = hexadecimal(try SecureRandom.bytes(8))
-        return try await change(.setClass(new, cluster: means.facts.cluster, draw: draw, by: user, time: means.now()), call)
+        return try await change(
+            .setClass(new, cluster: means.facts.cluster, draw: draw, by: user, time: means.now()),
+            call
+        )
     }
 
     /// Those that have a provider now; one that says so later is not believed until an administrator names it.
     private func agents(with settings: ClassSettings, _ state: ClusterState) throws -> [NodeID] {
         let agents = state.nodes.filter {
-            $0.state.isLive && $0.has(provider: settings.provider) && $0.machineRank == nil && settings.number(of: $0.node) == nil
+            $0.state.isLive && $0.has(provider: settings.provider) && $0.machineRank == nil
+                && settings.number(of: $0.node) == nil
         }
-        guard !agents.isEmpty else { throw Refusal(.notFound, "No agent has provider \(settings.provider). " + remedy(settings)) }
+        guard !agents.isEmpty else {
+            throw Refusal(.notFound, "No agent has provider \(settings.provider). " + remedy(settings))
+        }
         return agents.prefix(16).map(\.node)
     }
 
@@ -65,7 +74,10 @@ struct ScaleService: Sendable {
             throw RPCFailure(.invalid, "say start, stop, pause or resume")
         }
         let (user, count) = (UserID(rawValue: call.peer.commonName), max(1, Int(request.count)))
-        return try await change(.scale(verb, name: String(request.name.prefix(70)), count: count, by: user, time: means.now()), call)
+        return try await change(
+            .scale(verb, name: String(request.name.prefix(70)), count: count, by: user, time: means.now()),
+            call
+        )
     }
 
     private func change(_ command: MachineCommand, _ call: RPCCall) async throws -> WireScaleReply {
@@ -97,7 +109,9 @@ struct ScaleService: Sendable {
             if let history, let complaint = history.complaint, now.seconds < history.pausedUntil + 900 {
                 lines.append("Class \(name) tries again after growing pauses. \(complaint)")
             }
-            let budgets = [("day", settings.dayBudget, spent[name]?.day), ("month", settings.monthBudget, spent[name]?.month)]
+            let budgets = [
+                ("day", settings.dayBudget, spent[name]?.day), ("month", settings.monthBudget, spent[name]?.month),
+            ]
             for case (let period, let budget?, let amount?) in budgets where amount >= 0.8 * budget {
                 lines.append(
                     "Class \(name) has spent \(amount < budget ? "most" : "all") of its \(settings.money(budget)) for the \(period), "
@@ -113,7 +127,12 @@ struct ScaleService: Sendable {
     private func plan(_ state: ClusterState) async throws -> [String] {
         guard let term = await means.replica.leadingTerm,
             case (var plan, var sight)? = desk.with(term, { ($0.plan, $0.sight) })
-        else { throw RPCFailure(.unavailable, "only the leader has a plan, and node \(means.facts.node) knows none; try again") }
+        else {
+            throw RPCFailure(
+                .unavailable,
+                "only the leader has a plan, and node \(means.facts.node) knows none; try again"
+            )
+        }
         sight.ignoresPauses = true
         return plan.look(at: state, sight, now: means.now()) { "0" }.outlook
     }
@@ -128,7 +147,8 @@ struct ScaleService: Sendable {
         }
         let entries = state.audit.filter { entry in
             entry.by == MachineTable.author
-                && (name.isEmpty || entry.what.split { !($0.isLetter || $0.isNumber || $0 == "-") }.contains(where: words.contains))
+                && (name.isEmpty
+                    || entry.what.split { !($0.isLetter || $0.isNumber || $0 == "-") }.contains(where: words.contains))
         }
         return entries.suffix(Int(limit)).map { entry in
             .with { ($0.timeUnixSeconds, $0.sentence) = (entry.time.seconds, entry.what) }

@@ -4,6 +4,7 @@ import ClusterState
 import Logging
 import Placement
 import Raft
+import Replication
 import Synchronization
 
 /// What the duty, the errands and the answers to users share while this member leads.

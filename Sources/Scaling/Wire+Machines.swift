@@ -74,7 +74,9 @@ extension WireScaleReply {
                 var machine = WireMachine()
                 (machine.name, machine.className, machine.power) = (name.rawValue, settings.name, record.power.rawValue)
                 (machine.sinceUnixSeconds, machine.reason) = ((record.drained ?? record.since).seconds, record.reason)
-                (machine.jobCount, machine.byHand) = (UInt32(state.jobsLeft(on: name).count), record.hand?.rawValue ?? "")
+                (machine.jobCount, machine.byHand) = (
+                    UInt32(state.jobsLeft(on: name).count), record.hand?.rawValue ?? ""
+                )
                 machines.append(machine)
             }
         }

@@ -145,7 +145,8 @@ package struct PendingCertificate: Sendable {
         guard certificate.matches(key) else { throw refuse("its certificate is for another key") }
         let identity = try certificate.identity
         guard identity == wanted else { throw refuse("its certificate is of \(identity)") }
-        guard certificate.notAfter > old.certificate.notAfter || wanted != old.identity, certificate.notAfter > now else {
+        guard certificate.notAfter > old.certificate.notAfter || wanted != old.identity, certificate.notAfter > now
+        else {
             throw refuse("its certificate ends at \(certificate.notAfter), no later than the one that there is")
         }
         let above = certificates.dropFirst().filter(\.isAuthority)

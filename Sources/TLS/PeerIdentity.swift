@@ -136,7 +136,9 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
                 node: NodeID(rawValue: parts[4]),
                 role: role
             )
-        } else if parts.count == 7, [parts[1], parts[3], parts[5], organizationalUnit] == ["site", "node", "newcomer", "newcomer"] {
+        } else if parts.count == 7,
+            [parts[1], parts[3], parts[5], organizationalUnit] == ["site", "node", "newcomer", "newcomer"]
+        {
             self = .newcomer(
                 cluster: ClusterID(rawValue: parts[0]),
                 site: SiteID(rawValue: parts[2]),

@@ -1,6 +1,7 @@
 import ClusterModel
 import Glibc
 import LinuxSystem
+import Providers
 import Transport
 
 /// A promise of the product, kept on real kernels under the faults that its name says.
@@ -51,6 +52,9 @@ final class ScenarioRun: Sendable {
         /// Why it failed; empty when it passed.
         var reason = ""
     }
+
+    /// The folder of a provider `local`, within the scenario's.
+    static let machines = "/machines"
 
     let options: ScenarioOptions
     let folder: String
@@ -109,6 +113,7 @@ final class ScenarioRun: Sendable {
 
     private func removeEverything() async {
         await AgentProcess.endAll(below: folder)
+        try? await LocalProvider(folder: folder + Self.machines).destroyAll()
         await ScenarioNetwork.removeAll(of: getpid())
     }
 
@@ -119,6 +124,7 @@ final class ScenarioRun: Sendable {
             let digits = name.dropFirst("godwit-scenario-".count).prefix { $0.isNumber }
             guard let maker = Int32(digits), !isAtWork(maker) else { continue }
             await AgentProcess.endAll(below: "/tmp/" + name, of: maker)
+            try? await LocalProvider(folder: "/tmp/" + name + machines).destroyAll()
             makers.insert(maker)
         }
         for maker in makers { await ScenarioNetwork.removeAll(of: maker) }

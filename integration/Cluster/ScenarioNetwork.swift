@@ -33,7 +33,8 @@ struct ScenarioNetwork: Sendable {
         await removeAll(of: getpid())
         // 198.18.0.0/15 is for tests of network devices (RFC 2544): no machine is reached there.
         let used = Set(Machine.addresses())
-        let subnets = (0..<512).map { "198.\(18 + ($0 + Int(getpid())) % 512 / 256).\(($0 + Int(getpid())) % 256)" }
+        // Its last 32 are those of the provider `local`.
+        let subnets = (0..<480).map { ($0 + Int(getpid())) % 480 }.map { "198.\(18 + $0 / 256).\($0 % 256)" }
         guard let subnet = subnets.first(where: { !used.contains("\($0).254") }) else {
             throw Broken("no subnet of 198.18.0.0/15 is free")
         }

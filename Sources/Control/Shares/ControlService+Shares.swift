@@ -93,7 +93,11 @@ extension ControlService {
         let name = NodeID(rawValue: request.node)
         try await change { state in
             guard rooms(state)[name] != nil else { throw RPCFailure.noNode(request.node, state) }
-            let labels = try state.shares.labels(of: name).setting(request.labels, removing: request.removeLabels, called: "label")
+            let labels = try state.shares.labels(of: name).setting(
+                request.labels,
+                removing: request.removeLabels,
+                called: "label"
+            )
             return .labelNode(name, labels: labels, by: user(call), time: now())
         }
         var reply = WireNodeLabelReply()

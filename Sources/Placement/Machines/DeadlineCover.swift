@@ -40,7 +40,11 @@ struct DeadlineCover {
     }
 
     /// Counts a job to the cheapest place that keeps its deadline; `stretch` says how long a wait may really take.
-    mutating func cover(_ job: PlacementCandidate, except home: NodeID? = nil, stretch: (Double) -> Double = { $0 }) -> Way? {
+    mutating func cover(
+        _ job: PlacementCandidate,
+        except home: NodeID? = nil,
+        stretch: (Double) -> Double = { $0 }
+    ) -> Way? {
         guard job.demand != nil else { return nil }
         var budget = Placement.exactLimit
         let others = present.indices.filter { present[$0].record.node != home }
@@ -161,8 +165,11 @@ extension Placement {
         let (settings, time) = (stock.settings(of: number), cover.time(of: job, on: number))
         var plan = isNew ? "one more `\(settings.name)`" : "\(stock.records[number].name), which comes anyway"
         if isNew, settings.price > 0 { plan += ", about \(settings.money(settings.price * time / 3600))" }
-        let end = without.flatMap { $0 > deadline ? $0 : nil } ?? cover.timeWithoutMachines(of: job).map { now + .seconds($0) }
-        let otherwise = end.map { $0 > deadline ? "\(($0 - deadline).text) late" : "not surely on time" } ?? "no node can run it"
+        let end =
+            without.flatMap { $0 > deadline ? $0 : nil }
+            ?? cover.timeWithoutMachines(of: job).map { now + .seconds($0) }
+        let otherwise =
+            end.map { $0 > deadline ? "\(($0 - deadline).text) late" : "not surely on time" } ?? "no node can run it"
         return AdmissionSummary(
             verdict: .feasibleAfterScaling,
             reason: "On time with \(plan); without it \(otherwise).",

@@ -44,6 +44,10 @@ struct MachineLook {
             receive(.joined, of: number, "Machine \(record.name) has joined after \((now - record.since).text).")
         case (.booting, .refused(let why)): fail(.refused, number, "The provider refuses \(record.name): \(why)")
         case (.booting, .failed(let why)): fail(.failed, number, "Machine \(record.name) has failed: \(why)")
+        // It must not go on costing money for the sake of its disk.
+        case (.stopping, .failed(let why)) where record.suspends:
+            sentences.append("Machine \(record.name) cannot be suspended: \(why)")
+            carryOut(stock.fleet.destroy(number, because: .failed, now: now.seconds))
         case (.stopping, .gone), (.stopping, .suspended):
             receive(.stopped, of: number, "Machine \(record.name) \(record.suspends ? "is suspended" : "has gone").")
         case (.on, .suspended) where !isThere, (.draining, .suspended) where !isThere:
@@ -189,7 +193,9 @@ struct MachineLook {
 
     /// Other machines that are draining do not count: they may go in the same look.
     private func needsCheckpoint(_ job: JobRecord, on node: NodeID) -> Bool {
-        guard job.state == .suspended || job.resumption != nil, let newest = job.newestGoodCheckpoint else { return false }
+        guard job.state == .suspended || job.resumption != nil, let newest = job.newestGoodCheckpoint else {
+            return false
+        }
         return newest.holders.contains(node)
             && !newest.holders.contains { state.node($0).map { $0.state == .active && !$0.isDraining } ?? false }
     }
@@ -210,7 +216,8 @@ struct MachineLook {
         }
         (decision.sentences, decision.keepers) = (sentences + warnings.map { "Class \($0)" }, keepers)
         for (kind, settings) in stock.classes.enumerated() {
-            let isPaid = settings.price > 0 && stock.fleet.machines(of: kind).contains { stock.records[$0].power.isPaid }
+            let isPaid =
+                settings.price > 0 && stock.fleet.machines(of: kind).contains { stock.records[$0].power.isPaid }
             let isDue = isPaid && now.seconds - (histories[kind].chargedUntil ?? 0) >= Self.chargePeriod
             guard isDue || !warnings.isEmpty || decision.machines.contains(where: { $0.className == settings.name })
             else { continue }

@@ -89,7 +89,9 @@ package struct ScalingPlan: Sendable {
             let (job, old) = (PlacementCandidate(record, now: now), before[record.id])
             let failure = old.flatMap { look.failures[$0.machine] }
             func tell(_ kind: Decision.Kind, _ sentence: String) {
-                outcome.commands.append(.job(.note([Decision(time: now, job: record.id, kind: kind, sentence: sentence)])))
+                outcome.commands.append(
+                    .job(.note([Decision(time: now, job: record.id, kind: kind, sentence: sentence)]))
+                )
             }
             let way = cover.cover(job)
             follow(way, for: record, &look)
@@ -97,7 +99,9 @@ package struct ScalingPlan: Sendable {
                 let (name, end) = (look.stock.records[number].name, now + .seconds(cover.time(of: job, on: number)))
                 awaited[record.id] = (name, old?.isLate ?? false)
                 outcome.outlook.append("Job '\(record.specification.name)' waits for \(name), to keep its deadline.")
-                if let failure { tell(.warned, "\(failure) With \(name) the job is still on time: \(end.secondsText).") }
+                if let failure {
+                    tell(.warned, "\(failure) With \(name) the job is still on time: \(end.secondsText).")
+                }
             }
             guard way == nil else { continue }
             let alone = cover.timeWithoutMachines(of: job)
@@ -151,14 +155,18 @@ package struct ScalingPlan: Sendable {
         guard case .machine(_, let wait, _) = way, !machine.power.isPaid,
             !look.stock.fleet.isPaused(machine.kind, now: now)
         else { return }
-        look.carryOut(look.stock.fleet.start(number, because: .deadline(job: job.specification.name, ready: wait), now: now))
+        look.carryOut(
+            look.stock.fleet.start(number, because: .deadline(job: job.specification.name, ready: wait), now: now)
+        )
     }
 
     // MARK: The rest
 
     /// A job that has nowhere to move saves its work, and waits like any other for the next machine.
     private func evictions(from record: MachineRecord, _ state: ClusterState, now: Timestamp) -> [Command] {
-        guard let since = record.reclaimed, now - since >= Self.moveTime, !state.checkpointKeys.isEmpty else { return [] }
+        guard let since = record.reclaimed, now - since >= Self.moveTime, !state.checkpointKeys.isEmpty else {
+            return []
+        }
         return state.jobsLeft(on: record.name).filter { $0.mayMoveAway(at: now) }.map {
             .migration(.moveAway(job: $0.id, time: now))
         }

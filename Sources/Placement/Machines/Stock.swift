@@ -16,7 +16,12 @@ struct Stock {
     /// By the fleet's numbers of machines.
     var records: [MachineRecord]
 
-    init(_ state: ClusterState, sight: MachineSight = MachineSight(), lastUsed: [NodeID: Timestamp] = [:], now: Timestamp) {
+    init(
+        _ state: ClusterState,
+        sight: MachineSight = MachineSight(),
+        lastUsed: [NodeID: Timestamp] = [:],
+        now: Timestamp
+    ) {
         let table = state.machines
         (self.state, self.now, classes) = (state, now, table.classes)
         fleet = Fleet(classes.map { MachineClass($0, in: state, mayFreeze: !sight.ignoresPauses) }, now: now.seconds)

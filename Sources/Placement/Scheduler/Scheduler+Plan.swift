@@ -145,7 +145,9 @@ extension Scheduler {
         if let queue = terms.queue, state.shares.queue(queue)?.isStopped == true {
             return "Waits for its queue: '\(queue)' is stopped."
         }
-        if record.awaitsMachine { return "Waits for a machine that keeps its deadline; `godwit scale status` shows it." }
+        if record.awaitsMachine {
+            return "Waits for a machine that keeps its deadline; `godwit scale status` shows it."
+        }
         let (ticket, job) = (ticket(for: record), PlacementCandidate(record, now: now))
         let hindrance = line.hindrance(to: ticket, now: now.seconds)
         switch hindrance {

@@ -94,6 +94,12 @@ package struct LocalProvider: Provider {
         }
     }
 
+    /// Destroys all machines in its folder, whoever owns them.
+    package func destroyAll() async throws {
+        guard FileSystem.exists(folder) else { return }
+        for machine in try LocalMachine.all(in: folder) { try await destroy(machine.mark) }
+    }
+
     // MARK: Steps
 
     /// Runs `body` with the machine of that name, if any, and the provider's folder, while nobody else changes it.

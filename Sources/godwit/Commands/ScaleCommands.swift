@@ -93,7 +93,9 @@ struct ScaleRemove: GodwitCommand {
 
     func run(in surroundings: Surroundings) async throws -> ExitStatus {
         let request = WireScaleSetRequest.with { ($0.settings.name, $0.remove) = (name, true) }
-        return try await options.ask(.scaleSet, request, in: surroundings) { _, _ in ["class \(printable(name)) is removed"] }
+        return try await options.ask(.scaleSet, request, in: surroundings) { _, _ in
+            ["class \(printable(name)) is removed"]
+        }
     }
 }
 

@@ -27,7 +27,9 @@ struct ScaleSet: GodwitCommand {
         @Option(help: ArgumentHelp("Who starts and stops them.", valueName: "name"))
         var provider: String?
 
-        @Option(help: ArgumentHelp("An agent that calls it; may be repeated. At first all that have it.", valueName: "node"))
+        @Option(
+            help: ArgumentHelp("An agent that calls it; may be repeated. At first all that have it.", valueName: "node")
+        )
         var via: [String] = []
 
         @Option(help: ArgumentHelp("For the provider; may be repeated.", valueName: "key=text"), transform: parseLabel)
@@ -81,7 +83,10 @@ struct ScaleSet: GodwitCommand {
         var spareCpus: Double?
 
         @Option(
-            help: ArgumentHelp("One goes after so long without a job. At first its boot, or 1m.", valueName: "duration"),
+            help: ArgumentHelp(
+                "One goes after so long without a job. At first its boot, or 1m.",
+                valueName: "duration"
+            ),
             transform: Limit.seconds
         )
         var idle: Double?
@@ -89,7 +94,10 @@ struct ScaleSet: GodwitCommand {
         @Flag(inversion: .prefixedNo, help: "Keep the disk of one that goes, and wake it again.")
         var suspend: Bool?
 
-        @Option(help: ArgumentHelp("Until one takes jobs, before one was timed. At first 2m.", valueName: "duration"), transform: parseDuration)
+        @Option(
+            help: ArgumentHelp("Until one takes jobs, before one was timed. At first 2m.", valueName: "duration"),
+            transform: parseDuration
+        )
         var boot: Duration?
 
         @Option(help: ArgumentHelp("Of one for an hour.", valueName: "amount"))
@@ -107,18 +115,30 @@ struct ScaleSet: GodwitCommand {
 
     struct Limits: ParsableArguments {
         @Option(
-            help: ArgumentHelp("One that has not joined by then has failed. At first 3 times --boot, or 10m.", valueName: "duration"),
+            help: ArgumentHelp(
+                "One that has not joined by then has failed. At first 3 times --boot, or 10m.",
+                valueName: "duration"
+            ),
             transform: Limit.seconds
         )
         var bootLimit: Double?
 
-        @Option(help: ArgumentHelp("An order to stop is then repeated. At first 5m.", valueName: "duration"), transform: parseDuration)
+        @Option(
+            help: ArgumentHelp("An order to stop is then repeated. At first 5m.", valueName: "duration"),
+            transform: parseDuration
+        )
         var shutdownLimit: Duration?
 
-        @Option(help: ArgumentHelp("After a failure; doubles up to 15m. At first 30s.", valueName: "duration"), transform: parseDuration)
+        @Option(
+            help: ArgumentHelp("After a failure; doubles up to 15m. At first 30s.", valueName: "duration"),
+            transform: parseDuration
+        )
         var pause: Duration?
 
-        @Option(help: ArgumentHelp("Of their certificates. At first 30d.", valueName: "duration"), transform: parseDuration)
+        @Option(
+            help: ArgumentHelp("Of their certificates. At first 30d.", valueName: "duration"),
+            transform: parseDuration
+        )
         var certificateLife: Duration?
     }
 
@@ -134,8 +154,12 @@ struct ScaleSet: GodwitCommand {
         func set<Value>(_ field: WritableKeyPath<WireMachineClass, Value>, _ value: Value?) {
             if let value { wire[keyPath: field] = value }
         }
-        func list(_ text: String) -> [String] { text == "none" ? [""] : text.split(separator: ",").map { trimmed(String($0)) } }
-        (wire.name, wire.via, wire.options, wire.labels) = (name, machines.via, machines.option.wire, machines.label.wire)
+        func list(_ text: String) -> [String] {
+            text == "none" ? [""] : text.split(separator: ",").map { trimmed(String($0)) }
+        }
+        (wire.name, wire.via, wire.options, wire.labels) = (
+            name, machines.via, machines.option.wire, machines.label.wire
+        )
         set(\.provider, machines.provider)
         set(\.vcpus, machines.cpus)
         set(\.memoryBytes, machines.memory)

@@ -15,14 +15,19 @@ extension Presentation {
         classes.rows = reply.classes.map { one in
             let cells = [
                 one.provider, one.site, vcpus(one.vcpus), size(one.memoryBytes), "\(paidCount(one, reply))",
-                "\(one.minimum)-\(one.maximum)", length(one.timedBootSeconds > 0 ? one.timedBootSeconds : one.bootSeconds),
+                "\(one.minimum)-\(one.maximum)",
+                length(one.timedBootSeconds > 0 ? one.timedBootSeconds : one.bootSeconds),
             ]
             return [.init(one.name, .strong), .init(one.isPaused ? "paused" : "", .warning)]
                 + (cells + costs(one)).map { .init($0) }
         }
         var machines = Table(columns: [.init(title: "MACHINE"), .init(title: "POWER")])
-        machines.columns += [.init(title: "SINCE", isRight: true, isOptional: true), .init(title: "JOBS", isRight: true)]
-        machines.columns += [.init(title: "BY HAND", isOptional: true), .init(title: "WHY", minimumWidth: 20, isOptional: true)]
+        machines.columns += [
+            .init(title: "SINCE", isRight: true, isOptional: true), .init(title: "JOBS", isRight: true),
+        ]
+        machines.columns += [
+            .init(title: "BY HAND", isOptional: true), .init(title: "WHY", minimumWidth: 20, isOptional: true),
+        ]
         machines.rows = reply.machines.map { machine in
             let since = machine.sinceUnixSeconds > 0 ? distance(to: machine.sinceUnixSeconds) : ""
             return [.init(machine.name, .strong), .init(machine.power, machine.power == "on" ? .good : .plain)]
