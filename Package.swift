@@ -186,7 +186,7 @@ let package = Package(
             name: "Certificates",
             dependencies: [
                 "ClusterModel", "ClusterState", "TLS", "ControlMessages", "Transport", "Methods", "Telemetry",
-                "Raft", "AgentConfiguration", "Replication", "Capabilities", "Peers", "Cluster", lifecycle, logging,
+                "Raft", "AgentConfiguration", "Replication", "Capabilities", "Peers", lifecycle, logging,
                 metrics, nio, protobuf,
             ]
         ),
@@ -358,7 +358,9 @@ let package = Package(
                 "AgentConfiguration", "LinuxSystem", "TLS", "ControlMessages", "Transport", "Storage", "Containers",
                 "ImageStore", "GPU", "Methods", "Telemetry", "Replication", "Capabilities", "Peers", "Gossip",
                 "Secrets", "Copies",
-                "Jobs", "Cluster", "Certificates", "Ports", "Tunnels", "Network", "Control", "Agent", "ControlAPI",
+                "Jobs", "Cluster", "Certificates", "Ports", "Tunnels", "Network", "Providers", "Scaling", "Control",
+                "Agent",
+                "ControlAPI",
                 "COpenSSL",
                 lifecycle,
                 logging,

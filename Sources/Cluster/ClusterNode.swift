@@ -215,9 +215,8 @@ package final class ClusterNode: CallRouting, Service {
         }
         guard !status.isAlone || view.withLock(\.isTakingIn) else {
             fence.note(isAlone: true, applied: status.applied)
-            // Machines come by what the record of this node says.
-            if await !replica.state.machines.classes.isEmpty { await register() }
-            return
+            // It may have a record all the same, by which machines come.
+            return await register()
         }
         let revision = await keepToSite()
         let sent = replica.clock()

@@ -29,10 +29,16 @@ extension ControlService {
         return elsewhere.reduce(into: own) { $0[$1.id] = told[$1.id.rawValue].map(JobStanding.init) }
     }
 
-    private func places(of record: JobRecord) async throws -> JobPlaces {
+    /// Only output outlasts a machine.
+    private func places(of record: JobRecord, forOutput: Bool) async throws -> JobPlaces {
         let story = try await replica.decisions(of: record.id, after: 0, limit: 10_000).map(\.decision)
         let state = await replica.state
-        return JobPlaces(of: record, story: story, among: state.nodes.map(\.node), machines: state.machines)
+        return JobPlaces(
+            of: record,
+            story: story,
+            among: state.nodes.map(\.node),
+            machines: forOutput ? state.machines : MachineTable()
+        )
     }
 
     // MARK: Samples
@@ -42,7 +48,7 @@ extension ControlService {
     func samples(of record: JobRecord, for call: RPCCall) async throws -> ([WireSample], silent: [NodeID]) {
         let unwritten = await controller.unwrittenSamples.filter { $0.job == record.id }
         // What the replica holds back is written before decisions are read.
-        let places = try await places(of: record)
+        let places = try await places(of: record, forOutput: false)
         // A figure has room for some thousand points; the thinned history of a long job has not many more.
         var samples = (try await store.samples(of: record.id, from: .epoch, limit: 20_000) + unwritten).map(\.wire)
         var silent: [NodeID] = []
@@ -79,7 +85,7 @@ extension ControlService {
                     + "ask the cluster's administrator for a certificate made with `godwit ca issue --right read --user NAME`"
             )
         }
-        let places = try await places(of: record)
+        let places = try await places(of: record, forOutput: true)
         guard let others = others(for: call), let last = places.stays.last, places.nodes != [node.node] else {
             return try await sendOwnOutput(of: record, request, call)
         }

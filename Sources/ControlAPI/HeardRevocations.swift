@@ -4,7 +4,7 @@ import TLS
 /// What agents have told a client about revoked agents, and who told it.
 ///
 /// A client cannot tell a lie from the truth. So nothing that an agent says takes anything back, each has room of its
-/// own, and the user can set one's word aside. The text only grows, by lines of these forms:
+/// own, and the user can set one's word aside. The text has lines of these forms:
 ///
 ///     NODE serial DIGITS
 ///     NODE identity URI NANOSECONDS
@@ -70,13 +70,34 @@ struct HeardRevocations {
             revocation.mayConcernNode && !own.revocations.contains(revocation)
                 && believed.count { $0.revocations.contains(revocation) } < Self.witnessLimit
         }
-        let lines = news.map { revocation in
-            switch revocation {
-            case .serial(let serial): "\(node) serial \(serial)"
-            case .identity(let uri, let time): "\(node) identity \(uri) \(time.rawValue)"
-            }
-        }
+        let lines = news.map { Self.line($0, from: node) }
         return (lines + ["\(node) digest \(digest)"]).suffix(max(0, Self.lineLimit - own.lineCount))
+    }
+
+    /// The same word in the fewest lines; nil unless that saves many.
+    ///
+    /// Machines that come and go are revoked under the same names again and again, and the last time includes all.
+    var shortened: [String]? {
+        var lines: [String] = []
+        for (node, word) in words.sorted(by: { $0.key < $1.key }) {
+            var (own, newest) = ([String](), [String: Timestamp]())
+            for revocation in word.revocations {
+                switch revocation {
+                case .serial: own.append(Self.line(revocation, from: node))
+                case .identity(let uri, let time): newest[uri] = max(newest[uri] ?? time, time)
+                }
+            }
+            own += newest.map { Self.line(.identity($0, issuedUntil: $1), from: node) }
+            lines += own.sorted() + [word.isBelieved ? "\(node) digest \(word.digest)" : Self.line(disbelieving: node)]
+        }
+        return words.values.reduce(0) { $0 + $1.lineCount } > lines.count + 200 ? lines : nil
+    }
+
+    private static func line(_ revocation: Revocation, from node: NodeID) -> String {
+        switch revocation {
+        case .serial(let serial): "\(node) serial \(serial)"
+        case .identity(let uri, let time): "\(node) identity \(uri) \(time.rawValue)"
+        }
     }
 
     /// The line that sets an agent's word aside, also what it says later.

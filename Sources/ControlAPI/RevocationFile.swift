@@ -67,6 +67,18 @@ package struct RevocationFile: Sendable {
         // The other half is room for the longest answer, and for disbelieving.
         guard text.count < Self.limitBytes / 2 else { return }
         try? append(HeardRevocations(text).lines(for: told, digest: agent.revocationsDigest, from: node))
+        shorten()
+    }
+
+    /// Replaces the file by a shorter one that says the same, unless somebody is adding to it.
+    private func shorten() {
+        let folder = unsafe open(Self.folder(of: path), O_RDONLY | O_CLOEXEC)
+        defer { if folder >= 0 { close(folder) } }
+        guard flock(folder, LOCK_EX | LOCK_NB) == 0, let lines = HeardRevocations(read()).shortened else { return }
+        let next = path + ".new"
+        unsafe unlink(next)
+        guard (try? Self.append(lines, to: next)) != nil else { return }
+        unsafe rename(next, path)
     }
 
     /// Sets aside what one agent has told and will tell.
@@ -88,6 +100,16 @@ package struct RevocationFile: Sendable {
         // A new account has neither ~/.config nor our folder in it.
         let folder = Self.folder(of: path)
         for missing in [Self.folder(of: folder), folder] { unsafe mkdir(missing, 0o700) }
+        let lock = unsafe open(folder, O_RDONLY | O_CLOEXEC)
+        defer { if lock >= 0 { close(lock) } }
+        // Who shortens the file is done within milliseconds.
+        for _ in 0..<100 where lock >= 0 && flock(lock, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK {
+            usleep(10_000)
+        }
+        try Self.append(lines, to: path)
+    }
+
+    private static func append(_ lines: [String], to path: String) throws(RPCFailure) {
         let descriptor = unsafe open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0o600)
         defer { if descriptor >= 0 { close(descriptor) } }
         // On a line of their own, even after a write that was cut.

@@ -20,6 +20,7 @@ package struct OutputFolders: Sendable {
 
     private let stateFolder: String
     private var folder: String { stateFolder + "/logs" }
+    private var arrivals: String { stateFolder + "/logs-arriving" }
 
     /// Those of an agent.
     package init(stateFolder: String) { self.stateFolder = stateFolder }
@@ -51,13 +52,16 @@ package struct OutputFolders: Sendable {
         }
     }
 
+    /// Deletes what had half arrived when an earlier agent ended.
+    package func removeLeftovers() { try? FileSystem.removeAll(arrivals) }
+
     /// Keeps what `fetch` hands to the function that it is given; what is here already stays as it is.
     package func keep(
         from machine: NodeID,
         _ fetch: (@escaping @Sendable (WireOutputFetchReply) throws -> Void) async throws -> Void
     ) async throws {
-        let arriving = "\(stateFolder)/logs-arriving/\(machine)"
-        try FileSystem.removeAll(arriving)
+        // A fetch that was broken off may still be writing.
+        let arriving = "\(arrivals)/\(machine)-\(UInt64.random(in: .min ... .max))"
         defer { try? FileSystem.removeAll(arriving) }
         try FileSystem.createFolder(arriving, mode: 0o700)
         try await fetch { piece in

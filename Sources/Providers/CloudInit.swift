@@ -37,8 +37,11 @@ package enum CloudInit {
 
     private static let installation = [
         "cd /var/tmp", #"curl -fsSL --retry 5 -o godwit.deb -- "$1""#,
-        #"[ -z "$2" ] || echo "$2  godwit.deb" | sha256sum -c"#, "apt-get update",
-        "DEBIAN_FRONTEND=noninteractive apt-get install -y ./godwit.deb", "/usr/lib/godwit/install-criu",
+        #"[ -z "$2" ] || echo "$2  godwit.deb" | sha256sum -c"#,
+        // A new machine's own updates hold the locks of apt for a while.
+        "for try in 1 2 3 4 5 6; do apt-get update && break; sleep 10; done",
+        "DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 install -y ./godwit.deb",
+        "/usr/lib/godwit/install-criu",
     ].joined(separator: "; ")
 
     private static func command(_ words: String...) -> String {

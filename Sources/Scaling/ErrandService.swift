@@ -37,10 +37,12 @@ actor ErrandService: Service {
     private var term: Term?
     /// Orders that earlier leaders may have given already.
     private var inherited: Set<MachineStep> = []
-    private var errands: [NodeID: (step: MachineStep, task: Task<Void, Never>)] = [:]
+    private var errands: [NodeID: (step: MachineStep, isFetch: Bool, task: Task<Void, Never>)] = [:]
     /// Orders that their providers have taken.
     private var ordered: Set<MachineStep> = []
     private var listings: [Source: Listing] = [:]
+    /// Since when lists have lacked machines that should be there.
+    private var missing: [MachineStep: Timestamp] = [:]
     /// When a machine was last on its way up or down: a late answer may still leave an orphan.
     private var lastChange = ContinuousClock.now
 
@@ -49,6 +51,7 @@ actor ErrandService: Service {
     }
 
     func run() async throws {
+        means.output?.removeLeftovers()
         await cancelWhenGracefulShutdown { [self] in
             while !Task.isCancelled { try? await Task.sleep(for: await look() ? .milliseconds(200) : .seconds(1)) }
         }
@@ -68,6 +71,7 @@ actor ErrandService: Service {
         let state = await means.replica.state
         let steps = Set(state.machines.all.map(MachineStep.init))
         ordered.formIntersection(steps)
+        missing = missing.filter { steps.contains($0.key) }
         let doubted = desk.with(present) { papers in
             papers.reports = papers.reports.filter { steps.contains($0.key) }
             return papers.sight.doubted
@@ -97,16 +101,22 @@ actor ErrandService: Service {
         let (step, earlier) = (MachineStep(record), errands[record.name])
         guard earlier?.step != step else { return }
         // A start that is still busy may be setting the machine up; only its end is a reason to break that off.
-        if record.power == .stopping { earlier?.task.cancel() }
+        if record.power == .stopping || earlier?.isFetch == true { earlier?.task.cancel() }
         let task = Task(name: "scale.errand") {
             if record.power == .stopping { await earlier?.task.value }
             var (attempt, identity) = (0, String?.none)
+            let patienceEnd = ContinuousClock.now + settings.shutdownLimit
             while !Task.isCancelled, await isCurrent(step, in: term) {
                 do {
                     let report = try await carryOut(record, settings, attempt: attempt, identity: &identity, in: term)
                     desk.with(term) { $0.reports[step] = report ?? $0.reports[step] }
                     break
                 } catch {
+                    // Output is not worth a machine's price for ever.
+                    if record.power == .draining, attempt >= 3, .now > patienceEnd {
+                        desk.with(term) { $0.reports[step] = .emptied(keeper: nil) }
+                        break
+                    }
                     let what = record.power == .booting ? "started" : record.power == .stopping ? "stopped" : "emptied"
                     complain(
                         "Machine \(record.name) is not \(what) yet: \(error).",
@@ -119,7 +129,7 @@ actor ErrandService: Service {
             }
             complain(nil, about: record.name.rawValue, in: term)
         }
-        errands[record.name] = (step, task)
+        errands[record.name] = (step, record.power == .draining, task)
     }
 
     private func isCurrent(_ step: MachineStep, in term: Term) async -> Bool {
@@ -138,14 +148,8 @@ actor ErrandService: Service {
         let (state, step) = (await means.replica.state, MachineStep(record))
         let settings = state.machines.settings(old.name) ?? old
         if record.power == .draining {
-            do {
-                try await OutputFetch(means).fetch(from: record)
-                return .emptied(keeper: means.facts.node)
-            } catch {
-                guard attempt >= 3 else { throw error }
-                means.logger.warning("scale.output.lost", metadata: ["machine": "\(record.name)", "error": "\(error)"])
-                return .emptied(keeper: nil)
-            }
+            try await OutputFetch(means).fetch(from: record)
+            return .emptied(keeper: means.facts.node)
         }
         let action: ProviderCalls.Action =
             record.power == .booting ? (record.suspends ? .wake : .start) : (record.suspends ? .suspend : .destroy)
@@ -158,6 +162,7 @@ actor ErrandService: Service {
                 ($0.seeds, $0.identity) = (state.seeds(for: settings), identity ?? "")
             }
             if self.term == term { ordered.insert(step) }
+            if reply.canList { listings[Source(settings)]?.canList = true }
             if record.power == .stopping { listings[Source(settings)]?.last = nil }
             return record.power == .stopping && !reply.canList ? .suspended : nil
         } catch {
@@ -217,30 +222,42 @@ actor ErrandService: Service {
             Inventory(found: reply.machines.map { FoundMachine($0, of: before.owner) }), means.now()
         )
         let own = before.all.filter { before.settings($0.className).map(Source.init) == Source(settings) }
-        desk.with(term) { papers in
-            for record in own {
-                let step = MachineStep(record)
-                let report = inventory.report(on: record, isOrdered: taken.contains(step), now: now)
-                // What a call has answered, or a fetch, is not in any list.
-                if report != nil || record.power == .on { papers.reports[step] = report }
-            }
+        for record in own {
+            let step = MachineStep(record)
+            missing[step] = inventory.lacks(record) ? missing[step] ?? now : nil
+            let absence = now - (missing[step] ?? now)
+            let report = inventory.report(on: record, isOrdered: taken.contains(step), absence: absence)
+            // What a call has answered, or a fetch, is not in any list.
+            if report != nil || record.power == .on { desk.with(term) { $0.reports[step] = report } }
+        }
+        var complaint = own.first { inventory.isAstray($0, now: now) }.map {
+            "Machine \($0.name) runs although it was stopped, and has not joined. Stop it at provider "
+                + "\(settings.provider) unless somebody works on it."
         }
         for mark in inventory.orphans(in: await means.replica.state.machines) {
-            _ = try await calls.call(.destroy, for: settings, attempt: attempt) {
-                ($0.machine, $0.token) = (mark.name, mark.token)
+            let name = ProviderCalls.plain(mark.name)
+            do { try await destroy(orphan: mark, called: name, settings, attempt: attempt, in: term) } catch {
+                complaint = "An orphan \(name) of provider \(settings.provider) cannot be destroyed: \(error)."
             }
-            let sentence =
-                "Destroy an orphan \(ProviderCalls.plain(mark.name)) of provider \(settings.provider): it has "
-                + "this cluster's mark, and nothing waits for it."
-            means.logger.notice("scale.decided", metadata: ["reason": "\(sentence)"])
-            try await means.replica.propose(
-                .trust(.auditEntry(by: MachineTable.author, what: sentence, time: now)),
-                in: term
-            )
         }
-        return own.first { inventory.isAstray($0, now: now) }.map {
-            "Machine \($0.name) runs although it was stopped, and has not joined. Stop it at provider \(settings.provider) "
-                + "unless somebody works on it."
+        return complaint
+    }
+
+    private func destroy(
+        orphan: MachineMark,
+        called name: String,
+        _ settings: ClassSettings,
+        attempt: Int,
+        in term: Term
+    ) async throws {
+        _ = try await calls.call(.destroy, for: settings, attempt: attempt) {
+            ($0.machine, $0.token) = (orphan.name, orphan.token)
         }
+        let sentence =
+            "Destroy an orphan \(name.prefix(70)) of provider \(settings.provider): it has this cluster's mark, and "
+            + "nothing waits for it."
+        means.logger.notice("scale.decided", metadata: ["reason": "\(sentence)"])
+        let entry = Command.trust(.auditEntry(by: MachineTable.author, what: sentence, time: means.now()))
+        try await means.replica.propose(entry, in: term)
     }
 }

@@ -10,8 +10,11 @@ struct Inventory {
 
     let found: [FoundMachine]
 
-    /// What has become of a machine; `isOrdered` says that its provider had taken the order before the list was made.
-    func report(on record: MachineRecord, isOrdered: Bool, now: Timestamp) -> MachineReport? {
+    /// What has become of a machine.
+    ///
+    /// `isOrdered` says that its provider had taken the order before the list was made, `absence` for how long all
+    /// lists have lacked it.
+    func report(on record: MachineRecord, isOrdered: Bool, absence: Duration) -> MachineReport? {
         let own = entry(of: record)
         switch (record.power, own?.condition) {
         case (.booting, .failed(let why)) where isOrdered: return .failed(why)
@@ -20,11 +23,13 @@ struct Inventory {
         case (.stopping, .suspended) where isOrdered && (record.suspends || own?.mark.token == ""): return .suspended
         case (.stopping, .failed(let why)) where record.suspends: return .failed(why)
         case (.on, .suspended), (.draining, .suspended): return .suspended
-        case (.on, nil), (.draining, nil): return now - record.since > Self.settlingTime ? .gone : nil
-        case (.suspended, nil): return .gone
+        case (.on, nil), (.draining, nil), (.suspended, nil): return absence > Self.settlingTime ? .gone : nil
         default: return nil
         }
     }
+
+    /// Whether the list has no such machine.
+    func lacks(_ record: MachineRecord) -> Bool { entry(of: record) == nil }
 
     /// Whether a machine runs that was stopped long ago; somebody may have a reason.
     func isAstray(_ record: MachineRecord, now: Timestamp) -> Bool {

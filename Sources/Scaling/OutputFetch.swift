@@ -12,7 +12,7 @@ import Transport
 /// Brings what jobs have written on a machine to the leader, before the machine goes.
 struct OutputFetch: Sendable {
     /// A machine that is paid for waits no longer for one try.
-    private static let timeLimit = Duration.seconds(300)
+    private static let timeLimit = Duration.seconds(3600)
 
     private let means: ScalingMeans
 
@@ -20,8 +20,10 @@ struct OutputFetch: Sendable {
 
     func fetch(from record: MachineRecord) async throws {
         guard let output = means.output else { return }
-        // What it had before it was suspended was fetched then; clocks may differ.
-        let request = WireOutputFetchRequest.with { $0.sinceUnixSeconds = (record.since - ActStamp.tolerance).seconds }
+        // What this node has fetched before is not sent again; clocks may differ.
+        let last = await means.replica.state.machines.lastKeeper(of: record.name)
+        let since = last.flatMap { $0.keeper == means.facts.node ? $0.until - ActStamp.tolerance : nil } ?? .epoch
+        let request = WireOutputFetchRequest.with { $0.sinceUnixSeconds = since.seconds }
         try await withThrowingTaskGroup { group in
             group.addTask(name: "scale.output") {
                 try await output.keep(from: record.name) { take in

@@ -53,7 +53,7 @@ struct ScaleService: Sendable {
         )
     }
 
-    /// Those that have a provider now; one that says so later is not believed until an administrator names it.
+    /// The one that has a provider now; one that says so later is not believed until an administrator names it.
     private func agents(with settings: ClassSettings, _ state: ClusterState) throws -> [NodeID] {
         let agents = state.nodes.filter {
             $0.state.isLive && $0.has(provider: settings.provider) && $0.machineRank == nil
@@ -62,7 +62,15 @@ struct ScaleService: Sendable {
         guard !agents.isEmpty else {
             throw Refusal(.notFound, "No agent has provider \(settings.provider). " + remedy(settings))
         }
-        return agents.prefix(16).map(\.node)
+        guard agents.count == 1 else {
+            let names = agents.prefix(5).map(\.node.rawValue).joined(separator: ", ")
+            throw Refusal(
+                .conflict,
+                "Several agents have provider \(settings.provider): \(names). Name one with --via, or all whose files "
+                    + "mean the same machines."
+            )
+        }
+        return agents.map(\.node)
     }
 
     private func remedy(_ settings: ClassSettings) -> String {

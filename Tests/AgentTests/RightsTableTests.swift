@@ -46,11 +46,13 @@ struct RightsTableTests {
             case .caller: "the caller itself"
             case .heldJob: "a job that the caller is given"
             case .sealedCopy: "sealed files"
+            case .byVoters: "an order, which only voters may give"
             case .content: "what it carries, each by its own rule"
             }
         let who =
             switch method.right {
             case .node: "nodes"
+            case .newcomer: "newcomers"
             case .user(let least):
                 UserRight.allCases.filter { $0 >= least }.map { "`\($0)`" }.joined(separator: ", ")
                     + (least > .read ? "" : method.scope == .output ? ", voters, the nodes of the job" : ", nodes")

@@ -56,4 +56,18 @@ struct HeardRevocationsTests {
         #expect(lines.count == 3)
         #expect(try witnesses("aa", issued: 10) == [honest] && witnesses("aa", issued: 11).isEmpty)
     }
+
+    @Test mutating func `Machines that come and go do not fill the memory`() throws {
+        lines.append(HeardRevocations.line(disbelieving: liar))
+        tell([.serial("aa")], from: honest)
+        for round in 1...150 {
+            let until = Timestamp(seconds: Double(round))
+            tell([.identity("spiffe://flock/site/coast/node/stint", issuedUntil: until)], from: honest, digest: 7)
+        }
+        lines = try #require(heard.shortened)
+        #expect(lines.count == 4 && heard.shortened == nil)
+        #expect(try [150, 151].map { try witnesses("bb", issued: $0) } == [[honest], []])
+        #expect(try witnesses("aa", issued: 151) == [honest])
+        #expect(!heard.isNews(7, from: honest) && !heard.isNews(8, from: liar))
+    }
 }

@@ -12,7 +12,7 @@ struct GodwitBench: AsyncParsableCommand {
         CommandLineBenchmark.self, ContainerStartBenchmark.self, ResizeBenchmark.self, MonitoringBenchmark.self,
         RestingAgentBenchmark.self, RPCBenchmark.self, ImageStoreBenchmark.self, CheckpointBenchmark.self,
         CopiesBenchmark.self, MigrationBenchmark.self, PolicyBenchmark.self, DeadlineBenchmark.self,
-        GossipBenchmark.self, QueueBenchmark.self,
+        GossipBenchmark.self, QueueBenchmark.self, MachinesBenchmark.self,
         ConsensusBenchmark.self, SitesBenchmark.self, NetworkBenchmark.self, SteadyPathsBenchmark.self,
     ]
 
@@ -87,7 +87,7 @@ struct GodwitBench: AsyncParsableCommand {
             return
         }
         guard geteuid() == 0 else { throw BenchmarkFailure("containers and cgroups need root") }
-        let inSites = [SitesBenchmark.name, NetworkBenchmark.name, SteadyPathsBenchmark.name]
+        let inSites = [SitesBenchmark.name, NetworkBenchmark.name, SteadyPathsBenchmark.name, MachinesBenchmark.name]
         if only.isEmpty || only.contains(where: inSites.contains) { try leaveNetworkOfMachine() }
         if only.contains(QueueBenchmark.name) { try leaveNetworkOfMachine() }
         let load = try Machine.load().oneMinute

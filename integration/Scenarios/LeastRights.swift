@@ -93,8 +93,9 @@ struct LeastRights: Scenario {
             let refusal = try await refusal(client, method, ByteBuffer(bytes: [0xFF]))
             try expect((refusal == nil) == who.contains(caller), "\(method) for \(caller): \(refusal ?? "let in")")
             guard let refusal else { continue }
+            let remedies = ["nodes": "certificate of a node", "newcomers": "new machines do"]
             try expect(
-                refusal.contains(who == "nodes" ? "certificate of a node" : "godwit ca issue --right"),
+                refusal.contains(remedies[String(who)] ?? "godwit ca issue --right"),
                 "\(method) for \(caller) gives no remedy: \(refusal)"
             )
             count += 1

@@ -28,7 +28,7 @@ struct ScaleSet: GodwitCommand {
         var provider: String?
 
         @Option(
-            help: ArgumentHelp("An agent that calls it; may be repeated. At first all that have it.", valueName: "node")
+            help: ArgumentHelp("An agent that calls it; may be repeated. Needed if several have it.", valueName: "node")
         )
         var via: [String] = []
 

@@ -280,7 +280,8 @@ extension Presentation {
         let name = paint(printable(reply.name), .strong)
         guard reply.waitsFor.isEmpty else {
             let reason = withoutStop(oneLine(reply.waitsFor))
-            return "\(name) \(reason.prefix(1).lowercased())\(reason.dropFirst())"
+            let plan = reply.admission.verdict == .feasibleAfterScaling ? "waits for a machine: " : ""
+            return "\(name) \(plan)\(reason.prefix(1).lowercased())\(reason.dropFirst())"
                 + (reply.estimate.startUnixSeconds > 0 ? "; \(estimateText(reply.estimate))" : "")
         }
         guard reply.missing.isEmpty else {

@@ -17,6 +17,7 @@ struct BenchmarkAgents: Sendable {
     /// Where each answers with its metrics; empty when they have none.
     let metricsPorts: [Int]
     private let program: String
+    let authority: CertificateAuthority
     let user: IdentityBundle
 
     /// Of all clients of this program; ends with it.
@@ -27,7 +28,7 @@ struct BenchmarkAgents: Sendable {
         (self.context, self.ports, self.metricsPorts) = (context, ports, metricsPorts)
         program = try context.program("godwitd")
         _ = try context.program("godwit-shim")
-        let authority = try CertificateAuthority.create(cluster: ClusterID(rawValue: "bench"), now: WallClock.now())
+        authority = try CertificateAuthority.create(cluster: ClusterID(rawValue: "bench"), now: WallClock.now())
         user = try authority.issueUser(UserID(rawValue: "bench"), right: .admin, now: WallClock.now())
         for (number, port) in ports.enumerated() {
             let folder = Self.folder(of: number, context)
