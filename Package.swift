@@ -267,13 +267,14 @@ let package = Package(
             name: "ClusterSim",
             dependencies: [
                 "ClusterModel", "Checkpointing", "ClusterState", "Placement", "QoS", "Queueing", "Elasticity", "Raft",
-                "SWIM", "WireFormat", "Overlay",
+                "SWIM", "WireFormat", "Overlay", "MachineRules",
             ]
         ),
         .executableTarget(
             name: "godwit-sim",
             dependencies: [
-                "ClusterState", "Placement", "Queueing", "ClusterSim", "ClusterModel", "QoS", argumentParser,
+                "ClusterState", "Placement", "Queueing", "ClusterSim", "ClusterModel", "QoS", "LinuxSystem",
+                argumentParser,
             ]
         ),
         .executableTarget(
@@ -378,7 +379,7 @@ let package = Package(
         .testTarget(
             name: "ClusterSimTests",
             dependencies: ["ClusterSim", "ClusterModel", "QoS", "Queueing", "Elasticity", "Raft", "Overlay"],
-            exclude: ["Histories"]
+            exclude: ["Histories", "RecordedCluster.txt"]
         ),
         .testTarget(name: "IntegrationTests", dependencies: ["integration", "Transport"]),
     ]

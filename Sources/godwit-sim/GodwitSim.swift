@@ -9,6 +9,8 @@ struct GodwitSim: ParsableCommand {
         discussion: """
             The code that decides here is the code that decides in the agent; only the node is simulated: jobs share its
             vCPUs by cgroup weight, each as far as it can use them, and nothing is left idle. The same seed gives the same run.
+
+            --from-cluster is short for `replay --from-cluster`.
             """,
         subcommands: [
             ClusterCommand.self, GossipCommand.self, LeaderCommand.self, PathsCommand.self, QoSCommand.self,
@@ -16,6 +18,12 @@ struct GodwitSim: ParsableCommand {
             PassCommand.self, QueueCommand.self, ReplayCommand.self, TraceCommand.self,
         ]
     )
+
+    static func main() {
+        let words = Array(CommandLine.arguments.dropFirst())
+        // A default subcommand would turn every mistyped one into a trace that is not found.
+        main(words.first?.hasPrefix("-") == true && words.contains("--from-cluster") ? ["replay"] + words : words)
+    }
 }
 
 /// How results are printed.

@@ -26,6 +26,7 @@ private struct ReplayTrace: ParsableCommand {
         discussion: """
               godwit-sim replay jobs.csv --classes classes.csv \\
                   --compare large.maximum=+2 --compare fixed
+              godwit-sim replay --from-cluster --compare large.maximum=+2
 
             The trace is one of these; times are seconds, or have units:
               jobs    a table with submit_s and run_s, and any of job, class, cpus,
@@ -50,14 +51,15 @@ private struct ReplayTrace: ParsableCommand {
               serial    the same, one machine at a time
               fixed     all machines are always on
 
-            Exit status: 0; 1 when a file is wrong or jobs never end; 64 for wrong arguments.
+            Exit status: 0; 1 when a file is wrong, the cluster cannot be asked or jobs never end; \
+            64 for wrong arguments.
             """
     )
 
-    @Argument(help: "The trace.", completion: .file())
-    var file: String
+    @Argument(help: "The trace, unless it is --from-cluster.", completion: .file())
+    var file: String?
     @Option(help: ArgumentHelp("The table of classes.", valueName: "file"), completion: .file())
-    var classes: String
+    var classes: String?
     @Option(help: ArgumentHelp("Changes a cell, such as large.maximum=4 or '*.idle=5m'.", valueName: "change"))
     var set: [String] = []
     @Option(help: "Who decides.")
@@ -79,15 +81,23 @@ private struct ReplayTrace: ParsableCommand {
     var seed: UInt64 = 1
     @Option(name: .shortAndLong, help: "table or json.")
     var output = OutputFormat.table
+    @OptionGroup(title: "A real cluster")
+    var cluster: LiveCluster
 
     func validate() throws {
+        guard cluster.fromCluster == (file == nil) else {
+            throw ValidationError("Give either a trace or --from-cluster.")
+        }
+        guard cluster.fromCluster || classes != nil else { throw ValidationError("A trace needs --classes; add it.") }
         guard !explain || output == .table else { throw ValidationError("--explain prints text; leave out -o json.") }
     }
 
     func run() throws {
         // All that can be wrong is told before the first run begins.
-        let variants = try ([nil] + compare).map(variant)
-        let trace = try readFile(file) { try JobTrace(text: $0, seed: seed) }
+        let real = classes == nil ? try ClassTable.of(cluster) : nil
+        let variants = try ([nil] + compare).map { try variant($0, of: real?.table) }
+        var trace = try file.map { try readFile($0) { try JobTrace(text: $0, seed: seed) } } ?? cluster.trace()
+        trace.notes += real?.notes ?? []
         let runs = try variants.map { name, classes, policy in
             let replay = try ElasticReplay(
                 trace,
@@ -102,7 +112,7 @@ private struct ReplayTrace: ParsableCommand {
             return NamedReport(name: name, report: replay.run { print("  \(clock($0))  \(escapingControls($1))") })
         }
         if output == .json { try printJSON(runs) } else { printReports(runs) }
-        if let figure { try writeFigure(of: runs, title: file, to: figure) }
+        if let figure { try writeFigure(of: runs, title: file ?? "The cluster's jobs", to: figure) }
         guard let stuck = runs.first(where: { $0.report.stuck > 0 }) else { return }
         throw InputError(
             description:
@@ -112,7 +122,10 @@ private struct ReplayTrace: ParsableCommand {
     }
 
     /// The first run, or one that differs from it.
-    private func variant(_ text: String?) throws -> (name: String, classes: [SimulatedClass], policy: ScalingPolicy) {
+    private func variant(
+        _ text: String?,
+        of real: ClassTable?
+    ) throws -> (name: String, classes: [SimulatedClass], policy: ScalingPolicy) {
         let words = text?.split(separator: ",").map(String.init) ?? []
         let path = words.last { !$0.contains("=") && ScalingPolicy(rawValue: $0) == nil }
         if let path, !FileManager.default.fileExists(atPath: path) {
@@ -121,11 +134,13 @@ private struct ReplayTrace: ParsableCommand {
                 "--compare: '\(escapingControls(path))' is no file, no policy (\(policies)) and no change like large.maximum=4."
             )
         }
-        let classes = try readFile(path ?? classes) { text in
-            var table = try ClassTable(text: text)
+        func changed(_ table: ClassTable) throws -> [SimulatedClass] {
+            var table = table
             for change in (path == nil ? set : []) + words.filter({ $0.contains("=") }) { try table.set(change) }
             return try table.classes()
         }
+        let read = try (path ?? classes).map { try readFile($0) { try changed(ClassTable(text: $0)) } }
+        let classes = try read ?? real.map(changed) ?? []
         let name = escapingControls(text ?? policy.rawValue)
         return (name, classes, words.compactMap(ScalingPolicy.init(rawValue:)).last ?? policy)
     }

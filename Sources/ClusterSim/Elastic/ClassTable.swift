@@ -54,6 +54,8 @@ package struct ClassTable: Sendable {
 
     private var rows: [TextTable.Row] = []
 
+    init(rows: [TextTable.Row]) { self.rows = rows }
+
     /// Reads the cells; ``classes()`` says what is wrong with them.
     package init(text: String) throws(TableProblem) {
         guard let table = TextTable(text, isHeader: { $0.contains("class") }) else {

@@ -1,5 +1,6 @@
 import ClusterModel
 import Elasticity
+import MachineRules
 import Queueing
 
 /// A trace of jobs on machines that come and go: the real line and the real fleet, over a simulated provider.
@@ -269,6 +270,7 @@ package struct ElasticReplay {
         switch answer.news {
         case .joined: welcome(number)
         case .stopped: if isDone { report.classes[machine.kind].lateSeconds += now - max(report.end, since ?? now) }
+        case .failed: report.classes[machine.kind].failures += 1
         case .refused:
             report.classes[machine.kind].failures += 1
             tell?(now, "The provider refuses \(machine.name).")

@@ -1,4 +1,5 @@
 import Elasticity
+import MachineRules
 import Queueing
 
 /// Who decides about machines in a replay.

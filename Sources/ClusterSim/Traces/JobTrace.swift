@@ -78,7 +78,7 @@ package struct JobTrace: Sendable {
     }
 
     /// Sorts the jobs, lets their times begin at zero unless they do so roughly, and tells equal names apart.
-    private mutating func order() {
+    mutating func order() {
         if zip(jobs, jobs.dropFirst()).contains(where: { $0.submitted ?? 0 > $1.submitted ?? 0 }) {
             jobs.sort { $0.submitted ?? 0 < $1.submitted ?? 0 }
         }
