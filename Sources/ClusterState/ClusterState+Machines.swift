@@ -72,7 +72,10 @@ extension ClusterState {
         let (new, author) = (machines[name], UserID(rawValue: MachineTable.author))
         guard old?.power != new?.power || old?.suspends != new?.suspends else { return }
         let isThere = node(name).map { $0.state != .left } ?? false
-        let isGone = new?.power == .off || new?.power == .stopping && new?.suspends == false
+        if new?.power == .stopping, node(name)?.state == .active, !jobsLeft(on: name).isEmpty {
+            throw Refusal(.stale, "Machine \(name) has a job again.")
+        }
+        let isGone = new?.token != old?.token || new?.power == .stopping && new?.suspends == false
         if isGone, old?.key != nil, let settings = machines.settings(of: name) {
             guard old?.power != .stopping || old?.suspends == true else { return }
             if isThere {
@@ -86,8 +89,6 @@ extension ClusterState {
         }
         guard isThere else { return }
         switch new?.power {
-        case .stopping where !jobsLeft(on: name).isEmpty && node(name)?.state == .active:
-            throw Refusal(.stale, "Machine \(name) has a job again.")
         case .draining, .stopping:
             acceptance.add(try accept(.drain(node: name, restartsJobs: false, by: author, time: time)))
         // What somebody else has cordoned stays so.

@@ -196,6 +196,12 @@ extension Fleet {
         return max(0, most - records[kind].paidCount)
     }
 
+    /// Whether one more machine of a class may be paid for, whatever its budgets say.
+    package func isBelowMaximum(_ kind: Int) -> Bool { records[kind].paidCount < classes[kind].maximum }
+
+    /// Whether a budget of a class has nothing left.
+    package func isSpent(_ kind: Int) -> Bool { records[kind].spendings.contains { $0.left <= 0 } }
+
     /// Adds what all machines have cost until now.
     package mutating func charge(until now: Double) {
         for kind in classes.indices { records[kind].charge(price: classes[kind].price, until: now) }
@@ -234,7 +240,8 @@ extension Fleet {
                 records[kind].spendings[index].hasWarned = true
                 plan.warnings.append(
                     "\(classes[kind].name) has spent \(spending.amount.text(decimals: 2)) of its budget of "
-                        + "\(spending.budget.amount.text(decimals: 2))\(classes[kind].currency), which has to last \(text(spending.end - now)) more."
+                        + "\(spending.budget.amount.text(decimals: 2))\(classes[kind].currency), which has to last "
+                        + "\(text(spending.end - now)) more."
                 )
             }
             let next = toWarning > 0 ? toWarning : spending.left

@@ -82,7 +82,9 @@ package struct Fleet: Sendable {
         let (kind, pause) = (machine.kind, classes[machine.kind].pause)
         switch (news, machine.power) {
         case (.joined, .booting):
-            records[kind].learn(now - machine.since, wasSuspended: machine.suspends)
+            // More than the limit is the time for which nobody looked.
+            let seconds = min(now - machine.since, classes[kind].effectiveBootLimit)
+            records[kind].learn(seconds, wasSuspended: machine.suspends)
             adopt(number, now: now)
         case (.refused, .booting):
             records[kind].fail(isFlap: false, since: machine.since, pause: pause, now: now)

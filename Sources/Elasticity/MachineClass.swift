@@ -57,7 +57,7 @@ package struct MachineClass: Sendable, Equatable {
 package struct Budget: Sendable, Equatable {
     /// For each period anew; what is left of one is lost.
     package var amount: Double
-    /// Seconds; periods begin at the multiples of this. Nil: the months of the calendar, in UTC.
+    /// Seconds, at whose multiples periods begin; nil: the months of the calendar, in UTC.
     package var period: Double?
 
     package init(amount: Double, period: Double?) { (self.amount, self.period) = (amount, period) }

@@ -51,9 +51,11 @@ package struct MachineRecord: Sendable, Codable, Equatable {
 package struct ClassHistory: Sendable, Codable, Equatable {
     /// What is spent in one period.
     package struct Spending: Sendable, Codable, Equatable {
+        /// In the currency of its class.
         package var amount: Double
         /// Of the period.
         package var end: Double
+        /// Whether administrators were told that the budget nears its end.
         package var hasWarned: Bool
 
         package init(amount: Double, end: Double, hasWarned: Bool) {

@@ -84,6 +84,10 @@ package struct MachineTable: Sendable, Codable, Equatable {
         if let old {
             let isSame = old.provider == new.provider && old.site == new.site && old.nodes.isEmpty == new.nodes.isEmpty
             try release(old) { !isSame || new.number(of: $0) == nil }
+            // Such a wish would take the room of others, and start a machine when the maximum is raised one day.
+            for place in all.indices where new.nodes.isEmpty && all[place].hand == .started {
+                if new.number(of: all[place].name) ?? -1 >= new.maximum { all[place].hand = nil }
+            }
             var history = histories[new.name] ?? ClassHistory()
             if old.boot != new.boot { (history.boot, history.wake) = (nil, nil) }
             (history.vcpus, history.memory, history.gpus) = (nil, nil, nil)
@@ -137,7 +141,8 @@ package struct MachineTable: Sendable, Codable, Equatable {
         let meant = all.filter { $0.className == settings.name && isMeant($0.name) }
         let isOwn = !settings.nodes.isEmpty
         if let left = meant.first(where: { isOwn ? [.booting, .stopping].contains($0.power) : $0.power != .off }) {
-            let remedy = isOwn ? "Try again when that is over" : "`godwit scale set \(settings.name) --maximum 0` first"
+            let options = settings.minimum > 0 ? "--minimum 0 --maximum 0" : "--maximum 0"
+            let remedy = isOwn ? "Try again when that is over" : "`godwit scale set \(settings.name) \(options)` first"
             throw Refusal(.conflict, "Machine \(left.name) is \(left.power.rawValue). \(remedy).")
         }
         all.removeAll { $0.className == settings.name && isMeant($0.name) }
@@ -239,7 +244,9 @@ package struct MachineTable: Sendable, Codable, Equatable {
     package mutating func take(_ decision: MachineDecision) throws(Refusal) {
         guard decision.revision == revision else { throw Refusal(.stale, "The machines have changed meanwhile.") }
         for var record in decision.machines {
-            if record.power == .off { (record.token, record.key) = ("", nil) }
+            if record.power == .off { record.token = "" }
+            // One look may see a machine go and ask for the next of its name.
+            if record.token != self[record.name]?.token { record.key = nil }
             if record.power != .draining { (record.drained, record.reclaimed) = (nil, nil) }
             put(record)
         }

@@ -101,6 +101,8 @@ struct DeadlineCover {
         let usable = fleet.machines.indices.filter { number in
             let machine = fleet.machines[number]
             guard stock.isSupposed(number), !machine.isBarred, machine.jobCount == 0 else { return false }
+            // Nothing calls off a drain for lack of money: the job would wait, and keep the machine from going.
+            if stock.records[number].power == .draining, fleet.isSpent(machine.kind) { return false }
             guard isNew(number) else { return true }
             let settings = fleet.classes[machine.kind]
             guard machine.power == .stopping ? settings.isAvailable && !settings.isFrozen : allowances[machine.kind] > 0
@@ -136,7 +138,9 @@ extension NodeView {
     fileprivate func time(for job: PlacementCandidate) -> Double? {
         let free = record.vcpus.rawValue - pinned
         guard let demand = job.demand, free > 0 else { return nil }
-        return max(demand.work / min(demand.limit, free), demands.reduce(demand.work) { $0 + $1.work } / free)
+        let time = max(demand.work / min(demand.limit, free), demands.reduce(demand.work) { $0 + $1.work } / free)
+        // What is left beside pinned jobs may be next to nothing, and the end beyond any timestamp.
+        return time < 1e9 ? time : nil
     }
 }
 
@@ -151,7 +155,8 @@ extension Placement {
         suspects: Set<NodeID>,
         now: Timestamp
     ) -> AdmissionSummary? {
-        guard !state.machines.classes.isEmpty else { return nil }
+        // A job with a reservation runs on the nodes of that, so nobody would start the machine.
+        guard !state.machines.classes.isEmpty, specification.terms.reservation == nil else { return nil }
         let stock = Stock(state, now: now)
         var cover = DeadlineCover(stock, supposed: stock.supposedState(), suspects: suspects)
         let waiting = DeadlineCover.waiting(in: state, now: now)

@@ -97,6 +97,8 @@ struct MachineLook {
     private mutating func settle(_ number: Int, as power: Power, _ sentence: String) {
         stock.fleet.change(number, to: power, now: now.seconds)
         (stock.records[number].power, stock.records[number].since) = (power, now)
+        // This look may ask for the next machine of its name, which a provider must not take for the last one.
+        if power == .off { stock.records[number].token = "" }
         // The reason for which it was started or stopped says more.
         if failures[stock.records[number].name] != nil || stock.records[number].hand != nil {
             stock.records[number].reason = sentence
@@ -112,20 +114,17 @@ struct MachineLook {
         guard let reason = stock.duty(toStop: number) else {
             let settings = stock.fleet.classes[machine.kind]
             guard !machine.power.isPaid, !machine.isBarred || record.hand == .started, settings.isAvailable,
-                !stock.fleet.isPaused(machine.kind, now: moment)
+                !stock.fleet.isPaused(machine.kind, now: moment), stock.fleet.isBelowMaximum(machine.kind)
             else { return }
             if record.hand == .started {
                 carryOut(stock.fleet.start(number, because: .asked, now: moment))
-            } else if machine.power == .suspended, !settings.isFrozen, state.node(record.name)?.renewal ?? now < now,
-                !state.issuers(for: stock.settings(of: number)).isEmpty,
-                stock.fleet.machines(of: machine.kind).count(where: { stock.fleet.machines[$0].power.isPaid })
-                    < settings.maximum
-            {
+            } else if machine.power == .suspended, !settings.isFrozen, isDueForRenewal(number) {
                 carryOut(stock.fleet.start(number, because: .renewal, now: moment))
             }
             return
         }
-        let keepsDisk = reason == .asked && stock.settings(of: number).suspends
+        let settings = stock.settings(of: number)
+        let keepsDisk = reason == .asked && settings.suspends || reason == .maximum && !settings.nodes.isEmpty
         switch machine.power {
         case .on, .draining: carryOut(Order(machine: number, action: keepsDisk ? .suspend : .destroy, reason: reason))
         // One with a disk worth keeping is stopped when it has joined.
@@ -133,6 +132,16 @@ struct MachineLook {
             carryOut(stock.fleet.destroy(number, because: reason, now: moment))
         case .booting, .suspended, .off, .stopping: break
         }
+    }
+
+    /// One that was awake after its moment has tried in vain; waking it again at once would keep it on for ever.
+    private func isDueForRenewal(_ number: Int) -> Bool {
+        let (record, settings) = (stock.records[number], stock.settings(of: number))
+        guard let due = state.node(record.name)?.renewal, due < now, !state.issuers(for: settings).isEmpty else {
+            return false
+        }
+        return record.since < due || state.machines[record.name] == nil
+            || now - record.since >= min(.seconds(6 * 3600), settings.certificateLife / 20)
     }
 
     // MARK: Orders
@@ -200,7 +209,7 @@ struct MachineLook {
             && !newest.holders.contains { state.node($0).map { $0.state == .active && !$0.isDraining } ?? false }
     }
 
-    /// All that has changed; nil when nothing is worth a write. `token` draws one for a new machine.
+    /// All that has changed, or nil when nothing is worth a write; `token` draws one for a new machine.
     mutating func decision(warnings: [String], token: () throws -> String) rethrows -> MachineDecision? {
         var decision = MachineDecision(revision: state.machines.revision, time: now)
         for (number, var record) in stock.records.enumerated() {

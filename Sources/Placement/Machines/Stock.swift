@@ -42,7 +42,8 @@ struct Stock {
                     || sight.voters.contains(record.name),
                 isBarred: record.hand == .stopped || isSurplus(number) || isTaken
             )
-            guard shown.power == .on || shown.power == .draining else { continue }
+            // A node may have jobs before a look finds that its machine is on.
+            guard node?.state.isLive == true else { continue }
             for job in state.jobsLeft(on: record.name) { fleet.hold(Room(job.demand), on: number, now: now.seconds) }
         }
         fleet.charge(until: now.seconds)
@@ -53,24 +54,35 @@ struct Stock {
     /// Why a machine has to go whatever the jobs want; nil when it need not.
     func duty(toStop number: Int) -> Order.Reason? {
         if records[number].reclaimed != nil { return .reclaimed }
-        return records[number].hand == .stopped ? .asked : isSurplus(number) ? .maximum : nil
+        // The maximum first: what is only stopped may keep its disk, and with it its class.
+        return isSurplus(number) ? .maximum : records[number].hand == .stopped ? .asked : nil
     }
 
     /// Whether a machine is beyond a maximum that was lowered.
     func isSurplus(_ number: Int) -> Bool {
         let kind = fleet.machines[number].kind
-        return classes[kind].nodes.isEmpty && number - fleet.machines(of: kind).lowerBound >= classes[kind].maximum
+        let (numbers, maximum) = (fleet.machines(of: kind), classes[kind].maximum)
+        guard !classes[kind].nodes.isEmpty else { return number - numbers.lowerBound >= maximum }
+        // Any of its own nodes may be on: those that were started by hand stay, and then the first.
+        func runs(_ one: Int) -> Bool {
+            [.on, .draining].contains(records[one].power) && records[one].hand != .stopped
+        }
+        guard numbers.count > maximum, runs(number), records[number].hand == nil else { return false }
+        return numbers.count { runs($0) && ($0 < number || records[$0].hand == .started) } >= maximum
     }
 
-    /// Who cordons a machine wants to look at it.
+    /// Who cordons a machine wants to look at it, unless they remove its node.
     func isCordonedByHand(_ number: Int) -> Bool {
-        records[number].power == .on && state.node(records[number].name)?.isCordoned == true
+        guard let node = state.node(records[number].name), node.state != .left else { return false }
+        return records[number].power == .on && node.isCordoned
     }
 
     /// Whether the state has no node that stands for a machine as it would be if jobs wanted it.
     func isSupposed(_ number: Int) -> Bool {
         guard let node = state.node(records[number].name), node.state != .left else { return true }
-        return fleet.machines[number].power != .draining && !(records[number].power == .on && node.machineRank != nil)
+        // As it is stored: the node of a machine that has woken in this look is still drained.
+        let isOn = state.machines[node.node]?.power == .on && node.machineRank != nil
+        return fleet.machines[number].power != .draining && !isOn
     }
 
     /// The state in which every machine that could come is there.
@@ -78,28 +90,41 @@ struct Stock {
         let networks = classes.map { settings in
             state.nodes.first { $0.state == .active && $0.site == settings.site && $0.network != nil }?.network
         }
+        let samples = classes.indices.map(lastNode)
         let supposed = records.indices.filter(isSupposed).map { number in
             let kind = fleet.machines[number].kind
             let (settings, room) = (classes[kind], fleet.classes[kind].room)
             // One that was there before has told what it has.
             let known = state.node(records[number].name).flatMap { $0.state == .left ? nil : $0 }
+            let like = known ?? samples[kind]
             var node = NodeRegistration(
                 node: records[number].name,
                 member: .max,
-                site: settings.site,
+                site: known?.site ?? settings.site,
                 address: "",
                 vcpus: VCPUCount(Double(room.millis) / 1000),
-                memory: ByteCount(rawValue: room.bytes),
-                deviceCount: Int(room.gpus),
+                memory: ByteCount(rawValue: min(room.bytes, known?.memory.rawValue ?? .max)),
+                deviceCount: min(Int(room.gpus), known?.deviceCount ?? .max),
+                takesJobs: like?.takesJobs ?? true,
                 network: known?.network ?? networks[kind],
-                platform: known?.platform,
+                platform: like?.platform,
                 labels: known?.labels ?? [],
                 time: .epoch
             )
-            node.gpus = known?.gpus ?? (room.gpus > 0 ? Array(repeating: settings.gpuKind, count: Int(room.gpus)) : nil)
+            node.gpus = like?.gpus ?? (room.gpus > 0 ? Array(repeating: settings.gpuKind, count: Int(room.gpus)) : nil)
             return (node, settings)
         }
         return state.supposing(supposed)
+    }
+
+    /// The node that joined last since a class was set, as which the next will be.
+    ///
+    /// A job that does not fit there would otherwise start one machine after the other.
+    private func lastNode(of kind: Int) -> NodeRecord? {
+        guard classes[kind].nodes.isEmpty, state.machines.histories[classes[kind].name]?.vcpus != nil else {
+            return nil
+        }
+        return fleet.machines(of: kind).compactMap { state.node(records[$0].name) }.max { $0.member < $1.member }
     }
 }
 
