@@ -298,7 +298,7 @@ let package = Package(
             exclude: ["Stored"]
         ),
         .testTarget(name: "QueueingTests", dependencies: ["Queueing", "ClusterModel"]),
-        .testTarget(name: "ElasticityTests", dependencies: ["Elasticity", "Queueing", "ClusterModel"]),
+        .testTarget(name: "ElasticityTests", dependencies: ["Elasticity", "MachineRules", "Queueing", "ClusterModel"]),
         .testTarget(
             name: "PlacementTests",
             dependencies: ["Placement", "Queueing", "QoS", "ClusterState", "ClusterModel"]

@@ -1,4 +1,5 @@
 import Elasticity
+import MachineRules
 import Queueing
 import Testing
 
@@ -112,5 +113,21 @@ struct FleetTests {
         #expect(yard.look(at: 900) == "" && yard.plan.warnings.isEmpty)
         #expect(yard.look(at: 1000) == "drain a-1")
         #expect(yard.look(at: 5000) == "undrain a-1, start a-2")
+    }
+
+    @Test func aBudgetForAMonthEndsWithTheCalendars() {
+        // February 2024, and December of that year.
+        for (now, end) in [(1_709_000_000.0, 1_709_251_200.0), (1_735_000_000, 1_735_689_600)] {
+            var yard = Yard(Yard.kind("a") { ($0.price, $0.budgets) = (1, [Budget(amount: 1e6, period: nil)]) })
+            yard.adopt("a-1", busyFor: 2e9)
+            #expect(yard.look(at: now) == "" && yard.plan.deadline == end)
+        }
+    }
+
+    @Test func aDayWithoutALeaderIsNotLearntAsTheTimeOfABoot() {
+        var yard = Yard(Yard.kind("a") { ($0.minimum, $0.bootLimit) = (1, 400) })
+        #expect(yard.look() == "start a-1")
+        yard.hear(.joined, "a-1", at: 86400)
+        #expect(yard.fleet.lead(of: 0, isSuspended: false) == 200)
     }
 }

@@ -1,5 +1,6 @@
 import ClusterModel
 import Elasticity
+import MachineRules
 import Queueing
 
 /// A fleet with its line; jobs of pool 0 may run anywhere, and nothing happens unless a test says so.

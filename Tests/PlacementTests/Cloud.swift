@@ -1,0 +1,186 @@
+import ClusterModel
+import ClusterState
+import Foundation
+import Placement
+import Testing
+
+/// A cluster whose leader scales, with a provider and agents in virtual time; `node1` stays and takes no jobs.
+struct Cloud {
+    enum Fault: CaseIterable { case refuses, fails, hangs }
+
+    var bench = Bench()
+    var fault: Fault?
+    /// Of jobs that name no longest run.
+    var length = 100.0
+    /// What machines say otherwise than their class.
+    var build: (inout NodeRegistration) -> Void = { _ in }
+    private(set) var now = 0.0
+    /// All decisions with their moments.
+    private(set) var decisions: [(time: Double, text: String)] = []
+    private(set) var outlook = ""
+    /// The machines that the provider runs, with the moments at which their agents join; nil when they have.
+    private(set) var running: [NodeID: Double?] = [:]
+    private var (plan, scheduler, sight) = (ScalingPlan(), Scheduler(), MachineSight())
+    private var (ordered, tokens) = (Set<MachineStep>(), [String: Timestamp]())
+    private var drawn = 0
+
+    var state: ClusterState { bench.state }
+    var time: Timestamp { Bench.at(now) }
+    /// Such as `a-1 on, a-2 booting`, without those that are off.
+    var powers: String {
+        state.machines.all.filter { $0.power != .off }.map { "\($0.name) \($0.power)" }.joined(separator: ", ")
+    }
+
+    init(vcpus: Double? = nil) {
+        bench.node(1) {
+            ($0.takesJobs, $0.vcpus) = (vcpus != nil, VCPUCount(vcpus ?? 4))
+            $0.labels = [NodeRecord.issuerLabel, NodeRecord.label(provider: "fake")]
+        }
+    }
+
+    /// Of up to three machines of 4 vCPUs that boot in 30 s and go after 60 s, or as it was set before.
+    @discardableResult
+    mutating func set(_ name: String = "a", _ change: (inout ClassSettings) -> Void = { _ in }) -> String? {
+        var new = ClassSettings(name: name, site: SiteID(rawValue: "north"))
+        (new.provider, new.via, new.vcpus, new.memory) = ("fake", [Bench.node(1)], 4, .gibibytes(8))
+        (new.maximum, new.boot) = (3, .seconds(30))
+        new = state.machines.settings(name) ?? new
+        change(&new)
+        return ask(.setClass(new, cluster: ClusterID(rawValue: "c"), draw: "0", by: Bench.user, time: time))
+    }
+
+    /// The refusal, if there is one.
+    @discardableResult
+    mutating func ask(_ command: MachineCommand) -> String? {
+        bench.state.apply(.machine(command)).refusal?.description
+    }
+
+    @discardableResult
+    mutating func scale(_ verb: ScaleVerb, _ name: String, count: Int = 1) -> String? {
+        ask(.scale(verb, name: name, count: count, by: Bench.user, time: time))
+    }
+
+    /// Submits a job that fills a machine for so long, or one with so much work to do within some time.
+    @discardableResult
+    mutating func submit(
+        runs: Double = 100,
+        due: (work: Double, frame: Double)? = nil,
+        _ change: (inout JobSpecification) -> Void = { _ in }
+    ) -> JobID {
+        drawn += 1
+        var job = JobSpecification(name: "job-\(drawn)", kind: .batch, image: .rootFolder(path: "/r"))
+        (job.resources.cpus, job.terms.longestRun) = (4, due == nil ? .seconds(runs) : nil)
+        job.objective = due.map { .cpuTime(amount: .seconds($0.work), frame: .seconds($0.frame)) }
+        change(&job)
+        var submission = Submission(id: Bench.id(drawn), specification: job, submitter: Bench.user, time: time)
+        submission.admission = Placement.admission(
+            withMachineFor: job,
+            without: nil,
+            in: state,
+            suspects: [],
+            now: time
+        )
+        submission.flow = Flow()
+        if job.schedule != nil { submission.flow?.turns = Turns(due: time + .seconds(300), zone: nil) }
+        bench.apply(.flow(.submitTogether(first: submission, others: [])))
+        return submission.id
+    }
+
+    /// A leader that knows nothing but the stored form of the state.
+    mutating func elect() throws {
+        let stored = try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(state))
+        #expect(stored == state)
+        (bench.state, plan, scheduler, sight, ordered) = (stored, ScalingPlan(), Scheduler(), MachineSight(), [])
+    }
+
+    mutating func kill(_ name: NodeID) {
+        running[name] = nil
+        guard state.node(name)?.state.isLive == true else { return }
+        bench.apply(.node(.nodeLost(node: name, reason: "silent", time: time)))
+    }
+
+    mutating func join(_ name: NodeID, site: SiteID = SiteID(rawValue: "north")) {
+        let member = state.node(name).flatMap { $0.state == .left ? nil : $0.member } ?? state.nextMember
+        bench.node(Int(member)) { [time, build] in
+            ($0.node, $0.site, $0.time) = (name, site, time)
+            build(&$0)
+        }
+        running[name] = .some(nil)
+    }
+
+    /// Lets time pass, and then compares ``powers``.
+    mutating func run(
+        _ seconds: Double = 10,
+        step: Double = 10,
+        _ expected: String? = nil,
+        location: SourceLocation = #_sourceLocation
+    ) {
+        for _ in 0..<Int(seconds / step) {
+            now += step
+            for record in state.machines.all { provide(record) }
+            work()
+            scheduler.look(at: state, now: time)
+            for command in scheduler.plan() { bench.apply(command, location: location) }
+            look(location)
+        }
+        if let expected { #expect(powers == expected, "\(decisions)", sourceLocation: location) }
+    }
+
+    private mutating func look(_ location: SourceLocation) {
+        sight.silences = running.compactMapValues { $0 == nil ? .zero : nil }
+        var count = drawn
+        let outcome = plan.look(at: state, sight, now: time) {
+            count += 1
+            return "t\(count)"
+        }
+        (drawn, outlook) = (count, outcome.outlook.joined(separator: " "))
+        for command in outcome.commands {
+            bench.apply(command, location: location)
+            guard case .machine(.decideMachines(let decision)) = command else { continue }
+            decisions.append((now, decision.sentences.joined(separator: " ")))
+        }
+    }
+
+    private mutating func provide(_ record: MachineRecord) {
+        guard let settings = state.machines.settings(record.className) else { return }
+        let (step, name) = (MachineStep(record), record.name)
+        switch record.power {
+        case .booting where ordered.insert(step).inserted && running[name] == nil:
+            let first = record.suspends ? record.since : tokens[record.token] ?? record.since
+            if record.token.isEmpty || first != record.since { Issue.record("no new token: \(record)") }
+            tokens[record.token] = first
+            if fault == .refuses { return sight.reports[step] = .refused("quota") }
+            if fault == .fails { sight.reports[step] = .failed("no host") }
+            running[name] = fault == nil ? max(now, record.since.seconds - Bench.start.seconds + 30) : .infinity
+        case .booting:
+            guard case let ready?? = running[name], ready <= now else { return }
+            if settings.nodes.isEmpty, !record.suspends {
+                bench.apply(.machine(.enrol(name, token: record.token, key: "key of \(now)", time: time)))
+            }
+            join(name, site: settings.site)
+        case .draining where state.jobsLeft(on: name).isEmpty: sight.reports[step] = .emptied(keeper: Bench.node(1))
+        case .stopping:
+            if !state.jobsLeft(on: name).isEmpty { Issue.record("\(name) is stopped with a job") }
+            kill(name)
+            sight.reports[step] = record.suspends ? .suspended : .gone
+        default: break
+        }
+    }
+
+    private mutating func work() {
+        for job in state.nodes.flatMap({ state.jobsLeft(on: $0.node) }) {
+            let runs = job.specification.terms.longestRun ?? .seconds(length)
+            if job.state == .queued, let node = job.assignedNode {
+                bench.apply(.job(.begin(job: job.id, node: node, time: time)))
+                let incarnation = state.job(job.id)?.incarnation ?? job.incarnation
+                bench.apply(.job(.started(job: job.id, incarnation: incarnation, time: time)))
+            } else if let started = job.incarnationStarted, time - started >= runs {
+                let (id, exit) = (job.id, ContainerExit.exited(code: 0))
+                bench.apply(.job(.exited(job: id, incarnation: job.incarnation, exit: exit, consumed: nil, time: time)))
+            }
+        }
+    }
+
+    /// How many decisions have these words.
+    func count(_ words: String) -> Int { decisions.count { $0.text.contains(words) } }
+}
