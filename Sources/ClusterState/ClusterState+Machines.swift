@@ -84,8 +84,15 @@ extension ClusterState {
             }
             let identity = "spiffe://\(machines.cluster)/site/\(settings.site)/node/\(name)"
             let revocation = Revocation(.identity(identity), by: author, time: time, reason: "its machine has gone")
-            let revoked = try trustRecords.apply(.revoke(revocation), keys: &keys, neededKeys: { [] }, audit: &auditLog)
-            return acceptance.add(revoked)
+            do {
+                acceptance.add(
+                    try trustRecords.apply(.revoke(revocation), keys: &keys, neededKeys: { [] }, audit: &auditLog)
+                )
+            } catch {
+                // A full list must not keep all machines on.
+                auditLog.add("The certificate of \(name) is not revoked. \(error)", by: author.rawValue, at: time)
+            }
+            return
         }
         guard isThere else { return }
         switch new?.power {

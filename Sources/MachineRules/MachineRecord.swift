@@ -94,7 +94,7 @@ package struct ClassHistory: Sendable, Codable, Equatable {
 /// Says where the output is that jobs have written on a machine before it went.
 package struct OutputKeeper: Sendable, Codable, Equatable {
     package var machine: NodeID
-    /// The node that has a copy.
+    /// The node that has a copy; the machine itself when none has.
     package var keeper: NodeID
     /// Of jobs that came to the machine before this moment.
     package var until: Timestamp

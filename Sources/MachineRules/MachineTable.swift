@@ -61,6 +61,9 @@ package struct MachineTable: Sendable, Codable, Equatable {
         keepers.first { $0.machine == machine && moment < $0.until }?.keeper
     }
 
+    /// Where the output of a machine went last.
+    package func lastKeeper(of machine: NodeID) -> OutputKeeper? { keepers.last { $0.machine == machine } }
+
     // MARK: Classes
 
     /// Makes or changes a class; `nodes` are the cluster's nodes.

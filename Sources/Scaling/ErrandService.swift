@@ -2,6 +2,7 @@ import Capabilities
 import ClusterModel
 import ClusterState
 import ControlMessages
+import Jobs
 import Logging
 import Placement
 import Providers

@@ -123,7 +123,7 @@ struct ScaleService: Sendable {
             for case (let period, let budget?, let amount?) in budgets where amount >= 0.8 * budget {
                 lines.append(
                     "Class \(name) has spent \(amount < budget ? "most" : "all") of its \(settings.money(budget)) for the \(period), "
-                        + "and then has no machines beyond its minimum. `godwit scale set \(name) --\(period)-budget` raises that."
+                        + "and then has no machines beyond its minimum. `godwit scale set \(name)` raises that."
                 )
             }
         }

@@ -5,6 +5,7 @@ import Foundation
 import LinuxSystem
 import Placement
 import Providers
+import SwiftProtobuf
 import Testing
 
 @testable import Control
@@ -105,11 +106,9 @@ import Testing
         #expect(try FileSystem.readText(folder + "/to/logs/job/1/log") == "ours")
         #expect(try FileSystem.readText(folder + "/to/logs/job/2/log") == large)
 
-        var piece = WireOutputFetchReply()
-        (piece.job, piece.incarnation, piece.file) = ("../../state", 1, "log")
-        await #expect(throws: OutputFolders.Problem.self) { [piece] in
-            try await keeper.keep(from: name) { try $0(piece) }
-        }
+        let piece = WireOutputFetchReply.with { ($0.job, $0.incarnation, $0.file) = ("../../state", 1, "log") }
+        func escape() async throws { try await keeper.keep(from: name) { take in try take(piece) } }
+        await #expect(throws: OutputFolders.Problem.self) { try await escape() }
         #expect(try FileSystem.list(folder + "/to").sorted() == ["logs", "logs-arriving"])
     }
 }

@@ -173,13 +173,13 @@ _godwit() {
     unset 'unparsed_words[0]'
     unparsed_words=("${unparsed_words[@]}")
     case "${subcommand}" in
-    job|checkpoint|node|site|cluster|status|top|account|queue|ca|access|network|forward|completions|help)
+    job|checkpoint|node|site|cluster|status|top|account|queue|scale|ca|access|network|forward|completions|help)
         # Offer subcommand argument completions
         "_godwit_${subcommand}"
         ;;
     *)
         # Offer subcommand completions
-        COMPREPLY+=($(compgen -W 'job checkpoint node site cluster status top account queue ca access network forward completions help' -- "${cur}"))
+        COMPREPLY+=($(compgen -W 'job checkpoint node site cluster status top account queue scale ca access network forward completions help' -- "${cur}"))
         ;;
     esac
 }
@@ -2889,6 +2889,430 @@ _godwit_queue_reserve() {
 }
 
 _godwit_queue_unreserve() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_scale() {
+    repeating_flags=()
+    non_repeating_flags=(--version -h --help)
+    repeating_options=()
+    non_repeating_options=()
+    __godwit_offer_flags_options 0
+
+    # Offer subcommand / subcommand argument completions
+    local -r subcommand="${unparsed_words[0]}"
+    unset 'unparsed_words[0]'
+    unparsed_words=("${unparsed_words[@]}")
+    case "${subcommand}" in
+    status|plan|explain|set|remove|start|stop|pause|resume|image)
+        # Offer subcommand argument completions
+        "_godwit_scale_${subcommand}"
+        ;;
+    *)
+        # Offer subcommand completions
+        COMPREPLY+=($(compgen -W 'status plan explain set remove start stop pause resume image' -- "${cur}"))
+        ;;
+    esac
+}
+
+_godwit_scale_status() {
+    repeating_flags=()
+    non_repeating_flags=(-w --watch --raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--interval --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 0
+
+    # Offer option value completions
+    case "${prev}" in
+    '--interval')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_scale_plan() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options 0
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_scale_explain() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--last --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--last')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_scale_set() {
+    repeating_flags=()
+    non_repeating_flags=(--suspend --no-suspend --raw --version -h --help)
+    repeating_options=(--via --option --remove-option --label --remove-label --agent)
+    non_repeating_options=(--provider --cpus --memory --gpus --gpu-model --gpu-memory --site --nodes --join --minimum --maximum --spare --spare-cpus --idle --boot --price --currency --day-budget --month-budget --boot-limit --shutdown-limit --pause --certificate-life --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--provider')
+        return
+        ;;
+    '--via')
+        return
+        ;;
+    '--option')
+        return
+        ;;
+    '--remove-option')
+        return
+        ;;
+    '--cpus')
+        return
+        ;;
+    '--memory')
+        return
+        ;;
+    '--gpus')
+        return
+        ;;
+    '--gpu-model')
+        return
+        ;;
+    '--gpu-memory')
+        return
+        ;;
+    '--site')
+        return
+        ;;
+    '--label')
+        return
+        ;;
+    '--remove-label')
+        return
+        ;;
+    '--nodes')
+        return
+        ;;
+    '--join')
+        return
+        ;;
+    '--minimum')
+        return
+        ;;
+    '--maximum')
+        return
+        ;;
+    '--spare')
+        return
+        ;;
+    '--spare-cpus')
+        return
+        ;;
+    '--idle')
+        return
+        ;;
+    '--boot')
+        return
+        ;;
+    '--price')
+        return
+        ;;
+    '--currency')
+        return
+        ;;
+    '--day-budget')
+        return
+        ;;
+    '--month-budget')
+        return
+        ;;
+    '--boot-limit')
+        return
+        ;;
+    '--shutdown-limit')
+        return
+        ;;
+    '--pause')
+        return
+        ;;
+    '--certificate-life')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_scale_remove() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_scale_start() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--count --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--count')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_scale_stop() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+
+    # Offer positional completions
+    case "${positional_number}" in
+    1)
+        __godwit_add_completions -W "$(eval 'godwit completions nodes 2>/dev/null')"
+        return
+        ;;
+    esac
+}
+
+_godwit_scale_pause() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_scale_resume() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_scale_image() {
     repeating_flags=()
     non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--agent)

@@ -203,6 +203,15 @@ log:
   # Lines for people, or one JSON object a line for programs. (one of text, json; default text)
   format: text
 
+# Machines that come and go (`godwit scale`).
+machines:
+  # Folder with a file NAME.yaml for each provider that this agent may call; read at its start, if
+  # it is there. (absolute path; default /etc/godwit/providers)
+  providers: /etc/godwit/providers
+  # On a spot machine of EC2: where it is said that the machine is taken back, so that its jobs
+  # leave in time. (a URL; or nothing; default "")
+  noticeAddress: ""
+
 # How the agent ends. Containers outlive it; its next start takes them over.
 shutdown:
   # Longest that requests in flight may take to end. (length of time; 0s...10m; default 10s)

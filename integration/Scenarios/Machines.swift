@@ -7,7 +7,7 @@ import Methods
 import SwiftProtobuf
 import TLS
 
-/// Three voters that run no jobs, and n4, which alone has the provider and the issuer and never leads.
+/// Three voters that run no jobs, and in the site of the machines n4, which alone has the provider and the issuer.
 struct MachinesComeAndGo: Scenario {
     static let name = "MachinesComeAndGo"
     static let promise =
@@ -32,8 +32,12 @@ struct MachinesComeAndGo: Scenario {
                 partitionTimeout: .seconds(120),
                 place: network.place(number)
             )
-            membership.settings = ["limits.schedulesJobs=false", "cluster.voterAfter=1s"]
-            if number == 4 { membership.settings += scaling + ["cluster.voter=never"] }
+            membership.settings = ["cluster.voterAfter=1s"]
+            membership.role = .gateway
+            if number == 4 {
+                membership.settings += scaling + ["cluster.voter=never"]
+                membership.site = SiteID(rawValue: "cloud")
+            }
             return try AgentProcess(run, name: "n\(number)", membership: membership)
         }
         let cluster = AgentCluster(run, agents: agents, network: network)
@@ -75,7 +79,7 @@ private struct Story {
         try await cluster.refused("scale set burst --provider local", asking: desk, because: "--cpus")
         try await done(
             "scale set burst --provider local --option bootDelay=2s --cpus 1 --memory 1GiB --maximum 3 --boot 3s "
-                + "--idle 1h --pause 1s --price 3.6 --currency EUR"
+                + "--site cloud --idle 1h --pause 1s --price 3.6 --currency EUR"
         )
         try await burst()
         try await deadline()
@@ -154,7 +158,10 @@ private struct Story {
         let told = try await submit(
             "name: due, command: [/counter, '0.2', '1'], resources: {cpus: 1}, objective: {cpuTime: 5s, frame: 5m}"
         )
-        try expect(told.contains("time with one more `burst`, about"), "the user was told: \(told)")
+        try expect(
+            told.contains("waits for a machine: on time with one more `burst`, about"),
+            "the user was told: \(told)"
+        )
         run.note(told)
         try await cluster.expectWords("before the deadline", from: "job explain due", asking: desk)
         try await cluster.expectMachines([], of: "burst", asking: desk)
@@ -198,7 +205,8 @@ private struct Story {
 
     private func renewWhileSuspended() async throws {
         try await done(
-            "scale set nap --provider local --cpus 1 --memory 1GiB --maximum 1 --suspend --idle 1s --certificate-life 40s"
+            "scale set nap --provider local --site cloud --cpus 1 --memory 1GiB --maximum 1 --suspend --idle 1s "
+                + "--certificate-life 40s"
         )
         try await done("scale start nap")
         try await cluster.expectMachines(["on"], of: "nap", asking: desk)

@@ -60,6 +60,7 @@ struct MachineLook {
                 && (stock.isCordonedByHand(number) || state.sites[stock.settings(of: number).site].cutOffSince != nil)
             guard node?.state.isLive != true, !isExcused else { return }
             failures[record.name] = "Machine \(record.name) is lost."
+            keepers.append(OutputKeeper(machine: record.name, keeper: record.name, until: now))
             if let order = stock.fleet.receive(.lost, of: number, now: now.seconds) { carryOut(order) }
         case (.suspended, .gone) where stock.settings(of: number).nodes.isEmpty:
             settle(number, as: .off, "Machine \(record.name) was removed at its provider.")
@@ -192,11 +193,8 @@ struct MachineLook {
         guard case .emptied(let keeper) = sight.reports[MachineStep(record)] else {
             return hinder("the output of its jobs is fetched")
         }
-        if let keeper {
-            keepers.append(OutputKeeper(machine: record.name, keeper: keeper, until: now))
-        } else {
-            sentences.append("The output of the jobs on \(record.name) could not be fetched.")
-        }
+        keepers.append(OutputKeeper(machine: record.name, keeper: keeper ?? record.name, until: now))
+        if keeper == nil { sentences.append("The output of the jobs on \(record.name) could not be fetched.") }
         return true
     }
 
