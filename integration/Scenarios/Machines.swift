@@ -141,7 +141,7 @@ private struct Story {
         // A job that comes first calls the going off.
         try FileSystem.replace(work + "/hold-", with: "")
         try await submit("name: late, command: [/ends, task, /work], mounts: [{source: \(work), target: /work}]")
-        try await expectRunning("late", on: "burst-1")
+        try await node(of: "late")
         try await done("scale set burst --idle 1s")
         try await cluster.expectMachines(["on"], of: "burst", asking: desk)
         try FileSystem.removeAll(work + "/hold-")
@@ -172,21 +172,25 @@ private struct Story {
         try await done("scale start burst --count 2")
         try await cluster.expectMachines(["on", "on"], of: "burst", asking: desk)
         try await submit("name: stay, command: [/counter, '1', '0'], checkpoint: {recovery: restore}")
-        try await expectRunning("stay", on: "burst-1")
-        try await done("scale stop burst-1")
-        try await expectRunning("stay", on: "burst-2")
-        try await cluster.expectMachines(["off", "on"], of: "burst", asking: desk)
+        let first = try await node(of: "stay")
+        try await done("scale stop \(first)")
+        let second = try await node(of: "stay", after: first)
+        try await cluster.expectMachines(
+            first == "burst-1" ? ["off", "on"] : ["on", "off"],
+            of: "burst",
+            asking: desk
+        )
 
-        try await done("scale start burst-3")
-        try await cluster.expectMachines(["off", "on", "on"], of: "burst", asking: desk)
-        try await done("scale resume burst-2")
-        let record = try FileSystem.readText(machines + "/burst-2/agent.yaml")
-        let address = record.firstMatch(of: /198\.\d+\.\d+\.1\d\d/).map { String($0.0) } ?? ""
+        try await done("scale start \(first)")
+        try await cluster.expectMachines(["on", "on"], of: "burst", asking: desk)
+        try await done("scale resume \(second)")
+        let settings = try FileSystem.readText("\(machines)/\(second)/agent.yaml")
+        let address = settings.firstMatch(of: /198\.\d+\.\d+\.1\d\d/).map { String($0.0) } ?? ""
         try FileSystem.replace(work + "/reclaimed", with: address)
-        try await expectRunning("stay", on: "burst-3")
-        try await cluster.expectMachines(["off", "on"], of: "burst", asking: desk)
+        try await node(of: "stay", after: second)
+        try await cluster.expectMachines(["on"], of: "burst", asking: desk)
         try FileSystem.replace(work + "/reclaimed", with: "")
-        try await cluster.expectWords("its provider takes it back", from: "scale explain burst-2", asking: desk)
+        try await cluster.expectWords("its provider takes it back", from: "scale explain \(second)", asking: desk)
         let seen = try await run.eventually("all output of the job") {
             counts(try await desk.ask { try await $0.output("stay") })
         }
@@ -196,10 +200,13 @@ private struct Story {
         run.note("a job moved off two machines that went, and counted to \(seen.count) without a gap")
     }
 
-    private func expectRunning(_ name: String, on machine: String) async throws {
-        try await run.eventually("\(name) on \(machine)", within: .seconds(120), every: .milliseconds(200)) {
+    /// Waits until a job runs, on another node than it did.
+    @discardableResult
+    private func node(of name: String, after earlier: String = "") async throws -> String {
+        try await run.eventually("the running of \(name)", within: .seconds(120), every: .milliseconds(200)) {
             let job = try await desk.ask { try await $0.job(name) }.job
-            guard try job.runs(), job.node == machine else { throw NotYet("it is \(job.state) on \(job.node)") }
+            guard try job.runs(), job.node != earlier else { throw NotYet("it is \(job.state) on \(job.node)") }
+            return job.node
         }
     }
 

@@ -121,7 +121,7 @@ private struct Story {
         let life = newcomer.certificate.notAfter - WallClock.now()
         try expect(life <= .seconds(600), "the newcomer's certificate lasts \(life.text)")
         for line in ["status", "job list", "scale status", "scale stop silent-1"] {
-            let answer = try await cluster.godwit(line, asking: agent, identity: file)
+            let answer = try await cluster.godwitInTime(line, asking: agent, identity: file)
             try expect(answer.status == 6, "a newcomer's `godwit \(line)` ended with \(answer.status): \(answer.text)")
         }
         let node = PeerIdentity.node(

@@ -123,12 +123,13 @@ struct DeadlineCover {
     private func wait(for number: Int) -> Double {
         let (machine, now) = (stock.fleet.machines[number], stock.now.seconds)
         let left = max(0, stock.fleet.readiness(of: number, now: now) - now)
+        let pause = max(0, stock.fleet.pauseEnd(of: machine.kind) - now)
         return switch machine.power {
         case .on, .draining: 0
         case .booting: left
         // Stopping is taken to last as long as starting.
-        case .stopping: 2 * left
-        case .off, .suspended: left + max(0, stock.fleet.pauseEnd(of: machine.kind) - now)
+        case .stopping: left + max(left, pause)
+        case .off, .suspended: left + pause
         }
     }
 }
