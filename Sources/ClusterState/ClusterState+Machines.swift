@@ -69,7 +69,7 @@ extension ClusterState {
         at time: Timestamp,
         into acceptance: inout Acceptance
     ) throws(Refusal) {
-        let (new, author) = (machines[name], UserID(rawValue: MachineTable.author))
+        let (new, author) = (machines[name], UserID(rawValue: "leader"))
         guard old?.power != new?.power || old?.suspends != new?.suspends else { return }
         let isThere = node(name).map { $0.state != .left } ?? false
         if new?.power == .stopping, node(name)?.state == .active, !jobsLeft(on: name).isEmpty {
@@ -90,7 +90,7 @@ extension ClusterState {
                 )
             } catch {
                 // A full list must not keep all machines on.
-                auditLog.add("The certificate of \(name) is not revoked. \(error)", by: author.rawValue, at: time)
+                auditLog.add("The certificate of \(name) is not revoked. \(error)", by: MachineTable.author, at: time)
             }
             return
         }

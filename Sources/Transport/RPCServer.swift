@@ -117,7 +117,9 @@ package final class RPCServer: Sendable {
                 }
             }
         do {
-            let channel = try await bootstrap.bind(host: host, port: port).get()
+            // The resolver would refuse `::` on a machine that has no address of IPv6 at the moment.
+            let literal = try? SocketAddress(ipAddress: host, port: port)
+            let channel = try await (literal.map(bootstrap.bind) ?? bootstrap.bind(host: host, port: port)).get()
             let mustClose = state.withLock { state in
                 state.listeners.append(channel)
                 return state.isStopping

@@ -43,7 +43,10 @@ package struct LocalProvider: Provider {
 
     package func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {
         let delay = try Self.bootDelay(of: launch)
-        if let objection = Programs.objection(toProgram: program) { throw ProviderError(.refused, objection) }
+        // Who could change the running program has been the agent all along.
+        if program != Self.ownProgram, let objection = Programs.objection(toProgram: program) {
+            throw ProviderError(.refused, objection)
+        }
         try await change(machine) { found, folder in
             if let found {
                 guard found.mark == machine, found.record.phase != .removing else {
