@@ -39,7 +39,7 @@ struct MethodsTests {
 
     /// Whatever is not named here is refused to them, so a new method is closed until somebody decides otherwise.
     private static let forReaders: Set<WireMethod> = [
-        .siteRuleList, .guestList,
+        .siteRuleList, .guestList, .scaleShow,
         .echo, .status, .nodeList, .nodeShow, .jobPlan, .jobList, .jobShow, .jobWatch, .jobExplain, .jobLogs, .jobGraph,
         .clusterMembers, .clusterVoters, .sharesShow, .clusterEvents, .revocationList, .authorityList, .checkpointList,
         .checkpointShow, .accessShow, .siteList, .siteShow, .siteTrace, .networkShow,
@@ -54,13 +54,22 @@ struct MethodsTests {
     func `A right opens its methods and no other`(right: UserRight) async throws {
         let open =
             right == .admin
-            ? Set(Self.routed.filter { !Self.ofAgents.contains($0.rawValue) })
+            ? Set(Self.routed.filter { !Self.ofAgents.contains($0.rawValue) && $0 != .enrol })
             : right == .submit ? Self.forSubmitters : Self.forReaders
         let user = PeerIdentity.user(cluster: ClusterID(rawValue: "flock"), user: UserID(rawValue: "bo"), right: right)
+        try await expect(open, for: user)
+    }
+
+    @Test func `A newcomer may enrol and nothing else`() async throws {
+        let uri = "spiffe://flock/site/coast/node/large-1/newcomer/00ff"
+        try await expect([.enrol], for: PeerIdentity(uri: uri, organizationalUnit: "newcomer"))
+    }
+
+    private func expect(_ open: Set<WireMethod>, for peer: PeerIdentity) async throws {
         try await ClusterBench.with(["a"]) { _, agents in
             for number in Self.routed {
                 // No message begins so: a call that is let in ends when it is read.
-                let request = RPCRequest(method: number, payload: ByteBuffer(bytes: [0xFF]), peer: user)
+                let request = RPCRequest(method: number, payload: ByteBuffer(bytes: [0xFF]), peer: peer)
                 let refusal = await failure {
                     try await agents[0].handler.handle(RPCCall(request: request, deadline: nil, sink: OneAnswer()))
                 }

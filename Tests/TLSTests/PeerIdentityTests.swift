@@ -34,6 +34,8 @@ struct PeerIdentityTests {
         ("spiffe://flock/user/ada", "worker"),
         ("spiffe://flock/user/ada", ""),
         ("spiffe://flock/site/coast/node/knot", "admin"),
+        ("spiffe://flock/site/coast/node/knot", "newcomer"),
+        ("spiffe://flock/site/coast/node/knot/newcomer/00ff", "worker"),
         ("spiffe://flock", "admin"),
         ("spiffe://flock/user", "admin"),
         ("spiffe://flock/user/ada/extra", "admin"),

@@ -2,6 +2,7 @@ import ClusterModel
 import ControlAPI
 import ControlMessages
 import FoundationEssentials
+import Glibc
 import LinuxSystem
 import Methods
 import SwiftProtobuf
@@ -32,7 +33,14 @@ struct ProvidersFail: Scenario {
         let agent = try AgentProcess(run, name: "n1", membership: membership)
         let cluster = AgentCluster(run, agents: [agent], network: nil)
         do {
+            let file = run.folder + "/providers/cloud.yaml"
+            try FileSystem.move(file, to: file + ".off")
             try await cluster.start()
+            try await cluster.refused("scale set a --provider cloud", asking: agent, because: "restart its agent")
+            try FileSystem.move(file + ".off", to: file)
+            try await agent.end(SIGTERM)
+            try await agent.start()
+            try await cluster.expectWords("--cpus", from: "scale set a --provider cloud", asking: agent)
             let story = Story(run: run, cluster: cluster, agent: agent, folder: folder)
             try await story.refuse()
             try await story.answerBadly()
