@@ -96,8 +96,7 @@ package actor TrustService: Service {
         let present = tls.trusted
         if trusted.withLock({ exchange(&$0, with: present) }) != present || hasChanged { await judgeAgain() }
         // A handshake cannot know what expires while the connection is open.
-        let moment = now()
-        server.disconnect { $0.notAfter < moment }
+        server.disconnect(expiredAt: now())
     }
 
     /// Asks another agent whom the cluster trusts, if no leader is heard.
@@ -225,6 +224,16 @@ package final class LateServer: Sendable {
     @discardableResult
     func disconnect(where condition: @escaping @Sendable (CertificateSummary) -> Bool) -> Int {
         server.withLock { $0 }?.disconnect(where: condition) ?? 0
+    }
+
+    /// Ends the connections that were opened with certificates which have expired since.
+    ///
+    /// A node has its next one by then, and the calls that it passes on are of users who have done nothing wrong.
+    func disconnect(expiredAt moment: Timestamp) {
+        guard let server = server.withLock({ $0 }) else { return }
+        let outdated = RPCFailure(.unavailable, "a connection between agents was older than its certificate; try again")
+        server.disconnect(because: outdated) { $0.notAfter < moment && $0.identity.node != nil }
+        server.disconnect { $0.notAfter < moment && $0.identity.node == nil }
     }
 
     /// Those of everybody who is connected.
