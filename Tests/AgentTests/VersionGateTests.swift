@@ -16,10 +16,10 @@ import Transport
 /// What the oldest member does not know is refused before it enters the log.
 @Suite(.timeLimit(.minutes(5)))
 struct VersionGateTests {
-    private static func node(speaks version: Int, _ replica: Replica) -> Command {
+    private static func node(_ name: String = "a", speaks version: Int, _ replica: Replica) -> Command {
         var registration = NodeRegistration(
-            node: NodeID(rawValue: "a"),
-            member: replica.member.rawValue,
+            node: NodeID(rawValue: name),
+            member: name == "a" ? replica.member.rawValue : replica.member.rawValue ^ 2,
             site: SiteID(rawValue: "coast"),
             address: "a:7420",
             vcpus: 4,
@@ -81,10 +81,11 @@ struct VersionGateTests {
     }
 
     @Test func `A method that is too new is refused before its route is asked`() async throws {
-        let used = { (_: String) in try await ClusterBench.usedStore { Self.node(speaks: 5, $0) } }
+        // Another node is the old one: an agent corrects its own record.
+        let used = { (_: String) in try await ClusterBench.usedStore { Self.node("old", speaks: 5, $0) } }
         try await ClusterBench.with(["a"], store: used) { _, agents in
             for (version, code) in [(5, RPCFailure.Code.conflict), (6, .notFound)] {
-                try await agents[0].replica.propose(Self.node(speaks: version, agents[0].replica))
+                try await agents[0].replica.propose(Self.node("old", speaks: version, agents[0].replica))
                 let refusal = await failure {
                     _ = try await agents[0].ask(.jobMigrate, .with { $0.job = .named("none") })
                 }

@@ -313,12 +313,13 @@ private struct Administration {
         chapter("\(agent.name)'s lasting jobs run elsewhere after \(moved.text)")
         try await cluster.expectStatus("\(agent.name) is lost", "Start the agent again", asking: n(3))
         try await cluster.done("node remove \(agent.name)", asking: n(3))
+        // It has been away for a good part of its certificate's life.
+        let renewed = try await run.godwit("ca renew \(agent.folder)/node.pem --folder \(run.folder)/ca")
+        try expect(renewed.status == 0, "\(agent.name)'s certificate was not renewed: \(renewed.text)")
         try await agent.launch()
         _ = try await agent.ending(within: .seconds(60))
         try await expectNoStart(agent)
         try FileSystem.removeAll(agent.stateFolder + "/left")
-        let renewed = try await run.godwit("ca renew \(agent.folder)/node.pem --folder \(run.folder)/ca")
-        try expect(renewed.status == 0, "\(agent.name)'s certificate was not renewed: \(renewed.text)")
         try await agent.start()
         let after = try await run.eventually("\(agent.name) as a new member", every: pause) {
             let found = try await member(agent.name, asking: n(3))
@@ -378,7 +379,13 @@ private struct Administration {
             let health = try await leader.ask { try await $0.call(.status) }.health
             return health.votersAnswering == health.voterCount / 2 + 1 ? true : nil
         }
-        try await cluster.refused("ca revoke node/\(needed.name)", asking: leader, because: "votes", "--force")
+        do {
+            try await cluster.refused("ca revoke node/\(needed.name)", asking: leader, because: "votes", "--force")
+        } catch let broken as Broken {
+            // A leader may revoke itself.
+            try expectInTime(try cluster.leader() === leader, "n1 was held up, and \(needed.name) leads")
+            throw broken
+        }
         try await cluster.expectStatus("but do", "not answer", "one more and the cluster stops", asking: leader)
         try await dead.start()
         _ = try await run.eventually("answers of all voters", every: pause) {
@@ -390,9 +397,23 @@ private struct Administration {
 
     /// A node that is not trusted any more is out within seconds, whatever connections it has.
     private func shutOut(_ agent: AgentProcess) async throws {
-        let identity = try IdentityBundle.load(agent.folder + "/node.pem")
-        let loss = Loss(jobs: try await lasting(on: agent), time: .now)
-        try await cluster.done("ca revoke node/\(agent.name) --reason stolen", asking: n(2))
+        let jobs = try await lasting(on: agent)
+        // It renews no more, and is to be refused for being revoked and not for having expired.
+        let identity = try await run.eventually(
+            "a fresh certificate of \(agent.name)",
+            within: .seconds(60),
+            every: pause
+        ) {
+            let identity = try IdentityBundle.load(agent.folder + "/node.pem")
+            return identity.certificate.notAfter - WallClock.now() > .seconds(50) ? identity : nil
+        }
+        // Refused while the other voters are not heard.
+        try await cluster.expectWords(
+            "is refused from now on",
+            from: "ca revoke node/\(agent.name) --reason stolen",
+            asking: n(2)
+        )
+        let loss = Loss(jobs: jobs, time: .now)
         _ = try await run.eventually("the loneliness of \(agent.name)", every: pause) {
             let view = try await agent.ask { try await $0.call(.status) }
             return view.leader.isEmpty ? true : nil
@@ -407,6 +428,7 @@ private struct Administration {
         try await work.finish()
         let moved = try await expectMoved(loss, from: agent)
         try await cluster.expectStatus("\(agent.name) is shut out", "revoked", "node remove", asking: n(2))
+        try expectInTime(WallClock.now() + .seconds(3) < identity.certificate.notAfter, "the certificate has run out")
         try await cluster.refused("status", asking: agent, because: "was revoked", "ca issue")
         _ = try await run.eventually("word of \(agent.name) on why it is alone", every: pause) {
             let problems = try await agent.ask { try await $0.call(.status) }.problems

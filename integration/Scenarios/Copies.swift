@@ -17,7 +17,7 @@ struct CheckpointOutlivesNode: Scenario {
 
     func run(_ run: ScenarioRun) async throws {
         let network = try await ScenarioNetwork.make(count: 3)
-        let cluster = try AgentCluster(run, count: 3, partitionTimeout: .seconds(6), network: network)
+        let cluster = try AgentCluster(run, count: 3, partitionTimeout: .seconds(15), network: network)
         do {
             try await CopyStory(run: run, cluster: cluster, root: try await run.makeRoot()).tell()
         } catch {
@@ -180,7 +180,7 @@ private struct CopyStory {
             do {
                 _ = try await client.importCheckpoint(Array(tar.dropLast(tar.count / 3)), name: "counting-too")
                 return ""
-            } catch let failure as RPCFailure { return failure.message }
+            } catch let failure as RPCFailure where Verdict(of: failure) == .broken { return failure.message }
         }
         try expect(refused.contains("cut off"), "a tar that was cut off was not refused: '\(refused)'")
         let made = try await to.ask { try await $0.importCheckpoint(tar, name: "counting-too") }

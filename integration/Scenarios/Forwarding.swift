@@ -59,7 +59,9 @@ struct Forwarding: SitesScenario {
         try await replay(sites, ada)
         try await tryAddress(sites)
 
-        try await sites.cluster.done("job migrate web --to north3", asking: sites["north1"])
+        let moved = try await sites.cluster.godwitInTime("job migrate web --to north3", asking: sites["north1"])
+        try expectInTime(!moved.text.contains("given up"), "web did not move: \(moved.text)")
+        try expect(moved.status == 0, "web did not move: \(moved.text)")
         try await sites.expectRunning("web", on: "north3")
         try await expectEchoes(on: [5000], run)
         sites.chapter("new connections follow the job to north")

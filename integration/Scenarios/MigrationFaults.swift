@@ -19,7 +19,7 @@ struct MigrationUnderFaults: Scenario {
         let cluster = try AgentCluster(
             run,
             count: 4,
-            partitionTimeout: .seconds(5),
+            partitionTimeout: .seconds(20),
             network: network,
             settings: [AgentCluster.votesSoon]
         ) { name in

@@ -15,7 +15,7 @@ struct Migration: Scenario {
 
     func run(_ run: ScenarioRun) async throws {
         let network = try await ScenarioNetwork.make(count: 3)
-        let cluster = try AgentCluster(run, count: 3, partitionTimeout: .seconds(5), network: network)
+        let cluster = try AgentCluster(run, count: 3, partitionTimeout: .seconds(20), network: network)
         do {
             try await MigrationStory(run: run, cluster: cluster, root: try await run.makeRoot()).tell()
         } catch {

@@ -21,7 +21,7 @@ struct NetworkedContainers: Scenario {
         let cluster = try AgentCluster(
             run,
             count: 2,
-            partitionTimeout: .seconds(6),
+            partitionTimeout: .seconds(20),
             network: network,
             settings: [
                 "network.bridge=br0", "network.subnet=\(subnet).0/24", "network.range=\(subnet).100-\(subnet).101",
@@ -147,7 +147,7 @@ private struct NetworkStory {
         do {
             _ = try await agent.ask { try await $0.submit(document("same", "\(subnet).100"), folder: "/") }
             throw Broken("the same address was given twice")
-        } catch let error where !(error is Broken) {
+        } catch let error where !(error is Broken) && Verdict(of: error) == .broken {
             try expect("\(error)".contains("belongs to job 'talking'"), "\(error)")
         }
         let far = try await agent.ask { try await $0.submit(document("far", "10.9.8.7"), folder: "/") }

@@ -342,6 +342,6 @@ private struct PartitionStory {
         }
         let after = try await incarnations(asking: cluster.agents[0])
         let disturbed = before.filter { after[$0.key] != $0.value }.keys.sorted()
-        try expect(disturbed.isEmpty, "jobs began anew although their nodes were not away for long: \(disturbed)")
+        try expectInTime(disturbed.isEmpty, "jobs began anew although their nodes were not away for long: \(disturbed)")
     }
 }

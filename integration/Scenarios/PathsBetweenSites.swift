@@ -13,7 +13,7 @@ struct PathsBetweenSites: NetworkScenario {
         + "and a drain lose none, and a revoked gateway is shut out"
     static let nodes = ["north1", "north2", "south1", "south2", "south3", "west1", "west3"]
     /// The only voter is among those that die.
-    static let settings = ["cluster.partitionTimeout=3min"]
+    static let settings = ["cluster.partitionTimeout=3min", "cluster.voterAfter=1h"]
 
     func tell(_ sites: ThreeSites) async throws {
         await sites["west1"].use(programs: sites.run.programs, settings: ["cluster.tunnelKeyPeriod=5s"])

@@ -156,6 +156,7 @@ private struct Story {
             guard case .failure(let error) = await Result(catching: { try await ask(pending) }) else {
                 throw Broken("a certificate was issued where '\(words)' was to be said")
             }
+            if Verdict(of: error) == .late { throw error }
             try expect("\(error)".contains(words), "'\(words)' was not said, but: \(error)")
         }
         let own = try PendingCertificate(of: newcomer, for: node)

@@ -69,7 +69,11 @@ struct GatewaysInTurn: SitesScenario {
             try await sites.expectWhole()
         }
 
-        try await cluster.done("ca revoke node/west1 --reason stolen", asking: sites["south3"])
+        try await cluster.expectWords(
+            "is refused from now on",
+            from: "ca revoke node/west1 --reason stolen",
+            asking: sites["south3"]
+        )
         try await expectTraffic(sites, work, without: "west1", "revoked")
         try await sites.expectAnswer("status", at: "north3", has: "west1 is shut out")
         // Its agent still runs, and would carry streams if anybody let it.

@@ -99,6 +99,11 @@ struct TrustAtStart: Scenario {
         let (honest, revoked, bob) = (cluster.agents[1], cluster.agents[3], try user("bob", cluster))
         let serial = try IdentityBundle.load(revoked.folder + "/node.pem").certificate.serial
         try await cluster.done("ca revoke \(serial)", asking: honest)
+        _ = try await cluster.run.eventually("the administrator's learning of it") {
+            _ = try await cluster.godwit("job list", asking: honest)
+            let heard = try FileSystem.readText(cluster.run.folder + "/administrator.pem.revoked")
+            return heard.contains("n2 serial") ? true : nil
+        }
         try await cluster.refused("status", asking: revoked, because: "was revoked", "--disbelieve n2")
         try await cluster.done("job list --agent 127.0.0.1:\(revoked.port)", asking: honest)
         _ = try await cluster.run.eventually("another user's learning of it, in passing") {
