@@ -83,7 +83,8 @@ struct VersionGateTests {
     @Test func `A method that is too new is refused before its route is asked`() async throws {
         // Another node is the old one: an agent corrects its own record.
         let used = { (_: String) in try await ClusterBench.usedStore { Self.node("old", speaks: 5, $0) } }
-        try await ClusterBench.with(["a"], store: used) { _, agents in
+        let patient = FencingConfiguration(partitionTimeout: .seconds(3600))
+        try await ClusterBench.with(["a"], fencing: patient, store: used) { _, agents in
             for (version, code) in [(5, RPCFailure.Code.conflict), (6, .notFound)] {
                 try await agents[0].replica.propose(Self.node("old", speaks: version, agents[0].replica))
                 let refusal = await failure {

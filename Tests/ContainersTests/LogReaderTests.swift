@@ -5,13 +5,15 @@ import Testing
 
 @Suite struct LogReaderTests {
     @Test func `Following gives every line once, over rotation, and ends with the container`() async throws {
-        try await TestNode.run(logFileLimit: .kibibytes(64)) { node in
-            let running = try await node.runtime.start(node.request("a-1", ["/probe", "print", "4000"]))
+        try await TestNode.run(logFileLimit: .kibibytes(256)) { node in
+            // More than one read of the pipe and one file, less than two files: nothing is rotated away before a late
+            // reader, however the lines are batched.
+            let running = try await node.runtime.start(node.request("a-1", ["/probe", "print", "8000"]))
             var lines: [String] = []
             for await line in try node.runtime.logs(of: running.id).follow() where line.stream == .standardOutput {
                 lines.append(line.text)
             }
-            #expect(lines == (0..<4000).map { "line \($0)" })
+            #expect(lines == (0..<8000).map { "line \($0)" })
             let files = try FileSystem.list("\(node.folder)/state/containers/a-1/logs")
             #expect(files.count > 1 && files.count <= 3)
         }
