@@ -14,6 +14,8 @@ struct PathsBetweenSites: NetworkScenario {
     static let nodes = ["north1", "north2", "south1", "south2", "south3", "west1", "west3"]
     /// The only voter is among those that die.
     static let settings = ["cluster.partitionTimeout=3min", "cluster.voterAfter=1h"]
+    /// It times how soon a key is gone.
+    static let needsWholeMachine = true
 
     func tell(_ sites: ThreeSites) async throws {
         await sites["west1"].use(programs: sites.run.programs, settings: ["cluster.tunnelKeyPeriod=5s"])
