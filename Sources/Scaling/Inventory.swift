@@ -28,6 +28,14 @@ struct Inventory {
         }
     }
 
+    /// What counts of a machine when a list has said `report`; what a call or a fetch has come to is in no list.
+    static func merge(_ report: MachineReport?, into known: MachineReport?, of record: MachineRecord) -> MachineReport?
+    {
+        // Nobody fetches its output again, and it would never go.
+        if case .emptied = known { return known }
+        return record.power == .on || record.power == .draining ? report : report ?? known
+    }
+
     /// Whether the list has no such machine.
     func lacks(_ record: MachineRecord) -> Bool { entry(of: record) == nil }
 

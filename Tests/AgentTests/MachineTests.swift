@@ -47,6 +47,15 @@ import Testing
         #expect(report(.booting, listed: .failed("no host")) == .failed("no host"))
     }
 
+    @Test func `A list takes back what a list has said, and never that output was fetched`() {
+        var record = MachineRecord(NodeID(rawValue: "m-1"), of: "m", at: Self.now)
+        record.power = .draining
+        #expect(Inventory.merge(.suspended, into: .emptied(keeper: nil), of: record) == .emptied(keeper: nil))
+        #expect(Inventory.merge(nil, into: .suspended, of: record) == nil)
+        record.power = .booting
+        #expect(Inventory.merge(nil, into: .refused("quota"), of: record) == .refused("quota"))
+    }
+
     @Test func `Only a marked machine is an orphan`() {
         let marks = ["b", ""].map { MachineMark(owner: "o", name: "m-1", token: $0) }
         #expect(Inventory(found: marks.map { FoundMachine($0, .running) }).orphans(in: MachineTable()) == [marks[0]])
