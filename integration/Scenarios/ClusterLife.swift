@@ -363,15 +363,13 @@ private struct Administration {
     ///
     /// - Returns: a voter beside the leader that nothing happened to.
     private func keepNeededVote() async throws -> AgentProcess {
-        try await cluster.done("access voters n1 n2 n3", asking: n(1))
-        try await cluster.expectVoters(3, within: .seconds(120))
         for number in [1, 2, 3] {
             _ = try await run.eventually("the renewal of the certificate of n\(number)", every: pause) {
                 try n(number).logLines().contains { $0.contains(" identity.renewed") } ? true : nil
             }
         }
-        let (leader, _) = try await cluster.agreedLeader(of: [n(1), n(2), n(3), n(5), n(6)])
-        try expectInTime(leader === n(1), "n1 was held up, and \(leader.name) leads")
+        let leader = n(1)
+        try await giveVotes(ledBy: leader)
         chapter("three vote; certificates have renewed themselves")
         let (needed, dead) = (n(3), n(2))
         try await dead.end(SIGKILL)
@@ -393,6 +391,21 @@ private struct Administration {
         }
         chapter("\(needed.name) was not shut out while \(dead.name) did not answer")
         return needed
+    }
+
+    /// Lets three vote; a leader that was held up and replaced gets the lead back as the only one that may vote.
+    private func giveVotes(ledBy leader: AgentProcess) async throws {
+        let all = [n(1), n(2), n(3), n(5), n(6)]
+        for _ in 0..<4 {
+            try await cluster.done("access voters n1 n2 n3", asking: leader)
+            try await cluster.expectVoters(3, within: .seconds(120))
+            if try await cluster.agreedLeader(of: all).agent === leader { return }
+            try await cluster.done("access voters \(leader.name)", asking: leader)
+            _ = try await run.eventually("the lead of \(leader.name)", every: pause) {
+                try await cluster.agreedLeader(of: all).agent === leader ? true : nil
+            }
+        }
+        throw OutOfTime("\(leader.name) does not keep the lead")
     }
 
     /// A node that is not trusted any more is out within seconds, whatever connections it has.

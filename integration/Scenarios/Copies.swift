@@ -270,7 +270,8 @@ private struct CopyStory {
         }
         try expect(try home.containerNames().isEmpty, "\(home.name) runs a container that is another node's")
         chapter(
-            "\(home.name) is back; checkpoint \(again.generation), \(again.storedBytes >> 10) KiB beside what it shares, is on three nodes, and \(generation) on none"
+            "\(home.name) is back; checkpoint \(again.generation), \(again.storedBytes >> 10) KiB beside what it shares, "
+                + "is on three nodes, and \(generation) on none"
         )
     }
 }

@@ -327,7 +327,7 @@ private struct ClusterStory {
         chapter(
             "\(leader.name) led and is stopped; a submission is acknowledged \(began.duration(to: .now).text) later"
         )
-        let rest = .seconds(4) - began.duration(to: .now)
+        let rest = .seconds(2) - began.duration(to: .now)
         if rest > .zero { try await Task.sleep(for: rest) }
         try await leader.goOn()
         let second = try await submitUntilAcknowledged("when-it-goes-on", through: [leader])
