@@ -71,3 +71,8 @@ extension Timestamp {
         self = moment
     }
 }
+
+extension Timestamp {
+    /// `2027-01-31T12:00:00Z`.
+    package var secondsText: String { "\(description.prefix(19))Z" }
+}

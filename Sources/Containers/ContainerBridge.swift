@@ -81,26 +81,17 @@ struct ContainerLink: Sendable {
         self.bridge = bridge
         namespace = Self.namespace(id, place: place)
         // Fifteen characters are all that a name may have.
-        let hash = Self.hex(Self.hash("\(place)\n\(id)"), 12)
+        let hash = hexDigits(stableHash("\(place)\n\(id)"), count: 12)
         (host, hold) = ("gw\(hash)", "gh\(hash)")
     }
 
     static func namespace(_ id: ContainerID, place: String) -> String { "\(prefix(place))\(id)" }
 
     /// The same for all containers of one agent.
-    static func prefix(_ place: String) -> String { "godwit-\(hex(hash(place), 6))-" }
-
-    /// FNV-1a.
-    private static func hash(_ text: String) -> UInt64 {
-        text.utf8.reduce(0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* 0x0000_0100_0000_01B3 }
-    }
-
-    private static func hex(_ number: UInt64, _ count: Int) -> String {
-        String((String(repeating: "0", count: 16) + String(number, radix: 16)).suffix(count))
-    }
+    static func prefix(_ place: String) -> String { "godwit-\(hexDigits(stableHash(place), count: 6))-" }
 
     static func text(_ hardwareAddress: [UInt8]) -> String {
-        hardwareAddress.map { $0 < 16 ? "0" + String($0, radix: 16) : String($0, radix: 16) }.joined(separator: ":")
+        hexDigits(hardwareAddress, separator: ":")
     }
 
     // MARK: Making and removing

@@ -128,9 +128,5 @@ package struct ClassSettings: Sendable, Codable, Equatable {
         try require(!labels.contains { $0.key.hasPrefix("godwit-") }, "choose labels that do not begin with godwit-")
     }
 
-    private func isPlain(_ text: String) -> Bool {
-        text.unicodeScalars.allSatisfy {
-            ![.control, .lineSeparator, .paragraphSeparator].contains($0.properties.generalCategory)
-        }
-    }
+    private func isPlain(_ text: String) -> Bool { !text.unicodeScalars.contains(where: \.isControl) }
 }

@@ -202,7 +202,7 @@ package struct Firewall: Sendable, Equatable {
     }
 
     private static func text(_ hardwareAddress: [UInt8]) -> String {
-        hardwareAddress.map { String(0x100 + Int($0), radix: 16).dropFirst() }.joined(separator: ":")
+        hexDigits(hardwareAddress, separator: ":")
     }
 
     private func both(_ line: (String) -> String) -> [String] { ["ip", "ip6"].map(line) }

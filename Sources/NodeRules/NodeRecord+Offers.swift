@@ -12,7 +12,7 @@ extension NodeRecord {
 
     /// Of an agent that has to run at this moment, or soon after, to renew its certificate.
     package static func label(renewal: Timestamp) -> JobSpecification.Label {
-        .init(key: renewalKey, value: "\(renewal.description.prefix(19))Z")
+        .init(key: renewalKey, value: renewal.secondsText)
     }
 
     private static let renewalKey = "godwit-renewal"

@@ -194,7 +194,7 @@ package struct CopyPlan: Sendable {
             let earlier = job.catalog.last { $0.state == .complete && $0.generation < entry.generation }?.holders ?? []
             var chosen: [NodeID] = []
             let platform = entry.platform ?? nodes[entry.node]?.platform
-            let hash = TieBreak.hash(job.id.rawValue)
+            let hash = stableHash(job.id.rawValue)
             var sites = Set(present.compactMap { nodes[$0]?.site })
             func rank(_ record: NodeRecord, wantsOther: Bool) -> (Int, Int, Int, Int64, UInt64, String) {
                 let isFit = PlatformObstacle.first(from: platform, to: record.platform, isStrict: false) == nil
@@ -202,7 +202,7 @@ package struct CopyPlan: Sendable {
                 return (
                     ((record.site == home) == wantsOther ? 2 : 0) + (hasDeclined ? 1 : 0), isFit ? 0 : 1,
                     earlier.contains(record.node) ? 0 : 1,
-                    stored[record.node] ?? 0, TieBreak.mix(hash, TieBreak.hash(record.node.rawValue)),
+                    stored[record.node] ?? 0, TieBreak.mix(hash, stableHash(record.node.rawValue)),
                     record.node.rawValue
                 )
             }

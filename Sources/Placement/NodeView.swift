@@ -45,7 +45,7 @@ package struct NodeView: Sendable {
             isOpen: record.acceptsAssignments && !isSuspect && record.vcpus > .zero,
             takesJobs: record.takesJobs,
             machineRank: record.machineRank,
-            seed: TieBreak.hash(record.node.rawValue)
+            seed: stableHash(record.node.rawValue)
         )
     }
 

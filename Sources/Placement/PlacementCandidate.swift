@@ -93,7 +93,7 @@ package struct PlacementCandidate: Sendable {
         platform = checkpoint?.platform
         self.address = address
         likeness = specification.labels.map { $0.key + "\u{1F}" + $0.value }.joined(separator: "\u{1E}")
-        seed = TieBreak.hash(view.id.rawValue)
+        seed = stableHash(view.id.rawValue)
         rate = pinned?.rawValue ?? demand.map { min($0.limit, $0.work / $0.deadline) } ?? 0
         width = specification.resources.cpus.rawValue
         devices = specification.resources.gpus
@@ -161,13 +161,6 @@ package struct CheckpointWay: Sendable, Equatable {
 
 /// Which of two equal nodes: the same for the same job everywhere, and different from job to job.
 enum TieBreak {
-    /// FNV-1a.
-    static func hash(_ text: String) -> UInt64 {
-        var hash: UInt64 = 0xCBF2_9CE4_8422_2325
-        for byte in text.utf8 { hash = (hash ^ UInt64(byte)) &* 0x0000_0100_0000_01B3 }
-        return hash
-    }
-
     /// The finalizer of SplitMix64: every bit of both decides every bit of the result.
     static func mix(_ job: UInt64, _ node: UInt64) -> UInt64 {
         var mixed = job ^ (node &* 0x9E37_79B9_7F4A_7C15)

@@ -16,12 +16,6 @@ enum Programs {
         return printable(String(decoding: line ?? [], as: UTF8.self))
     }
 
-    /// At most 300 characters of a text, without control characters.
-    static func printable(_ text: some StringProtocol) -> String {
-        let kept = text.unicodeScalars.prefix(300).map { $0.isControl ? " " : $0 }
-        return String(String.UnicodeScalarView(kept)) + (text.unicodeScalars.count > kept.count ? "..." : "")
-    }
-
     /// Why a program must not be run with the agent's rights; nil when it may.
     static func objection(toProgram path: String) -> String? {
         guard FileSystem.isExecutable(path) else {
@@ -81,7 +75,7 @@ extension MachineMark {
     /// Refuses a name that cannot be handed to a program or name a folder.
     func requireName() throws(ProviderError) {
         guard Self.isName(name) else {
-            throw ProviderError(.refused, "'\(Programs.printable(name))' cannot name a machine; use a DNS label")
+            throw ProviderError(.refused, "'\(printable(name))' cannot name a machine; use a DNS label")
         }
     }
 }
@@ -95,7 +89,7 @@ extension DocumentReader {
         }
         guard let path = text(node, path: settings.path(key), expected: "an absolute path") else { return nil }
         guard path.hasPrefix("/"), !path.unicodeScalars.contains(where: \.isControl) else {
-            let found = Programs.printable(path)
+            let found = printable(path)
             report(node.place, settings.path(key), "expected an absolute path, found '\(found)'; begin it with /")
             return nil
         }

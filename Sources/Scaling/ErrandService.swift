@@ -228,8 +228,7 @@ actor ErrandService: Service {
             missing[step] = inventory.lacks(record) ? missing[step] ?? now : nil
             let absence = now - (missing[step] ?? now)
             let report = inventory.report(on: record, isOrdered: taken.contains(step), absence: absence)
-            // What a call has answered, or a fetch, is not in any list.
-            if report != nil || record.power == .on { desk.with(term) { $0.reports[step] = report } }
+            desk.with(term) { $0.reports[step] = Inventory.merge(report, into: $0.reports[step], of: record) }
         }
         var complaint = own.first { inventory.isAstray($0, now: now) }.map {
             "Machine \($0.name) runs although it was stopped, and has not joined. Stop it at provider "

@@ -46,7 +46,7 @@ struct ScaleService: Sendable {
                 "Node \(agent.rawValue.prefix(70)) has no provider \(new.provider.prefix(70)). " + remedy(new)
             )
         }
-        let draw = hexadecimal(try SecureRandom.bytes(8))
+        let draw = hexDigits(try SecureRandom.bytes(8))
         return try await change(
             .setClass(new, cluster: means.facts.cluster, draw: draw, by: user, time: means.now()),
             call

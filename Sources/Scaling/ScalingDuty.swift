@@ -55,7 +55,7 @@ struct ScalingDuty: LeaderDuty {
         let commands = try desk.with(view.group.term) { papers in
             sight.reports = papers.reports
             papers.sight = sight
-            return try papers.plan.look(at: state, sight, now: view.now) { hexadecimal(try view.secret(8)) }.commands
+            return try papers.plan.look(at: state, sight, now: view.now) { hexDigits(try view.secret(8)) }.commands
         }
         return (commands ?? []).map { command in
             guard case .machine(.decideMachines(let decision)) = command, !decision.sentences.isEmpty else {
@@ -66,6 +66,3 @@ struct ScalingDuty: LeaderDuty {
         }
     }
 }
-
-/// Two digits for each byte.
-func hexadecimal(_ bytes: [UInt8]) -> String { bytes.map { String(Int($0) + 256, radix: 16).dropFirst() }.joined() }

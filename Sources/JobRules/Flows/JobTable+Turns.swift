@@ -113,8 +113,3 @@ extension JobRecord {
         return turn
     }
 }
-
-extension Timestamp {
-    /// `2027-01-31T12:00:00Z`.
-    package var secondsText: String { "\(description.prefix(19))Z" }
-}

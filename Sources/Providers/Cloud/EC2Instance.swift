@@ -93,9 +93,6 @@ struct EC2Order {
 
     /// The same for every agent and every release; a whole mark is too long for EC2's 64 characters, hence FNV-1a.
     private static func clientToken(of machine: MachineMark) -> String {
-        let hash = "\(machine.owner)/\(machine.name)".utf8.reduce(0xcbf2_9ce4_8422_2325 as UInt64) {
-            ($0 ^ UInt64($1)) &* 0x100_0000_01b3
-        }
-        return "godwit-\(machine.token)-\(String(hash, radix: 16))"
+        "godwit-\(machine.token)-\(String(stableHash("\(machine.owner)/\(machine.name)"), radix: 16))"
     }
 }

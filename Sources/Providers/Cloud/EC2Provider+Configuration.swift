@@ -39,7 +39,7 @@ extension EC2Provider {
         let region =
             reader.text("region", in: settings) ?? environment["AWS_REGION"] ?? environment["AWS_DEFAULT_REGION"] ?? ""
         if !isLabel(region) { reader.report("region", in: settings, "expected a region such as eu-central-1") }
-        let file = reader.file("credentials", in: settings)
+        let file = reader.absolutePath("credentials", of: settings)
         var configuration = Configuration(
             region: region,
             endpoint: reader.url("endpoint", in: settings),
@@ -51,7 +51,7 @@ extension EC2Provider {
                 reader.report("profile", in: settings, "a profile is a part of a file; name that in credentials")
             }
         }
-        configuration.caFile = reader.file("caFile", in: settings)
+        configuration.caFile = reader.absolutePath("caFile", of: settings)
         configuration.noticeAddress = reader.url("noticeAddress", in: settings) ?? configuration.noticeAddress
         if file != nil || settings["credentials"] == nil {
             do throws(ProviderError) {

@@ -44,7 +44,7 @@ extension OpenStackProvider {
         http: any HTTPClient = CurlClient.shared
     ) {
         let problemCount = reader.problems.count
-        let file = reader.file("credentials", in: settings)
+        let file = reader.absolutePath("credentials", of: settings)
         var configuration = Configuration(
             credentials: file.map { .file($0) } ?? .environment(environment.filter { $0.key.hasPrefix("OS_") })
         )
@@ -52,7 +52,7 @@ extension OpenStackProvider {
         configuration.region = reader.text("region", in: settings)
         configuration.interface = settings["interface"].flatMap { reader.choice($0, path: settings.path("interface")) }
         configuration.endpoint = reader.url("endpoint", in: settings)
-        configuration.caFile = reader.file("caFile", in: settings)
+        configuration.caFile = reader.absolutePath("caFile", of: settings)
         if file != nil || settings["credentials"] == nil {
             do throws(ProviderError) {
                 let variables = try OpenRC(from: configuration.credentials)

@@ -14,15 +14,6 @@ extension DocumentReader {
         return url
     }
 
-    mutating func file(_ key: String, in settings: DocumentMapping) -> String? {
-        guard let text = text(key, in: settings) else { return nil }
-        guard text.hasPrefix("/") else {
-            report(key, in: settings, "expected the path of a file that begins with /")
-            return nil
-        }
-        return text
-    }
-
     /// Adds a problem at a key's value, or at the mapping where it has none.
     mutating func report(_ key: String, in settings: DocumentMapping, _ message: String) {
         report(settings[key]?.place ?? settings.place, settings.path(key), message)

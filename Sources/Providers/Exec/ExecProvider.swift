@@ -135,7 +135,7 @@ package struct ExecProvider: Provider {
             let words = line.split(whereSeparator: \.isWhitespace)
             if words.isEmpty { continue }
             func bad(_ remedy: String) -> ProviderError {
-                ProviderError(.uncertain, "line \(index + 1) of \(program), '\(Programs.printable(line))': \(remedy)")
+                ProviderError(.uncertain, "line \(index + 1) of \(program), '\(printable(String(line)))': \(remedy)")
             }
             guard (2...3).contains(words.count) else { throw bad("print NAME CONDITION [TOKEN]") }
             guard MachineMark.isName(words[0]) else { throw bad("a name has only letters, digits and -") }

@@ -1,3 +1,4 @@
+internal import ClusterModel
 internal import Glibc
 internal import LinuxSystem
 
@@ -37,14 +38,4 @@ enum LocalLock {
         // fcntl(2): 37 is F_OFD_SETLK, which counts within a process, too.
         return unsafe fcntl(file, 37, &range) == 0 ? nil : errno
     }
-}
-
-/// FNV-1a: the same in every process, which `Hasher` is not.
-func stableHash(_ text: String) -> UInt64 {
-    text.utf8.reduce(0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* 0x0000_0100_0000_01B3 }
-}
-
-/// The last `count` hexadecimal digits of a number.
-func hexDigits(_ number: UInt64, count: Int) -> String {
-    String((String(repeating: "0", count: count) + String(number, radix: 16)).suffix(count))
 }

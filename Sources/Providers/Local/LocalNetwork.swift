@@ -92,7 +92,7 @@ struct LocalNetwork {
             timeout: .seconds(60)
         )
         if result.isSuccess { return result.outputText }
-        let (asked, answer) = (lines.joined(separator: "; "), Programs.printable(result.complaint))
+        let (asked, answer) = (lines.joined(separator: "; "), printable(result.complaint))
         throw ProviderError(.uncertain, "ip, which needs root, ended with \(result.exit): \(answer) (\(asked))")
     }
 }

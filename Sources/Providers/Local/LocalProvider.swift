@@ -170,12 +170,12 @@ package struct LocalProvider: Provider {
 
     private static func bootDelay(of launch: Launch) throws(ProviderError) -> Duration {
         if let key = launch.options.keys.sorted().first(where: { $0 != bootDelayOption }) {
-            let key = Programs.printable(key)
+            let key = printable(key)
             throw ProviderError(.refused, "a local machine has no option '\(key)'; the only one is \(bootDelayOption)")
         }
         guard let text = launch.options[bootDelayOption] else { return .zero }
         do { return try Duration(text: text) } catch {
-            throw ProviderError(.refused, "option \(bootDelayOption): \(Programs.printable(error.description))")
+            throw ProviderError(.refused, "option \(bootDelayOption): \(printable(error.description))")
         }
     }
 }

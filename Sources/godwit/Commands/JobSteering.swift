@@ -29,14 +29,14 @@ struct JobSelection: ParsableArguments {
 
     func validate() throws {
         if user == "" { throw ValidationError("--user is empty") }
-        if label.wire.count < label.count { throw ValidationError("a job has each label once; name each key once") }
+        if label.byKey.count < label.count { throw ValidationError("a job has each label once; name each key once") }
         if jobs.isEmpty, label.isEmpty, state.isEmpty, user == nil {
             throw ValidationError("name jobs, or choose them with --label, --state or --user")
         }
     }
 
     func request(_ verb: String) -> WireJobSteerRequest {
-        .with { ($0.verb, $0.jobs, $0.labels, $0.states, $0.user) = (verb, jobs, label.wire, state, user ?? "") }
+        .with { ($0.verb, $0.jobs, $0.labels, $0.states, $0.user) = (verb, jobs, label.byKey, state, user ?? "") }
     }
 }
 

@@ -78,7 +78,7 @@ struct QueueSet: GodwitCommand {
 
     func run(in surroundings: Surroundings) async throws -> ExitStatus {
         var request = WireQueueSetRequest()
-        (request.queue.name, request.queue.labels, request.queue.accounts) = (name, label.wire, addAccount)
+        (request.queue.name, request.queue.labels, request.queue.accounts) = (name, label.byKey, addAccount)
         (request.removeLabels, request.removeAccounts) = (removeLabel, removeAccount)
         if let priority { request.queue.priority = priority }
         if let longestRun { request.queue.longestRunSeconds = longestRun }
@@ -185,7 +185,7 @@ struct QueueReserve: GodwitCommand {
         if let gpus { wanted.each.gpus = Double(gpus) }
         var request = WireQueueReserveRequest()
         (request.reservation, request.force) = (wanted, force)
-        (request.labels, request.allNodes) = (label.wire, all || !label.isEmpty)
+        (request.labels, request.allNodes) = (label.byKey, all || !label.isEmpty)
         return try await options.ask(.queueReserve, request, in: surroundings) { $0.reservationTable($1.reservations) }
     }
 }

@@ -158,7 +158,7 @@ struct ScaleSet: GodwitCommand {
             text == "none" ? [""] : text.split(separator: ",").map { trimmed(String($0)) }
         }
         (wire.name, wire.via, wire.options, wire.labels) = (
-            name, machines.via, machines.option.wire, machines.label.wire
+            name, machines.via, machines.option.byKey, machines.label.byKey
         )
         set(\.provider, machines.provider)
         set(\.vcpus, machines.cpus)

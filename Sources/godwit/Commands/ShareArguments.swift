@@ -12,10 +12,6 @@ func parseLabel(_ text: String) throws -> JobSpecification.Label {
     return JobSpecification.Label(key: String(text[..<sign]), value: String(text[sign...].dropFirst()))
 }
 
-extension [JobSpecification.Label] {
-    var wire: [String: String] { Dictionary(map { ($0.key, $0.value) }) { $1 } }
-}
-
 /// Reads limits as requests carry them: `none` is -1.
 enum Limit {
     static func seconds(_ text: String) throws -> Double { text == "none" ? -1 : try parseDuration(text).inSeconds }
