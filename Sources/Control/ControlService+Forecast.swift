@@ -11,65 +11,22 @@ import SwiftProtobuf
 
 // Whether, where and when a job will start.
 extension ControlService {
-    /// What can be said of a job before it is accepted.
-    struct Forecast {
-        /// What keeps the job from running comes first in its reason, and what no waiting changes makes it infeasible.
-        var admission: AdmissionSummary
-        var prospect: Prospect
-        /// Whether time is what its deadline lacks.
-        var isLate: Bool
-        /// The node where it would begin, as far as that is known.
-        var node: NodeID?
-
-        var isWaiting: Bool { prospect.start == nil }
-
-        mutating func wait(because obstacle: String, mayPass: Bool) {
-            prospect.start = nil
-            admission.reason = mayPass && isLate ? "\(obstacle) \(admission.reason)" : obstacle
-            admission.predictedEnd = nil
-            if !mayPass { admission.verdict = .infeasible }
-            guard !isLate, let deadline = admission.deadline, let end = prospect.end else { return }
-            // Other jobs may make way, and then nobody knows when it ends.
-            if end <= deadline || prospect.isBound { admission.predictedEnd = end }
-            guard end > deadline, prospect.isBound else { return }
-            (admission.verdict, isLate) = (.infeasible, true)
-            admission.reason += " It would be done \((end - deadline).text) after its deadline."
-        }
-    }
-
     /// The same to who asks and to who submits, but that one who asks can wait for a better estimate.
     func forecast(
         for job: JobSpecification,
         by user: UserID,
         at moment: Timestamp,
         isThorough: Bool = false
-    ) async -> Forecast {
+    ) async -> SubmissionForecast {
         let suspects = await gossip?.suspects() ?? []
         let prospect = await controller.outlook.prospect(of: job, by: user, suspects: suspects, isThorough: isThorough)
         let state = await replica.state
         // One that waits is judged as on the node that it may get when others have ended.
         let place = (prospect.start?.node ?? prospect.later).flatMap(state.node)
         let admission = await controller.admission(of: job, on: place, beside: prospect.rivals, at: moment)
-        var forecast = Forecast(
-            admission: admission,
-            prospect: prospect,
-            isLate: admission.verdict == .infeasible,
-            node: prospect.start?.node
-        )
+        var forecast = SubmissionForecast(admission, prospect)
         guard state.nodes.isEmpty else {
-            if forecast.isWaiting { forecast.wait(because: prospect.reason, mayPass: prospect.later != nil) }
-            if forecast.admission.verdict == .infeasible, prospect.start != nil || prospect.lacksOnlyNodes,
-                let better = Placement.admission(
-                    withMachineFor: job,
-                    without: forecast.admission.predictedEnd,
-                    in: state,
-                    suspects: suspects,
-                    now: moment
-                )
-            {
-                (forecast.admission, forecast.isLate, forecast.node) = (better, false, nil)
-                (forecast.prospect.start, forecast.prospect.estimate) = (nil, nil)
-            }
+            forecast.complete(for: job, in: state, suspects: suspects, now: moment)
             return forecast
         }
         if let obstacle = controller.constraintObstacle(job, state) {

@@ -4,6 +4,7 @@ package import ClusterState
 import CoreMetrics
 import Logging
 import Metrics
+import Placement
 import QoS
 import Replication
 import ResourceSamples
@@ -411,14 +412,7 @@ extension NodeController {
             capacity: other?.vcpus ?? settings.capacity,
             now: moment
         )
-        return AdmissionSummary(
-            verdict: AdmissionSummary.Verdict(rawValue: answer.verdict.rawValue) ?? .infeasible,
-            reason: answer.reason,
-            predictedEnd: answer.predictedEnd,
-            deadline: answer.deadline,
-            required: answer.required,
-            available: answer.available
-        )
+        return AdmissionSummary(answer)
     }
 
     /// What is known of a job beyond its record.
