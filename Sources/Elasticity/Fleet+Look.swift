@@ -76,6 +76,16 @@ extension Fleet {
         }
         // With nothing to start or to keep, the queue need not be asked.
         guard !sources.isEmpty || horizon > now else { return ([], .init()) }
+        let rehearsal = rehearsal(of: demand, now: now)
+        horizon = (sources.map(\.ready) + coming.map(\.time)).reduce(horizon, max)
+        for index in sources.indices where demand.seats != nil { sources[index].machines.sort() }
+        let found = Growth(classes: classes, pools: demand.pools, rehearsal: rehearsal, horizon: horizon)
+            .choose(from: sources, allowances: allowances, beside: coming)
+        return demand.seats.map { renumbered(found, by: $0) } ?? found
+    }
+
+    /// The queue with all that is known to come, on the machines that are on.
+    func rehearsal(of demand: Demand, now: Double) -> Rehearsal {
         var rehearsal = Rehearsal(demand.line, now: now)
         for (machine, seat) in zip(machines, demand.seats ?? []) where machine.power != .on {
             rehearsal.line.close(seat.node)
@@ -83,11 +93,7 @@ extension Fleet {
         for rest in demand.rests { rehearsal.expect(rest.count, like: rest.ticket, allowed: rest.allowed) }
         // A look earlier than they come, so that the look which finds them waiting is in time.
         for (ticket, time) in demand.upcoming { rehearsal.expect(ticket, at: max(now, time - pace)) }
-        horizon = (sources.map(\.ready) + coming.map(\.time)).reduce(horizon, max)
-        for index in sources.indices where demand.seats != nil { sources[index].machines.sort() }
-        let found = Growth(classes: classes, pools: demand.pools, rehearsal: rehearsal, horizon: horizon)
-            .choose(from: sources, allowances: allowances, beside: coming)
-        return demand.seats.map { renumbered(found, by: $0) } ?? found
+        return rehearsal
     }
 
     /// The same with the numbers of machines in the place of those of nodes.

@@ -1,5 +1,5 @@
 package import ClusterModel
-import ClusterState
+package import ClusterState
 import Dispatch
 package import Placement
 package import Queueing
@@ -86,6 +86,27 @@ package actor Outlook: Service {
         let prospect = scheduler.prospect(of: job, by: user, limit: rehearses ? Scheduler.submissionLimit : 0)
         if rehearses { spentUntil = max(spentUntil, began) + began.duration(to: .now) * 20 }
         return prospect
+    }
+
+    /// What the machines that would be started for an array do for its deadline; see `Placement.machines`.
+    package func machines(forArray submission: Submission) async -> String? {
+        guard submission.specification.array != nil, submission.specification.objective != nil else { return nil }
+        let (state, suspects, now) = (await replica.state, suspects, now())
+        return await Self.aside { Placement.machines(forArray: submission, in: state, suspects: suspects, now: now) }
+    }
+
+    /// Refuses to let jobs stand still when an admitted deadline counts on the end of one.
+    package func checkPause(of jobs: [JobID]) async throws {
+        await look()
+        let broken = await Self.aside { [scheduler] in scheduler.promise(brokenByPausing: jobs) }
+        guard let promise = broken?.promise.specification.name, let paused = broken?.paused.specification.name else {
+            return
+        }
+        throw Refusal(
+            .conflict,
+            "Nothing was paused: the admitted deadline of '\(promise)' counts on the end of '\(paused)', which cannot "
+                + "make way. Let it end or cancel it, or have `godwit job hold \(promise)` said first."
+        )
     }
 
     /// Takes note of what a job was told, so that it can be said to slip.

@@ -144,6 +144,19 @@ struct SharesTests {
         }
     }
 
+    @Test func `A job is not paused while an admitted deadline counts on its end`() async throws {
+        try await ControlBench.with {
+            $0.devices = [0]
+        } _: { control in
+            _ = try await control.running(ControlBench.job("a", "longestRun: 60s\nresources: {gpus: 1}"))
+            try await control.submit("bo", "name: due, resources: {gpus: 1}, objective: {cpuTime: 10s, frame: 100s}")
+            try await control.say("ada", .jobSteer, "verb: 'pause' jobs: 'a'", "`godwit job hold due`")
+            #expect(try await control.bench.replica.state.resolve("a").isPaused == false)
+            try await control.say("bo", .jobSteer, "verb: 'hold' jobs: 'due'")
+            try await control.say("ada", .jobSteer, "verb: 'pause' jobs: 'a'")
+        }
+    }
+
     @Test func `A job gets the smallest GPU of the kind that it names`() async throws {
         try await ControlBench.with {
             $0.devices = [0, 1, 2]

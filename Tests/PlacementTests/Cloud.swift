@@ -18,6 +18,10 @@ struct Cloud {
     /// All decisions with their moments.
     private(set) var decisions: [(time: Double, text: String)] = []
     private(set) var outlook = ""
+    /// What the last array was told of machines at its submission.
+    private(set) var offer: String?
+    /// What the plan has told jobs.
+    private(set) var notes: [String] = []
     /// The machines that the provider runs, with the moments at which their agents join; nil when they have.
     private(set) var running: [NodeID: Double?] = [:]
     private var (plan, scheduler, sight) = (ScalingPlan(), Scheduler(), MachineSight())
@@ -81,6 +85,10 @@ struct Cloud {
             now: time
         )
         submission.flow = Flow()
+        if job.array != nil {
+            submission.admission = nil
+            offer = Placement.machines(forArray: submission, in: state, suspects: [], now: time)
+        }
         if job.schedule != nil { submission.flow?.turns = Turns(due: time + .seconds(300), zone: nil) }
         bench.apply(.flow(.submitTogether(first: submission, others: [])))
         return submission.id
@@ -136,6 +144,7 @@ struct Cloud {
         (drawn, outlook) = (count, outcome.outlook.joined(separator: " "))
         for command in outcome.commands {
             bench.apply(command, location: location)
+            if case .job(.note(let told)) = command { notes += told.map(\.sentence) }
             guard case .machine(.decideMachines(let decision)) = command else { continue }
             decisions.append((now, decision.sentences.joined(separator: " ")))
         }

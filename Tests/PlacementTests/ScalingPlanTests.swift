@@ -313,4 +313,40 @@ struct ScalingPlanTests {
         }
         #expect(cloud.state.liveJobs.map(\.message) == [] && cloud.running.isEmpty, "\(cloud.powers)")
     }
+
+    // MARK: Arrays
+
+    /// Eight tasks of 100 s, each of which fills a node.
+    private mutating func sweep(within frame: Double) -> JobID {
+        cloud.submit(due: (400, frame)) { $0.array = .init(indices: .init(count: 8)) }
+    }
+
+    @Test(arguments: [
+        (400.0, 2, "On time with two more `a`, about 5.60 EUR; without them 6 min 40 s late."),
+        (400, 1, "It is 30 s late even with one more `a`, about 4.30 EUR; without it 6 min 40 s late."),
+        (900, 2, nil), (400, 0, nil),
+    ])
+    mutating func anArrayIsToldWhatMachinesDoForItsDeadline(frame: Double, maximum: Int, sentence: String?) {
+        cloud = Cloud(vcpus: 4)
+        cloud.set { ($0.maximum, $0.price, $0.currency) = (maximum, 36, "EUR") }
+        let array = sweep(within: frame)
+        #expect(cloud.offer == sentence)
+        cloud.run(20)
+        #expect(cloud.state.machines.all.count { $0.power == .booting } == maximum)
+        cloud.run(380)
+        #expect((cloud.state.job(array)?.state == .completed) == (maximum == 2))
+        #expect(cloud.notes.isEmpty)
+    }
+
+    @Test(arguments: [(Cloud.Fault.refuses, "The provider refuses a-1: quota."), (.hangs, "takes longer")])
+    mutating func anArrayIsToldOnceThatItsMachinesDoNotCome(fault: Cloud.Fault, cause: String) {
+        cloud = Cloud(vcpus: 4)
+        cloud.set { $0.maximum = 2 }
+        cloud.fault = fault
+        _ = sweep(within: 400)
+        cloud.run(250)
+        #expect(cloud.notes.count == 1, "\(cloud.notes)")
+        check(cloud.notes.first, has: cause)
+        check(cloud.notes.first, has: "On the nodes that are there or on their way it ends at ")
+    }
 }

@@ -165,6 +165,13 @@ private struct Story {
         run.note(told)
         try await cluster.expectWords("before the deadline", from: "job explain due", asking: desk)
         try await cluster.expectMachines([], of: "burst", asking: desk)
+        let sweep = try await submit(
+            "name: sweep, command: [/ends], array: 2, resources: {cpus: 1}, objective: {cpuTime: 1m, frame: 100s}"
+        )
+        try expectInTime(sweep.contains("On time with two more `burst`, about"), "the user was told: \(sweep)")
+        run.note(sweep)
+        try await cluster.expectWords("2 done", from: "job show sweep", asking: desk)
+        try await cluster.expectMachines([], of: "burst", asking: desk)
     }
 
     /// A job leaves a machine that is stopped by hand, and then one that its provider takes back.

@@ -157,6 +157,7 @@ extension ControlService {
             let tasks = array.indices.count == 1 ? "one task" : "\(array.indices.count) tasks"
             sentences.append("It has \(tasks)\(array.atOnce.map { ", \($0) at once" } ?? "").")
         }
+        if earlier.isEmpty, let plan = await controller.outlook.machines(forArray: result) { sentences.append(plan) }
         if job.objective != nil { sentences.append("Its deadline is aimed at, not promised.") }
         if !sentences.isEmpty {
             result.admission = AdmissionSummary(verdict: .bestEffort, reason: sentences.joined(separator: " "))

@@ -1,6 +1,7 @@
 import ClusterModel
 import ClusterState
 import ControlMessages
+import Jobs
 import Peers
 import Replication
 import SwiftProtobuf
@@ -34,11 +35,7 @@ extension ControlService {
                 reply.refusals.append(error.message.contains(name) ? error.message : "Job \(name): \(error.message)")
             }
         }
-        var changed: Set<JobID> = []
-        for start in stride(from: 0, to: jobs.count, by: Self.batchLimit) {
-            let batch = jobs[start...].prefix(Self.batchLimit).map(\.id)
-            changed.formUnion(try await propose(.steer(.steer(steering, jobs: batch))).changed)
-        }
+        let changed = try await carryOut(steering, for: jobs.map(\.id))
         let names = jobs.filter { changed.contains($0.id) }.map(\.name)
         (reply.changedCount, reply.unchangedCount) = (UInt32(names.count), UInt32(jobs.count - names.count))
         reply.changed = Array(names.prefix(Self.toldLimit))
@@ -46,6 +43,24 @@ extension ControlService {
             reply.pending = try await pending(changed.union(jobs.map(\.id)))
         }
         return reply
+    }
+
+    /// Returns the jobs that have changed.
+    private func carryOut(_ steering: Steering, for jobs: [JobID]) async throws -> Set<JobID> {
+        func proposeAll() async throws -> Set<JobID> {
+            var changed: Set<JobID> = []
+            for start in stride(from: 0, to: jobs.count, by: Self.batchLimit) {
+                let batch = Array(jobs[start...].prefix(Self.batchLimit))
+                changed.formUnion(try await propose(.steer(.steer(steering, jobs: batch))).changed)
+            }
+            return changed
+        }
+        guard steering.verb == .pause else { return try await proposeAll() }
+        // In turn with admissions, so that none counts on the end of a job that is about to stand still.
+        return try await controller.submissions.run {
+            try await controller.outlook.checkPause(of: jobs)
+            return try await proposeAll()
+        }
     }
 
     private func steering(_ request: WireJobSteerRequest, _ call: RPCCall) throws -> Steering {

@@ -169,8 +169,7 @@ extension Placement {
             case .machine(let number, _, let isNew) = cover.cover(job, stretch: { 1.1 * $0 + 3 })
         else { return nil }
         let (settings, time) = (stock.settings(of: number), cover.time(of: job, on: number))
-        var plan = isNew ? "one more `\(settings.name)`" : "\(stock.records[number].name), which comes anyway"
-        if isNew, settings.price > 0 { plan += ", about \(settings.money(settings.price * time / 3600))" }
+        let plan = isNew ? stock.offer([(number, time)]) : "\(stock.records[number].name), which comes anyway"
         let end =
             without.flatMap { $0 > deadline ? $0 : nil }
             ?? cover.timeWithoutMachines(of: job).map { now + .seconds($0) }

@@ -14,6 +14,8 @@ package struct ScalingPlan: Sendable {
         package var commands: [Command] = []
         /// What is decided now, and what will be unless something changes: a sentence each.
         package var outlook: [String] = []
+        /// When the fleet wants another look if nothing happens, in seconds since 1970; deadlines are not counted.
+        package var nextLook = Double.infinity
     }
 
     /// How long a node cannot keep its deadlines before a machine is started for that; `RescuePlan` acts first.
@@ -24,6 +26,7 @@ package struct ScalingPlan: Sendable {
     private static let moveTime = Duration.seconds(20)
 
     private var scheduler = Scheduler()
+    private var arrays = ArrayDeadlines()
     private var lastUsed: [NodeID: Timestamp] = [:]
     private var troubleSince: [NodeID: Timestamp] = [:]
     /// For each job that waits for a machine: which, and whether it was told that this is late.
@@ -48,7 +51,7 @@ package struct ScalingPlan: Sendable {
     ) rethrows -> Outcome {
         var look = MachineLook(Stock(state, sight: sight, lastUsed: lastUsed, now: now), sight: sight)
         let (numbers, supposed) = (look.stock.records.indices, look.stock.supposedState())
-        let (names, imagined) = (look.stock.records.map(\.name), numbers.filter(look.stock.isSupposed))
+        let (names, stored) = (look.stock.records.map(\.name), look.stock)
         for number in numbers { look.hear(of: number) }
         for number in numbers { look.oblige(number) }
         var limits = Plan()
@@ -57,10 +60,11 @@ package struct ScalingPlan: Sendable {
 
         var outcome = Outcome()
         keepDeadlines(&look, supposed: supposed, &outcome)
-        scheduler.look(at: supposed, suspects: sight.doubted.subtracting(imagined.map { names[$0] }), now: now)
-        let demand = scheduler.demand(for: names, foresight: look.stock.fleet.foresight)
+        let demand = scheduler.demand(on: stored, supposed: supposed, suspects: sight.doubted)
         let plan = look.stock.fleet.look(at: demand, now: now.seconds)
         for order in plan.orders { look.carryOut(order) }
+        outcome.commands += arrays.warnings(for: scheduler.arrays.keys, demand, look)
+        outcome.nextLook = min(limits.deadline, plan.deadline)
 
         lastUsed = [:]
         for number in numbers where [.on, .draining].contains(look.stock.records[number].power) {

@@ -7,12 +7,13 @@ extension Scheduler {
     /// Tasks of one turn that are expected; the rest is seen when the turn has come.
     private static let turnLimit = 1000
 
-    /// The work as of the last look, for machines of these names; the state that was looked at has them all.
-    ///
-    /// `foresight` is how many seconds ahead schedules are of interest.
-    mutating func demand(for machines: [NodeID], foresight: Double) -> Demand {
+    /// Looks at the state in which all machines of a stock are there, and gives the work for them.
+    mutating func demand(on stock: Stock, supposed: ClusterState, suspects: Set<NodeID>) -> Demand {
+        let machines = stock.records.map(\.name)
+        let imagined = machines.indices.filter(stock.isSupposed).map { machines[$0] }
+        look(at: supposed, suspects: suspects.subtracting(imagined), now: stock.now)
         // Tickets first: they may bring accounts and pools.
-        let (rests, end) = (rests(), now + .seconds(foresight))
+        let (rests, end) = (rests(), now + .seconds(stock.fleet.foresight))
         var upcoming = sleeping().filter { $0.moment <= end }.map { (ticket: $0.ticket, time: $0.moment.seconds) }
         for schedule in state.jobs(in: .scheduled) where schedule.mayBeget {
             guard let due = schedule.flow?.turns?.due, due <= end else { continue }

@@ -1,6 +1,7 @@
 package import ClusterModel
 package import ClusterState
 import QoS
+import QoS
 import Queueing
 
 /// Keeps a `Line` in step with the replicated state, and says which jobs start where.
@@ -181,7 +182,7 @@ package struct Scheduler: Sendable {
             ticket.expected = ticket.length
         }
         if let array = ticket.array, case let usual?? = arrays[array] { ticket.expected = min(ticket.length, usual) }
-        guard let deadline = record.deadline else { return ticket }
+        guard let deadline = record.deadline ?? record.deadlineOfTasks else { return ticket }
         ticket.deadline = deadline.seconds
         guard !record.isPaused, let demand = PlacementCandidate(record, now: now).demand else { return ticket }
         ticket.expected = min(ticket.length, demand.work / min(demand.limit, roster.mostVCPUs))
@@ -220,6 +221,11 @@ package struct Scheduler: Sendable {
 }
 
 extension JobRecord {
+    /// Of an array; it has no deadline itself.
+    var deadlineOfTasks: Timestamp? {
+        tasks == nil ? nil : JobView(id: id, specification: specification, submitted: submitted).deadline
+    }
+
     /// Whether it waits for vCPUs of its own: tasks do, and jobs with any terms and no deadline.
     var holdsCPU: Bool {
         isTask || specification.array != nil || specification.objective == nil && specification.terms != JobTerms()
