@@ -144,9 +144,16 @@ struct Forwarding: SitesScenario {
 
     /// More than the window of a call holds, and then the end in both directions.
     private func expectEchoes(on ports: [UInt16], _ run: ScenarioRun) async throws {
-        for stream in try ports.map({ try EchoStream(to: "127.0.0.1", port: $0) }) {
-            while stream.now.received < 400_000 { _ = try await stream.flow(run) }
-            try await stream.finish(run)
+        for (port, stream) in try ports.map({ ($0, try EchoStream(to: "127.0.0.1", port: $0)) }) {
+            do {
+                while stream.now.received < 400_000 { _ = try await stream.flow(run) }
+                try await stream.finish(run)
+            } catch {
+                // An agent that is kept from the processors for seconds is rightly taken for dead.
+                let said = try FileSystem.readText("\(run.folder)/forward-\(port).log")
+                try expectInTime(!said.contains("has not answered"), said)
+                throw error
+            }
         }
     }
 
