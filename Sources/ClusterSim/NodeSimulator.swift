@@ -90,14 +90,7 @@ package struct NodeSimulator: Sendable {
         while left > 1e-12 {
             let widths = residents.map(\.width)
             let rates = FluidSchedule.share(capacity, weights: residents.map(\.weight), limits: widths)
-            var step = left
-            for index in residents.indices where residents[index].ended == nil {
-                if widths[index] == 0 {
-                    step = min(step, max(residents[index].remaining, 0))
-                } else if rates[index] > 0 {
-                    step = min(step, residents[index].remaining / rates[index])
-                }
-            }
+            let step = min(left, segmentEnd(rates: rates, widths: widths))
             account(step, rates: rates, widths: widths)
             time += step
             left -= step
@@ -106,6 +99,25 @@ package struct NodeSimulator: Sendable {
                 enter(index)
             }
         }
+    }
+
+    /// Seconds until a job's present segment is over, while the weights stay; infinity on an empty node.
+    package var nextChange: Double {
+        let widths = residents.map(\.width)
+        let rates = FluidSchedule.share(capacity, weights: residents.map(\.weight), limits: widths)
+        return segmentEnd(rates: rates, widths: widths)
+    }
+
+    private func segmentEnd(rates: [Double], widths: [Double]) -> Double {
+        var seconds = Double.infinity
+        for index in residents.indices where residents[index].ended == nil {
+            if widths[index] == 0 {
+                seconds = min(seconds, max(residents[index].remaining, 0))
+            } else if rates[index] > 0 {
+                seconds = min(seconds, residents[index].remaining / rates[index])
+            }
+        }
+        return seconds
     }
 
     private mutating func account(_ step: Double, rates: [Double], widths: [Double]) {
@@ -169,7 +181,7 @@ package struct NodeSimulator: Sendable {
     package func view(_ index: Int, step: Double?, tellsPressure: Bool) -> JobView {
         let resident = residents[index]
         var view = resident.job.declared
-        view.started = view.submitted
+        view.started = view.started ?? view.submitted
         view.consumed = .seconds(resident.consumed)
         view.completedIterations = resident.iterations.count
         view.iterations = resident.iterations.suffix(32)

@@ -51,6 +51,9 @@ private struct ReplayTrace: ParsableCommand {
               serial    the same, one machine at a time
               fixed     all machines are always on
 
+            With godwit and fixed, jobs with deadlines are admitted, placed, resized and moved as in a cluster. \
+            With the other two they hold their vCPUs like any job.
+
             Exit status: 0; 1 when a file is wrong, the cluster cannot be asked or jobs never end; \
             64 for wrong arguments.
             """
@@ -99,17 +102,16 @@ private struct ReplayTrace: ParsableCommand {
         var trace = try file.map { try readFile($0) { try JobTrace(text: $0, seed: seed) } } ?? cluster.trace()
         trace.notes += real?.notes ?? []
         let runs = try variants.map { name, classes, policy in
-            let replay = try ElasticReplay(
-                trace,
-                classes: classes,
+            let replay = try trace.replay(
+                on: classes,
                 policy: policy,
                 knowsLengths: !unknownLengths,
                 seed: seed
             )
-            guard explain else { return NamedReport(name: name, report: replay.run()) }
+            guard explain else { return NamedReport(name: name, report: try replay(nil)) }
             print("\(name):")
             defer { print() }
-            return NamedReport(name: name, report: replay.run { print("  \(clock($0))  \(escapingControls($1))") })
+            return NamedReport(name: name, report: try replay { print("  \(clock($0))  \(escapingControls($1))") })
         }
         if output == .json { try printJSON(runs) } else { printReports(runs) }
         if let figure { try writeFigure(of: runs, title: file ?? "The cluster's jobs", to: figure) }

@@ -31,6 +31,8 @@ func printReports(_ runs: [NamedReport]) {
     row("wait, longest") { length($0.longestWait) }
     row("longest queue") { "\($0.longestQueue)" }
     row("deadlines met", if: reports.contains { $0.deadlines > 0 }) { "\($0.deadlinesMet) of \($0.deadlines)" }
+    row("  not admitted", if: reports.contains { $0.deadlinesRefused > 0 }) { "\($0.deadlinesRefused)" }
+    row("moves", if: reports.contains { $0.moves > 0 }) { "\($0.moves)" }
     row("node hours") { ($0.paidSeconds / 3600).text(decimals: 1) }
     row("cost", if: hasPrices) { $0.cost.text(decimals: 2) }
     for name in distinct(reports.flatMap { $0.classes.map(\.name) }) {

@@ -22,9 +22,6 @@ package struct ElasticReplay {
         var submission = 0.0
     }
 
-    /// Seconds without the end of a job after which those that are left count as stuck; budgets are renewed sooner.
-    private static var stuckAfter: Double { 62 * 86400 }
-
     private let policy: ScalingPolicy
     private let setup: Double
     private let longestRun: Double
@@ -35,8 +32,7 @@ package struct ElasticReplay {
     private var provider: SimulatedProvider
     private var reactive: ReactivePolicy
     private var events = EventQueue<Event>()
-    private var report = ReplayReport()
-    private var log = SampleLog()
+    private var books: ReplayBooks
     private var tell: ((Double, String) -> Void)?
 
     private var now = 0.0
@@ -44,12 +40,11 @@ package struct ElasticReplay {
     private var submitted = 0
     /// The jobs that are known to come, the next one last.
     private var scheduled: [Int]
-    private var waits: [Double] = []
     private var runs: [Int: (number: Int, machine: Int, start: Double)] = [:]
     private var runCount = 0
-    /// By machine: since when it has a job, and whether it has had one since it joined.
-    private var uses: [(since: Double, isSetUp: Bool)]
-    private var counts = (on: 0, used: 0)
+    /// By machine: whether it has had a job since it joined.
+    private var isSetUp: [Bool]
+    private var onCount = 0
     private var times = Times()
 
     /// Without `knowsLengths` no job says how long it runs; the seed draws what the providers do.
@@ -60,10 +55,7 @@ package struct ElasticReplay {
         knowsLengths: Bool = true,
         seed: UInt64 = 1
     ) throws(TableProblem) {
-        var classes = classes
-        for kind in classes.indices where policy == .fixed {
-            classes[kind].settings.minimum = min(classes[kind].settings.maximum, classes[kind].quota)
-        }
+        let classes = policy.applied(to: classes)
         let prepared = try ReplayJobs(trace, classes: classes.map(\.settings), knowsLengths: knowsLengths)
         (self.policy, setup, jobs) = (policy, trace.setup, prepared.jobs)
         longestRun = trace.setup + prepared.jobs.reduce(0) { max($0, $1.length) }
@@ -73,9 +65,8 @@ package struct ElasticReplay {
         fleet = Fleet(classes.map(\.settings), now: 0)
         provider = SimulatedProvider(classes, machineCount: fleet.machines.count, seed: seed)
         reactive = ReactivePolicy(isSerial: policy == .serial)
-        uses = fleet.machines.map { _ in (0, false) }
-        (report.notes, report.classes) = (trace.notes + prepared.notes, classes.map { .init(name: $0.settings.name) })
-        report.deadlines = jobs.count { $0.deadline != nil }
+        isSetUp = fleet.machines.map { _ in false }
+        books = ReplayBooks(prepared, of: trace, classes: classes, machineCount: fleet.machines.count)
 
         line.packs = true
         for _ in 0..<prepared.accountCount { line.addAccount() }
@@ -91,7 +82,7 @@ package struct ElasticReplay {
                 fleet.adopt(machine, now: 0)
                 welcome(machine)
             }
-            report.classes[kind].peak = count
+            books.report.classes[kind].peak = count
         }
     }
 
@@ -110,15 +101,15 @@ package struct ElasticReplay {
                 wantLook(at: now)
             }
             if now >= times.nextLook { look() }
-            sample()
+            books.sample(waiting: line.waitingCount, running: runs.count, on: onCount, provider, now: now)
         }
-        return finish()
+        return books.close(provider)
     }
 
-    private var isDone: Bool { waits.count == jobs.count }
+    private var isDone: Bool { books.doneCount == jobs.count }
 
     private func isOver(at time: Double) -> Bool {
-        time > max(times.progress, times.submission) + Self.stuckAfter + longestRun
+        time > max(times.progress, times.submission) + ReplayBooks.stuckAfter + longestRun
     }
 
     /// The bits of numbers from zero on are in the order of the numbers.
@@ -135,10 +126,10 @@ package struct ElasticReplay {
             guard let run = runs[job], run.number == number else { return false }
             release(job)
             line.learn(now - run.start, of: jobs[job].ticket.account)
-            waits.append(run.start - (jobs[job].submitted ?? 0))
-            if jobs[job].deadline != nil, now <= jobs[job].ticket.deadline { report.deadlinesMet += 1 }
-            (report.end, times.progress) = (now, now)
-            if waits.count == submitted, submitted < jobs.count, jobs[submitted].submitted == nil { expectSubmission() }
+            let isOnTime = jobs[job].deadline != nil && now <= jobs[job].ticket.deadline
+            books.end(waited: run.start - (jobs[job].submitted ?? 0), meetsDeadline: isOnTime, now: now)
+            times.progress = now
+            if books.doneCount == submitted, !isDone, jobs[submitted].submitted == nil { expectSubmission() }
         case .answer(let answer):
             // What stays on for good would vanish and come back for ever.
             guard !(isDone && answer.news == .lost) else { return false }
@@ -182,12 +173,12 @@ package struct ElasticReplay {
         while let offer = line.next(in: &pass) {
             let (job, machine) = (offer.ticket.rank.index, offer.nodes[0])
             line.run(offer.ticket, on: [machine], since: now)
-            if fleet.machines[machine].jobCount == 0 { (uses[machine].since, counts.used) = (now, counts.used + 1) }
+            books.arrive(on: machine, now: now)
             fleet.hold(offer.ticket.size, on: machine, now: now)
             runCount += 1
             runs[job] = (runCount, machine, now)
-            push(.end(job: job, run: runCount), at: now + jobs[job].length + (uses[machine].isSetUp ? 0 : setup))
-            uses[machine].isSetUp = true
+            push(.end(job: job, run: runCount), at: now + jobs[job].length + (isSetUp[machine] ? 0 : setup))
+            isSetUp[machine] = true
         }
         line.end(pass)
     }
@@ -196,9 +187,7 @@ package struct ElasticReplay {
         guard let machine = runs.removeValue(forKey: job)?.machine else { return }
         line.remove(jobs[job].ticket.id)
         fleet.hold(jobs[job].ticket.size, count: -1, on: machine, now: now)
-        guard fleet.machines[machine].jobCount == 0 else { return }
-        report.classes[fleet.machines[machine].kind].busySeconds += now - uses[machine].since
-        counts.used -= 1
+        books.leave(machine, kind: fleet.machines[machine].kind, now: now)
     }
 
     // MARK: Machines
@@ -236,9 +225,7 @@ package struct ElasticReplay {
 
     /// Whether a class has machines that will go when nothing happens.
     private func hasSurplus(_ kind: Int) -> Bool {
-        let settings = fleet.classes[kind]
-        let slots = Int((settings.spareMillis + settings.room.millis - 1) / settings.room.millis)
-        return provider.counts[kind] > max(settings.minimum, policy == .godwit ? max(settings.spare, slots) : 0)
+        provider.hasSurplus(kind, keepsSpare: policy == .godwit)
             || fleet.machines(of: kind).contains { fleet.machines[$0].power == .stopping }
     }
 
@@ -246,19 +233,19 @@ package struct ElasticReplay {
         let kind = fleet.machines[order.machine].kind
         tell?(now, fleet.sentence(for: order))
         switch order.action {
-        case .start, .wake: report.classes[kind].starts += 1
+        case .start, .wake: books.report.classes[kind].starts += 1
         case .drain: line.close(order.machine)
         case .undrain: line.open(order.machine, to: poolsOfClass[kind])
         case .suspend, .destroy:
             line.close(order.machine)
             switch order.reason {
             case .notStopped: break
-            case .notJoined: report.classes[kind].failures += 1
-            default: counts.on -= 1
+            case .notJoined: books.report.classes[kind].failures += 1
+            default: onCount -= 1
             }
         }
         if let (answer, time) = provider.carryOut(order, kind: kind, now: now) { push(.answer(answer), at: time) }
-        report.classes[kind].peak = max(report.classes[kind].peak, provider.counts[kind])
+        books.count(provider, kind: kind)
     }
 
     private mutating func hear(_ answer: SimulatedProvider.Answer) -> Bool {
@@ -269,17 +256,17 @@ package struct ElasticReplay {
         guard fleet.machines[number].power != machine.power else { return false }
         switch answer.news {
         case .joined: welcome(number)
-        case .stopped: if isDone { report.classes[machine.kind].lateSeconds += now - max(report.end, since ?? now) }
-        case .failed: report.classes[machine.kind].failures += 1
+        case .stopped: if isDone { books.stopLate(kind: machine.kind, paidSince: since, now: now) }
+        case .failed: books.report.classes[machine.kind].failures += 1
         case .refused:
-            report.classes[machine.kind].failures += 1
+            books.report.classes[machine.kind].failures += 1
             tell?(now, "The provider refuses \(machine.name).")
         case .lost:
-            report.classes[machine.kind].failures += 1
+            books.report.classes[machine.kind].failures += 1
             for job in runs.filter({ $0.value.machine == number }).keys.sorted() {
                 release(job)
                 line.add(jobs[job].ticket)
-                report.lostRuns += 1
+                books.report.lostRuns += 1
             }
         }
         if let order { carryOut(order) }
@@ -289,35 +276,7 @@ package struct ElasticReplay {
     private mutating func welcome(_ machine: Int) {
         let kind = fleet.machines[machine].kind
         line.open(machine, to: poolsOfClass[kind])
-        (uses[machine].isSetUp, counts.on) = (false, counts.on + 1)
+        (isSetUp[machine], onCount) = (false, onCount + 1)
         if let (answer, time) = provider.loss(of: machine, kind: kind, now: now) { push(.answer(answer), at: time) }
-    }
-
-    // MARK: The report
-
-    private mutating func sample() {
-        report.longestQueue = max(report.longestQueue, line.waitingCount)
-        log.add(
-            .init(
-                time: now,
-                waiting: line.waitingCount,
-                running: runs.count,
-                used: counts.used,
-                idle: counts.on - counts.used,
-                changing: provider.counts.reduce(0, +) - counts.on
-            )
-        )
-    }
-
-    private mutating func finish() -> ReplayReport {
-        report.take(waits: waits)
-        (report.stuck, report.samples) = (jobs.count - waits.count, log.samples)
-        for (kind, settings) in fleet.classes.enumerated() {
-            let staying = fleet.machines(of: kind).compactMap { provider.paidSince[$0] }
-            let seconds = staying.reduce(provider.paidSeconds[kind]) { $0 + max(0, report.end - $1) }
-            (report.classes[kind].paidSeconds, report.classes[kind].left) = (seconds, staying.count)
-            report.classes[kind].cost = seconds * settings.price / 3600
-        }
-        return report
     }
 }

@@ -60,6 +60,10 @@ package struct ReplayReport: Sendable, Codable, Equatable {
     package var deadlines = 0
     /// Jobs that ended by theirs.
     package var deadlinesMet = 0
+    /// Deadlines that a cluster would have refused; their jobs ran all the same.
+    package var deadlinesRefused = 0
+    /// Of running jobs to another node, for a deadline.
+    package var moves = 0
     /// In the order of the table.
     package var classes: [ClassUse] = []
     /// At most a few thousand, by time.

@@ -12,6 +12,15 @@ package enum ScalingPolicy: String, Sendable, CaseIterable {
     case serial
     /// Every machine is always on.
     case fixed
+
+    /// The classes as they are under this policy.
+    func applied(to classes: [SimulatedClass]) -> [SimulatedClass] {
+        var classes = classes
+        for kind in classes.indices where self == .fixed {
+            classes[kind].settings.minimum = min(classes[kind].settings.maximum, classes[kind].quota)
+        }
+        return classes
+    }
 }
 
 /// The policy of the published systems, with their default times; it knows no spare machines and no budgets.

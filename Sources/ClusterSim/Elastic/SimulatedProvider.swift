@@ -1,5 +1,6 @@
 import ClusterModel
 import Elasticity
+import Queueing
 
 /// Carries out orders as badly as its classes say, and keeps books of its own.
 struct SimulatedProvider {
@@ -10,9 +11,10 @@ struct SimulatedProvider {
         var news: Machine.News
     }
 
-    private let classes: [SimulatedClass]
+    let classes: [SimulatedClass]
     private var random: SeededGenerator
     private var lives: [Int]
+    private var kinds: [Int: Int] = [:]
     /// By machine: since when it is paid for.
     private(set) var paidSince: [Double?]
     /// By class: the machines that are paid for now.
@@ -29,7 +31,7 @@ struct SimulatedProvider {
     /// Begins to charge for a machine.
     mutating func make(_ machine: Int, kind: Int, now: Double) {
         precondition(paidSince[machine] == nil, "machine \(machine) is started twice")
-        paidSince[machine] = now
+        (paidSince[machine], kinds[machine]) = (now, kind)
         counts[kind] += 1
     }
 
@@ -65,5 +67,17 @@ struct SimulatedProvider {
             lives[answer.machine] += 1
         }
         return true
+    }
+
+    /// Since when each machine of a class is paid for that has not stopped.
+    func staying(of kind: Int) -> [Double] {
+        paidSince.indices.filter { kinds[$0] == kind }.compactMap { paidSince[$0] }
+    }
+
+    /// Whether a class has more machines than it keeps without any job.
+    func hasSurplus(_ kind: Int, keepsSpare: Bool) -> Bool {
+        let settings = classes[kind].settings
+        let slots = Int((settings.spareMillis + settings.room.millis - 1) / settings.room.millis)
+        return counts[kind] > max(settings.minimum, keepsSpare ? max(settings.spare, slots) : 0)
     }
 }

@@ -1,0 +1,30 @@
+import ClusterState
+
+extension JobTrace {
+    /// Runs a replay; its argument hears each decision with its time.
+    package typealias Replay = (((Double, String) -> Void)?) throws(TableProblem) -> ReplayReport
+
+    /// A ``LeaderReplay`` where deadlines make a difference to it, and else the quicker ``ElasticReplay``.
+    ///
+    /// Without `knowsLengths` no job says how long it runs; the seed draws what the providers do.
+    package func replay(
+        on classes: [SimulatedClass],
+        policy: ScalingPolicy = .godwit,
+        knowsLengths: Bool = true,
+        seed: UInt64 = 1
+    ) throws(TableProblem) -> Replay {
+        var trace = self
+        if policy == .godwit || policy == .fixed, jobs.contains(where: { $0.deadline != nil }) {
+            let classes = policy.applied(to: classes)
+            let prepared = try ReplayJobs(self, classes: classes.map(\.settings), knowsLengths: knowsLengths)
+            do throws(Refusal) {
+                let replay = try LeaderReplay(prepared, of: self, classes: classes, seed: seed)
+                return { (tell) throws(TableProblem) in try replay.run(tell: tell) }
+            } catch {
+                trace.notes.append("Jobs with deadlines hold their vCPUs here, and are not moved: \(error)")
+            }
+        }
+        let replay = try ElasticReplay(trace, classes: classes, policy: policy, knowsLengths: knowsLengths, seed: seed)
+        return { replay.run(tell: $0) }
+    }
+}

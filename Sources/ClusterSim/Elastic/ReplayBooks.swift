@@ -1,0 +1,80 @@
+import Elasticity
+
+/// Takes note of what happens in a replay, and makes the report of it.
+struct ReplayBooks {
+    /// Seconds without the end of a job after which those that are left count as stuck; budgets are renewed sooner.
+    static var stuckAfter: Double { 62 * 86400 }
+
+    var report = ReplayReport()
+    private let jobCount: Int
+    private var log = SampleLog()
+    private var waits: [Double] = []
+    /// By machine: its jobs, and since when it has any.
+    private var uses: [(count: Int, since: Double)]
+    private var usedCount = 0
+
+    init(_ jobs: ReplayJobs, of trace: JobTrace, classes: [SimulatedClass], machineCount: Int) {
+        (jobCount, uses) = (jobs.jobs.count, Array(repeating: (0, 0), count: machineCount))
+        (report.notes, report.classes) = (trace.notes + jobs.notes, classes.map { .init(name: $0.settings.name) })
+        report.deadlines = jobs.jobs.count { $0.deadline != nil }
+    }
+
+    /// Jobs that ran to their end.
+    var doneCount: Int { waits.count }
+
+    mutating func arrive(on machine: Int, now: Double) {
+        if uses[machine].count == 0 { (uses[machine].since, usedCount) = (now, usedCount + 1) }
+        uses[machine].count += 1
+    }
+
+    mutating func leave(_ machine: Int, kind: Int, now: Double) {
+        uses[machine].count -= 1
+        guard uses[machine].count == 0 else { return }
+        report.classes[kind].busySeconds += now - uses[machine].since
+        usedCount -= 1
+    }
+
+    mutating func end(waited: Double, meetsDeadline: Bool, now: Double) {
+        waits.append(waited)
+        report.end = now
+        if meetsDeadline { report.deadlinesMet += 1 }
+    }
+
+    /// A machine has stopped after the last job ended.
+    mutating func stopLate(kind: Int, paidSince: Double?, now: Double) {
+        report.classes[kind].lateSeconds += now - max(report.end, paidSince ?? now)
+    }
+
+    /// Takes note of how many machines a class has now.
+    mutating func count(_ provider: SimulatedProvider, kind: Int) {
+        report.classes[kind].peak = max(report.classes[kind].peak, provider.counts[kind])
+    }
+
+    /// `on` are the machines that have joined and were not told to stop.
+    mutating func sample(waiting: Int, running: Int, on: Int, _ provider: SimulatedProvider, now: Double) {
+        report.longestQueue = max(report.longestQueue, waiting)
+        log.add(
+            .init(
+                time: now,
+                waiting: waiting,
+                running: running,
+                used: usedCount,
+                idle: on - usedCount,
+                changing: provider.counts.reduce(0, +) - on
+            )
+        )
+    }
+
+    /// Node hours and cost are what the provider has charged.
+    mutating func close(_ provider: SimulatedProvider) -> ReplayReport {
+        report.take(waits: waits)
+        (report.stuck, report.samples) = (jobCount - waits.count, log.samples)
+        for (kind, simulated) in provider.classes.enumerated() {
+            let staying = provider.staying(of: kind)
+            let seconds = staying.reduce(provider.paidSeconds[kind]) { $0 + max(0, report.end - $1) }
+            (report.classes[kind].paidSeconds, report.classes[kind].left) = (seconds, staying.count)
+            report.classes[kind].cost = seconds * simulated.settings.price / 3600
+        }
+        return report
+    }
+}
