@@ -73,6 +73,7 @@ let package = Package(
         .target(name: "Overlay", dependencies: ["ClusterModel", "WireFormat"]),
         .target(name: "ResourceSamples", dependencies: ["ClusterModel"]),
         .target(name: "AgentConfiguration", dependencies: ["ClusterModel"]),
+        .target(name: "ForeignJobs", dependencies: ["ClusterModel"]),
 
         // MARK: System: the only code that touches the kernel or a C library
         .systemLibrary(name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),

@@ -1,0 +1,163 @@
+import ClusterModel
+
+/// Reads the first service of a compose file.
+struct ComposeService {
+    let draft: Draft
+
+    private static let omissions = [
+        Omission("version .name container_name expose init", nil, Reason.bookkeeping),
+        Omission(".volumes .networks .secrets .configs", nil, "it is left out; what uses it is named by itself"),
+        Omission("pull_policy", nil, Reason.pull),
+        Omission("logging", nil, Reason.logs),
+        Omission("stop_signal stop_grace_period", nil, Reason.stop),
+        Omission("shm_size", nil, "/dev/shm is as large as the job's memory"),
+        Omission("mem_reservation reservations.memory", nil, "memory is set aside only as far as it is limited"),
+        Omission("healthcheck", nil, Reason.health),
+        Omission("networks network_mode", nil, Reason.network),
+        Omission("hostname domainname extra_hosts dns dns_search links external_links", .network, Reason.network),
+        Omission("ports", .ports, Reason.ports),
+        Omission("env_file extends include", .files, "other files are not read; write what they say into this one"),
+        Omission("secrets configs", .secrets, Reason.secrets),
+        Omission("tmpfs volumes_from", .volumes, Reason.volumes),
+        Omission("depends_on", .dependency, "the job waits for nothing, and no other service is started"),
+        Omission("build", .files, "nothing is built; the image must exist"),
+        Omission("tty stdin_open", .unknown, "the program has no terminal and no input"),
+        Omission("cap_drop read_only", nil, Reason.privileges),
+        Omission("privileged cap_add devices security_opt group_add pid ipc runtime", .privileges, Reason.privileges),
+        Omission("ulimits sysctls", .limits, Reason.limits),
+        Omission("placement platform", .placement, Reason.placement),
+        Omission("restart_policy", .service, Reason.service),
+    ]
+
+    func read(_ root: Field) {
+        guard let services = root["services"]?.entries, let service = services.first else {
+            return draft.refuse(root.place, "services", "the file has no service; add one")
+        }
+        for other in services.dropFirst() { other.remark(.containers, Reason.containers) }
+        draft.name = service.key
+        for (key, path) in [("image", "image"), ("working_dir", "workingDirectory"), ("user", "user")] {
+            if let field = service[key], let text = text(field) { draft.set(path, .text(text, at: field.place)) }
+        }
+        draft.command = words(service["entrypoint"])
+        draft.arguments = words(service["command"])
+        if let entry = service["entrypoint"], draft.command.isEmpty {
+            // An empty entry point clears the image's.
+            swap(&draft.command, &draft.arguments)
+            if draft.command.isEmpty { entry.remark(.unknown, "the image's entry point runs all the same") }
+        }
+        if let environment = service["environment"] { read(environment: environment) }
+        for volume in service["volumes"]?.elements ?? [] { read(volume: volume) }
+        service["labels"]?.copyAsLabels()
+        if let restart = service["restart"], let (policy, count) = text(restart)?.cut(at: ":") {
+            if policy == "on-failure" {
+                draft.retry(count.flatMap(wholeNumber) ?? .max, at: restart.place.line)
+            } else if policy != "no" {
+                restart.remark(.service, Reason.service)
+            }
+        }
+        if let replicas = service["deploy"]?["replicas"] ?? service["scale"], let count = replicas.count {
+            if count > 1 { draft.set("array", .bare("\(count)", at: replicas.place)) }
+            if count == 0 { replicas.remark(.start, "one container runs all the same") }
+        }
+        readResources(service)
+        root.remarkOnRest(Self.omissions)
+    }
+
+    private func read(environment: Field) {
+        for entry in environment.isList ? environment.elements : environment.entries {
+            guard let text = text(entry) else { continue }
+            let (name, value) = environment.isList ? text.cut(at: "=") : (entry.key, entry.node.isNull ? nil : text)
+            if let value = value ?? variable(name, of: entry) { draft.setVariable(name, value) }
+        }
+    }
+
+    private func read(volume: Field) {
+        var parts = volume.node.scalar == nil ? [] : text(volume)?.parts(between: ":") ?? []
+        if volume.node.scalar == nil, volume["type"]?.text == "bind" {
+            parts = [volume["source"], volume["target"]].compactMap { $0.flatMap(text) }
+            if parts.first?.first.map({ "/~".contains($0) }) == false { parts[0] = "./" + parts[0] }
+            if parts.count == 2, volume["read_only"]?.flag == true { parts.append("ro") }
+        }
+        if parts.first?.parts(between: "/")[0] == "~", let home = draft.submitter.environment("HOME") {
+            parts[0] = home + parts[0].dropFirst()
+        }
+        guard (2...3).contains(parts.count), parts[0].hasPrefix("/") || parts[0].hasPrefix(".") else {
+            return volume.remark(.volumes, Reason.volumes)
+        }
+        let options = parts.dropFirst(2).flatMap { $0.parts(between: ",") }
+        if !Set(options).isSubset(of: ["ro", "rw", "z", "Z", "cached", "delegated", "consistent"]) {
+            volume.remark(.volumes, "of its options only ro is kept")
+        }
+        let source = absolute(parts[0], from: draft.submitter.fileFolder)
+        draft.mount(source, at: parts[1], isReadOnly: options.contains("ro"))
+        draft.reasons["mounts"] = "these must exist on the node; none is made"
+    }
+
+    private func readResources(_ service: Field) {
+        let resources = service["deploy"]?["resources"]
+        let limit = resources?["limits"]?["cpus"] ?? service["cpus"]
+        for (key, field) in [("cpus", resources?["reservations"]?["cpus"] ?? limit), ("cpuLimit", limit)] {
+            guard let field, let count = text(field).flatMap(decimalNumber) ?? field.wrong("a number") else { continue }
+            if count > 0 { draft.set("resources.\(key)", .cpus(count, at: field.place)) }
+        }
+        if let field = resources?["limits"]?["memory"] ?? service["mem_limit"],
+            let bytes = text(field).flatMap({ binaryBytes($0, unit: 1) }) ?? field.wrong("a size such as 512m"),
+            bytes > 0
+        {
+            draft.set("resources.memory", .memory(bytes, at: field.place))
+        }
+        for device in resources?["reservations"]?["devices"]?.elements ?? [] {
+            guard device["capabilities"]?.texts.contains("gpu") == true else {
+                device.remark(.privileges, Reason.privileges)
+                continue
+            }
+            device["driver"]?.settle()
+            let count = device["count"]?.text.flatMap(wholeNumber)
+            draft.set("resources.gpus", .bare("\(count ?? 1)", at: device.place))
+            if count == nil { device.remark(.limits, "the job gets one GPU; write count for more") }
+        }
+    }
+
+    private func words(_ field: Field?) -> [String] {
+        guard let field else { return [] }
+        if field.isList { return field.elements.compactMap(text) }
+        return text(field).flatMap { splitWords($0, isDirective: false) ?? field.wrong("quotes that are closed") } ?? []
+    }
+
+    /// The text with the submitter's variables in it, as compose puts them there.
+    private func text(_ field: Field) -> String? {
+        guard var rest = field.text?[...] else { return nil }
+        var result = ""
+        while let character = rest.popFirst() {
+            guard character == "$", let next = rest.first, next == "{" || next.isOfName && !next.isNumber else {
+                if character == "$", rest.first == "$" { rest.removeFirst() }
+                result.append(character)
+                continue
+            }
+            let inner = next == "{" ? rest.dropFirst().prefix { $0 != "}" } : rest.prefix(while: \.isOfName)
+            let name = String(inner.prefix(while: \.isOfName))
+            let form = inner.dropFirst(name.count)
+            let (sign, other) = (form.trimmingPrefix(":").first, String(form.trimmingPrefix(":").dropFirst()))
+            guard next != "{" || inner.endIndex < rest.endIndex, !name.isEmpty, !other.contains("$"),
+                "-?+".contains(sign ?? "-")
+            else { return field.wrong("$$, ${NAME} or ${NAME:-text} without another variable inside") }
+            rest = rest.dropFirst(inner.count + (next == "{" ? 2 : 0))
+            var value = variable(name, of: field, isNeeded: sign == nil)
+            if form.first == ":", value == "" { value = nil }
+            if sign == "?", value == nil { draft.refuse(field.place, field.path, "\(name) is not set; set it") }
+            let chosen = sign == "+" ? value.map { _ in other } : value ?? (sign == "-" ? other : nil)
+            guard draft.append(chosen ?? "", to: &result) else { break }
+        }
+        return result
+    }
+
+    private func variable(_ name: String, of field: Field, isNeeded: Bool = false) -> String? {
+        let value = draft.submitter.environment(name)
+        if value == nil, draft.submitter.hasEnvironmentFile {
+            field.remark(.variables, "\(name) is not set, and .env is not read; export its variables first")
+        } else if value == nil, isNeeded {
+            field.remark(nil, "\(name) is not set, and stands for nothing")
+        }
+        return value
+    }
+}

@@ -1,0 +1,201 @@
+import ClusterModel
+
+/// The job while a file is read, with all that was remarked and all that is wrong.
+final class Draft {
+    /// Stands in commands and variables for the index of the task; no text of a file has a zero byte.
+    static let index = "\0"
+
+    let submitter: Submitter
+    var name = ""
+    var command: [String] = []
+    var arguments: [String] = []
+    private(set) var variables: [(name: String, value: String)] = []
+    private(set) var mounts: [(source: String, target: String, isReadOnly: Bool)] = []
+    private(set) var remarks: [Remark] = []
+    private(set) var problems: [DocumentProblem] = []
+    /// Why a line is as it is, by the path of its key.
+    var reasons: [String: String] = [:]
+    private var values: [(path: String, node: DocumentNode)] = []
+    private var expansionBytes = 0
+    private var variablePositions: [String: Int] = [:]
+
+    private static let order = """
+        name image user workingDirectory mounts resources longestRun retries checkpoint array schedule constraints \
+        labels env command arguments
+        """.fields
+
+    init(_ submitter: Submitter) { self.submitter = submitter }
+
+    // MARK: What readers say
+
+    /// Sets a key such as `resources.cpus`; a later value wins.
+    func set(_ path: String, _ node: DocumentNode, because reason: String? = nil) {
+        values.removeAll { $0.path == path }
+        values.append((path, node))
+        reasons[path] = reason
+    }
+
+    func has(_ key: String) -> Bool { values.contains { $0.path == key || $0.path.hasPrefix(key + ".") } }
+
+    func setVariable(_ name: String, _ value: String) {
+        if let position = variablePositions[name] { return variables[position].value = value }
+        variablePositions[name] = variables.count
+        variables.append((name, value))
+    }
+
+    func variable(_ name: String) -> String? { variablePositions[name].map { variables[$0].value } }
+
+    /// Adds the value of a variable to a text; false when all of them together have grown too long.
+    func append(_ value: String, to text: inout String) -> Bool {
+        // Variables that repeat one another double with each line.
+        expansionBytes += value.utf8.count
+        guard expansionBytes <= 1 << 20 else {
+            if problems.isEmpty { refuse(.nowhere, "", "the variables expand to more than 1 MiB; make them shorter") }
+            return false
+        }
+        text += value
+        return true
+    }
+
+    func mount(_ source: String, at target: String, isReadOnly: Bool = false) {
+        mounts.append((source, target, isReadOnly))
+    }
+
+    func remark(_ line: Int, _ subject: String, _ difference: Difference?, _ reason: String) {
+        remarks.append(Remark(line: line, subject: subject, difference: difference, reason: reason))
+    }
+
+    func refuse(_ place: DocumentPlace, _ subject: String, _ message: String) {
+        problems.append(DocumentProblem(place: place, path: String(subject.prefix(100)), message: message))
+    }
+
+    /// Lets a failed command be tried again, as often as a job can be.
+    func retry(_ count: Int, at line: Int, because reason: String? = nil) {
+        if count > 100 { remark(line, "", .retries, "the job is tried again 100 times at most") }
+        if count > 0 { set("retries.limit", .bare("\(min(count, 100))"), because: reason) }
+    }
+
+    /// Remarks on variables of the other system that the command reads and that are not set here.
+    func remarkOnVariables(beginningWith prefixes: [String]) {
+        let names = Set((command + arguments).flatMap(variableNames)).sorted()
+        for name in names where variable(name) == nil && prefixes.contains(where: { name.hasPrefix($0) }) {
+            remark(0, "$" + name, .variables, "this variable is not set here")
+        }
+    }
+
+    // MARK: The document
+
+    /// The job as a document that Godwit's parser accepts.
+    func finish() throws(DocumentProblems) -> DocumentNode {
+        let written = name
+        name = label(from: written)
+        set("name", .text(name), because: name == written ? nil : "a name has 1 to 63 of a-z, 0-9 and -")
+        chooseImage()
+        if !has("checkpoint.recovery") {
+            let reason = "as there, a lost job begins anew; with restore it goes on from a checkpoint"
+            set("checkpoint.recovery", .bare("restart"), because: reason)
+        }
+        handOverIndex()
+        if !command.isEmpty { set("command", .list(command.map { .text($0) }), because: reasons["command"]) }
+        if !arguments.isEmpty { set("arguments", .list(arguments.map { .text($0) }), because: reasons["arguments"]) }
+        if !variables.isEmpty { set("env", .mapping(variables.map { ($0.name, .text($0.value)) })) }
+        let folders: [DocumentNode] = mounts.map {
+            let paths: [(String, DocumentNode)] = [("source", .text($0.source)), ("target", .text($0.target))]
+            return .mapping($0.isReadOnly ? paths + [("readOnly", .bare("true"))] : paths)
+        }
+        if !folders.isEmpty { set("mounts", .list(folders), because: reasons["mounts"]) }
+        guard problems.isEmpty else { throw DocumentProblems(problems) }
+        let document = DocumentNode.mapping(Self.order.compactMap { key in node(of: key).map { (key, $0) } })
+        _ = try JobSpecificationParser.parse(document, folder: submitter.fileFolder, now: .epoch)
+        return document
+    }
+
+    private func node(of key: String) -> DocumentNode? {
+        if let whole = values.first(where: { $0.path == key }) { return whole.node }
+        let parts = values.filter { $0.path.hasPrefix(key + ".") }
+        return parts.isEmpty ? nil : .mapping(parts.map { (String($0.path.dropFirst(key.count + 1)), $0.node) })
+    }
+
+    private func chooseImage() {
+        if has("image"), submitter.image != nil { remark(0, "--image", nil, "it takes the place of the file's image") }
+        switch submitter.image {
+        case .named(let text): set("image", .text(text), because: "from --image")
+        case .rootFolder(let path): set("image", .mapping([("rootfs", .text(path))]), because: "from --image")
+        case nil:
+            guard !has("image"), problems.isEmpty else { return }
+            let remedy = "name one that has its programs, as in --image python:3.12 or --image ./folder"
+            refuse(.nowhere, "", "the file names no image, and every job runs in one; \(remedy)")
+        }
+    }
+
+    /// A text that may hold ``index`` as one word of shell.
+    static func word(_ text: String) -> String {
+        let parts = text.parts(between: "\0").map { $0.isEmpty && !text.isEmpty ? "" : shellWord($0) }
+        return parts.joined(separator: "\"$GODWIT_TASK_INDEX\"")
+    }
+
+    /// Puts the index where the other system has it: a container learns it only as it starts, so a shell must do that.
+    private func handOverIndex() {
+        let indexed = variables.filter { $0.value.contains(Self.index) }
+        guard !indexed.isEmpty || (command + arguments).contains(where: { $0.contains(Self.index) }) else { return }
+        variables.removeAll { $0.value.contains(Self.index) }
+        guard !command.isEmpty, (indexed + variables).allSatisfy({ isVariableName($0.name) }) else {
+            let names = indexed.map(\.name).joined(separator: ", ")
+            let lack =
+                command.isEmpty ? "the file must name the program" : "all variables must have names that it takes"
+            remark(0, names, .index, "not set: a shell has to copy it from GODWIT_TASK_INDEX, for which \(lack)")
+            command = command.map { $0.replacing(Self.index, with: "") }
+            arguments = arguments.map { $0.replacing(Self.index, with: "") }
+            return
+        }
+        let exports = indexed.map { "export \($0.name)=\(Self.word($0.value))\n" }.joined()
+        let program = (command + arguments).map(Self.word).joined(separator: " ")
+        (command, arguments) = (["/bin/sh", "-c", exports + "exec \(program)\n"], [])
+        reasons["command"] = "a shell hands the index of the task to the program"
+        remark(0, "", nil, "the image needs /bin/sh, which hands the index of the task to the program")
+    }
+}
+
+extension DocumentPlace {
+    /// Of the whole file.
+    static let nowhere = DocumentPlace(line: 0, column: 0)
+}
+
+extension DocumentNode {
+    /// What users wrote.
+    static func text(_ text: String, at place: DocumentPlace = .nowhere) -> DocumentNode {
+        DocumentNode(content: .scalar(text: text, isQuoted: true), place: place)
+    }
+
+    /// A number, quantity or word that was made here, and needs no quotes.
+    static func bare(_ text: String, at place: DocumentPlace = .nowhere) -> DocumentNode {
+        DocumentNode(content: .scalar(text: text, isQuoted: false), place: place)
+    }
+
+    static func list(_ elements: [DocumentNode], at place: DocumentPlace = .nowhere) -> DocumentNode {
+        DocumentNode(content: .sequence(elements), place: place)
+    }
+
+    static func mapping(_ pairs: [(String, DocumentNode)], at place: DocumentPlace = .nowhere) -> DocumentNode {
+        DocumentNode(content: .mapping(pairs.map { (DocumentKey(text: $0, place: $1.place), $1) }), place: place)
+    }
+
+    /// Rounded up to whole MiB.
+    static func memory(_ bytes: Double, at place: DocumentPlace) -> DocumentNode {
+        let mebibytes = Int(min(bytes / 1_048_576, 1e15).rounded(.up))
+        return .bare(mebibytes > 0 && mebibytes % 1024 == 0 ? "\(mebibytes / 1024)GiB" : "\(mebibytes)MiB", at: place)
+    }
+
+    /// No less than a job can have.
+    static func cpus(_ count: Double, at place: DocumentPlace) -> DocumentNode {
+        let thousandths = Int((min(max(count, 0.01), 1e9) * 1000).rounded())
+        return .bare(thousandths % 1000 == 0 ? "\(thousandths / 1000)" : "\(Double(thousandths) / 1000)", at: place)
+    }
+
+    static func seconds(_ count: Int, at place: DocumentPlace = .nowhere) -> DocumentNode {
+        .bare(Duration.seconds(count).documentText, at: place)
+    }
+
+    var pairs: [(key: DocumentKey, value: DocumentNode)] { if case .mapping(let all) = content { all } else { [] } }
+    var scalar: String? { if case .scalar(let text, _) = content { text } else { nil } }
+}

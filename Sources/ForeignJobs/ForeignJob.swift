@@ -1,0 +1,100 @@
+package import ClusterModel
+
+/// A job file of another system as a job of Godwit, with all that differs.
+package struct ForeignJob: Sendable {
+    /// Where a file comes from, as people call it.
+    package enum Kind: String, Sendable {
+        case slurm = "Slurm script"
+        case pbs = "PBS script"
+        case kubernetes = "Kubernetes manifest"
+        case marathon = "Marathon app"
+        case chronos = "Chronos job"
+        case nomad = "Nomad job"
+        case compose = "compose file"
+    }
+
+    /// Reads YAML and JSON, which takes a library that a pure module cannot have.
+    package typealias Reader = (String) throws(DocumentProblems) -> DocumentNode
+
+    package let kind: Kind
+    /// In the order of the file; those about the whole file come last.
+    package let remarks: [Remark]
+    /// The name of the job unless another job has it.
+    package let name: String
+    /// A valid job document; the places are those in the foreign file.
+    let document: DocumentNode
+    /// Why a line is as it is, by the path of its key.
+    let reasons: [String: String]
+
+    /// Translates a file; nil when it is of no other system.
+    ///
+    /// - Throws: what is wrong with the file, or keeps it from becoming a job at all.
+    package init?(text: String, by submitter: Submitter, reader: Reader) throws(DocumentProblems) {
+        let draft = Draft(submitter)
+        guard let kind = try draft.translate(text, reader: reader) else { return nil }
+        self.kind = kind
+        document = try draft.finish()
+        (name, reasons) = (draft.name, draft.reasons)
+        func rank(_ remark: Remark) -> Int { remark.line == 0 ? .max : remark.line }
+        remarks = draft.remarks.sorted { rank($0) < rank($1) }
+    }
+
+    /// Whether the file is a script, which runs as its submitter.
+    package var isScript: Bool { kind == .slurm || kind == .pbs }
+
+    /// Whether the job runs in turns, so that a second one would double each of them.
+    package var isScheduled: Bool { document.pairs.contains { $0.key.text == "schedule" } }
+
+    /// What would change the result and is not among `accepted`, each once, in the order of the file.
+    package func differences(beyond accepted: [Difference]) -> [Difference] {
+        var found: [Difference] = []
+        for case let next? in remarks.map(\.difference) where !(accepted + found).contains(next) { found.append(next) }
+        return found
+    }
+
+    /// The first of `train`, `train-2`, `train-3` and so on that is not taken.
+    package func name(beside taken: Set<String>) -> String {
+        var (candidate, number) = (name, 1)
+        while taken.contains(candidate) {
+            number += 1
+            candidate = label(from: String(name.prefix(62 - String(number).count))) + "-\(number)"
+        }
+        return candidate
+    }
+}
+
+/// Who submits a file, from where, and what the command line adds to it.
+package struct Submitter {
+    /// An image that is given beside the file.
+    package enum Image: Sendable, Equatable {
+        /// What `image:` takes; a path is absolute.
+        case named(String)
+        /// The absolute path of a root file system.
+        case rootFolder(String)
+    }
+
+    /// The file's name without its folder.
+    package var fileName = ""
+    /// The absolute path of the folder that holds the file.
+    package var fileFolder = "/"
+    /// The absolute path of the folder in which the user stands.
+    package var folder = "/"
+    /// Takes the place of the file's own.
+    package var image: Image?
+    /// For a script.
+    package var arguments: [String] = []
+    /// As `uid:gid`.
+    package var user = "0:0"
+    /// The user's login name.
+    package var userName = ""
+    /// The name of the user's machine.
+    package var host = ""
+    /// Stands for the number that Slurm or PBS would give the job; no two submissions should have the same.
+    package var number = 1
+    /// Whether a file `.env` lies beside the file.
+    package var hasEnvironmentFile = false
+    /// The user's variables.
+    package var environment: (String) -> String? = { _ in nil }
+
+    package init() {}
+}

@@ -1,0 +1,120 @@
+import ClusterModel
+
+/// Reads an app of Marathon or a job of Chronos, which both describe a task of Mesos.
+struct MesosJob {
+    let draft: Draft
+
+    private static let omissions = [
+        Omission(
+            """
+            description version versionInfo upgradeStrategy killSelection unreachableStrategy successCount errorCount \
+            lastSuccess lastError errorsSinceLastSuccess softError dataProcessingJobType container.type \
+            docker.type backoffSeconds backoffFactor maxLaunchDelaySeconds
+            """,
+            nil,
+            Reason.bookkeeping
+        ),
+        Omission("acceptedResourceRoles role", nil, Reason.foreignName),
+        Omission("owner ownerName", nil, Reason.mail),
+        Omission("disk", nil, Reason.disk),
+        Omission("highPriority", nil, Reason.order),
+        Omission("taskKillGracePeriodSeconds", nil, Reason.stop),
+        Omission("network networks", nil, Reason.network),
+        Omission("ipAddress networkName networkInfos", .network, Reason.network),
+        Omission("ports portDefinitions portMappings requirePorts", .ports, Reason.ports),
+        Omission("uris fetch storeUrls", .files, Reason.files),
+        Omission("secrets", .secrets, Reason.secrets),
+        Omission("healthChecks readinessChecks", .health, Reason.health),
+        Omission("constraints", .placement, Reason.placement),
+        Omission("forcePullImage", nil, Reason.pull),
+        Omission("privileged", .privileges, Reason.privileges),
+        Omission("parameters", .unknown, "options of Docker are left out"),
+        Omission("dependencies parents", .dependency, "the job does not wait for them; convert the file and add after"),
+        Omission("disabled", .start, "the job is not held; hold it with 'godwit job hold'"),
+        Omission("executor executorFlags async", .scheduler, "there is no executor; the command runs by itself"),
+    ]
+
+    func readMarathon(_ root: Field) {
+        draft.name = root["id"]?.text ?? ""
+        draft.setVariable("MARATHON_APP_ID", absolute(draft.name, from: "/"))
+        draft.remark(0, "", .service, Reason.service)
+        if let line = root["cmd"]?.text, !line.isEmpty { draft.command = ["/bin/sh", "-c", line] }
+        if draft.command.isEmpty { draft.arguments = root["args"]?.texts ?? [] }
+        if let instances = root["instances"], let count = instances.count {
+            if count > 1 { draft.set("array", .bare("\(count)", at: instances.place)) }
+            if count == 0 { instances.remark(.start, "one instance runs all the same") }
+        }
+        for entry in root["env"]?.entries ?? [] {
+            if entry.node.scalar == nil {
+                entry.remark(.secrets, Reason.secrets)
+            } else if let text = entry.text {
+                draft.setVariable(entry.key, text)
+            }
+        }
+        root["user"]?.copy(to: "user")
+        root["labels"]?.copyAsLabels()
+        readTask(root)
+    }
+
+    func readChronos(_ root: Field) {
+        draft.name = root["name"]?.text ?? ""
+        draft.setVariable("CHRONOS_JOB_NAME", draft.name)
+        let (line, arguments) = (root["command"]?.text ?? "", root["arguments"]?.texts ?? [])
+        if root["shell"]?.flag ?? true, !line.isEmpty {
+            draft.command = ["/bin/sh", "-c", line]
+            if !arguments.isEmpty { root["arguments"]?.remark(.unknown, "they are left out; add them to the command") }
+        } else {
+            draft.arguments = (line.isEmpty ? [] : [line]) + arguments
+        }
+        for entry in root["environmentVariables"]?.elements ?? [] {
+            if let name = entry["name"]?.text { draft.setVariable(name, entry["value"]?.text ?? "") }
+        }
+        root["runAsUser"]?.copy(to: "user")
+        let retries = root["retries"]
+        draft.retry(
+            retries?.count ?? 2,
+            at: retries?.place.line ?? 0,
+            because: retries == nil ? "the default there" : nil
+        )
+        root["schedule"]?.copy(to: "schedule.when")
+        if draft.has("schedule") {
+            root["scheduleTimeZone"]?.copy(to: "schedule.zone")
+            draft.set("schedule.missed", .bare("skip"), because: "as there, a turn that is too late is left out")
+            root["epsilon"]?.copy(to: "schedule.missedAfter")
+            if root["concurrent"]?.flag == true { draft.set("schedule.overlap", .bare("allow")) }
+        } else {
+            for key in ["scheduleTimeZone", "epsilon", "concurrent"] { root[key]?.remark(nil, "there is no schedule") }
+        }
+        readTask(root)
+    }
+
+    private func readTask(_ root: Field) {
+        if let field = root["cpus"], let count = field.number {
+            draft.set("resources.cpus", .cpus(count, at: field.place))
+        }
+        if let field = root["mem"], let size = field.number, size > 0 {
+            draft.set("resources.memory", .memory(size * 0x1p20, at: field.place))
+        }
+        if let field = root["gpus"], let count = field.count, count > 0 {
+            draft.set("resources.gpus", .bare("\(count)", at: field.place))
+        }
+        let container = root["container"]
+        (container?["docker"]?["image"] ?? container?["image"])?.copy(to: "image")
+        if !draft.has("image") {
+            // Without an image there is no entry point that the arguments could follow.
+            if draft.command.isEmpty { swap(&draft.command, &draft.arguments) }
+            draft.remark(0, "", .paths, "there it runs among the files of the node; here it sees only the image")
+        }
+        for volume in container?["volumes"]?.elements ?? [] {
+            guard let source = volume["hostPath"]?.text, let target = volume["containerPath"]?.text,
+                source.hasPrefix("/"), target.hasPrefix("/")
+            else {
+                volume.remark(.volumes, Reason.volumes)
+                continue
+            }
+            draft.mount(source, at: target, isReadOnly: volume["mode"]?.text?.uppercased() == "RO")
+        }
+        draft.remarkOnVariables(beginningWith: ["MESOS_", "mesos_", "MARATHON_", "CHRONOS_", "PORT"])
+        root.remarkOnRest(Self.omissions + [Omission("args", .unknown, "they are left out; add them to cmd")])
+    }
+}

@@ -1,0 +1,62 @@
+/// Something of a foreign file that is not carried over as it is.
+package struct Remark: Sendable, Equatable {
+    /// From 1; 0 of the whole file.
+    package var line: Int
+    /// The key, directive or word as the file has it; empty of the whole file.
+    package var subject: String
+    /// Nil when the result is the same without it.
+    package var difference: Difference?
+    /// What happens instead, without a full stop.
+    package var reason: String
+
+    /// Weight, subject and reason in one line, which may hold the file's control characters.
+    package var text: String {
+        let weight = difference.map { "differs (\($0.rawValue))" } ?? "note"
+        let shown = subject.count > 100 ? subject.prefix(97) + "..." : subject
+        return "\(weight): \(shown.isEmpty ? "" : shown + ": ")\(reason)"
+    }
+}
+
+/// The ways in which a job can do something else than where it comes from; users accept them by these names.
+package enum Difference: String, Sendable, CaseIterable {
+    case containers, dependency, documents, files, health, index, limits, network, nodes, paths, placement, ports
+    case privileges, retries, schedule, scheduler, secrets, service, shell, signal, start, tasks, unknown
+    case variables, volumes
+}
+
+/// What is said of keys or options that are left out.
+struct Omission: Sendable {
+    /// Separated by spaces; `parent.key` holds only below that parent.
+    let keys: String
+    let difference: Difference?
+    let reason: String
+
+    init(_ keys: String, _ difference: Difference?, _ reason: String) {
+        (self.keys, self.difference, self.reason) = (keys, difference, reason)
+    }
+}
+
+/// Reasons that hold for several systems.
+enum Reason {
+    static let unknown = "this is not known here, and is left out"
+    static let service = "there it is started again whenever it ends; here it runs once"
+    static let ports = "no port is mapped or chosen; the program listens on the node's network"
+    static let files = "nothing is fetched or written before the start; put the files into the image or a mount"
+    static let secrets = "there are no stored secrets or settings to take this from"
+    static let volumes = "only folders of the node can be mounted; what is written there is lost with the container"
+    static let containers = "a job has one container; this one does not run"
+    static let privileges = "a container has the usual rights and devices, no more and no fewer"
+    static let pull = "the registry is asked at the first start of a job, and not again for its retries"
+    static let health = "nothing checks the program's health"
+    static let network = "the container uses the network and the names of its node"
+    static let placement = "the job may run on any node; convert the file and add constraints"
+    static let limits = "limits and settings of the kernel are the node's"
+    static let mail = "no mail is sent"
+    static let disk = "disk space is neither reserved nor limited"
+    static let logs = "the agent keeps the output for 'godwit job logs'"
+    static let order = "the order of jobs is that of this cluster's queue"
+    static let foreignName = "it names something of the other cluster, and is left out"
+    static let bookkeeping = "it says nothing about what runs, and is left out"
+    static let stop = "'godwit job cancel' sends TERM, and takes the time to wait with --grace"
+    static let start = "the job starts as soon as there is room"
+}

@@ -1,0 +1,143 @@
+/// Looks through a script for what it expects of the other cluster: folders, variables, modules, commands.
+///
+/// It reads words and runs nothing, so it does not see what the programs that the script calls expect.
+struct ScriptSurvey {
+    let script: BatchScript
+    let exportsAll: Bool
+
+    private static let ofTheImage = "bin sbin lib lib64 usr etc dev proc sys tmp var opt run".fields
+    /// They describe the submitter's machine, and would mislead the programs of the image.
+    private static let ofTheMachine = """
+        PATH LD_LIBRARY_PATH LD_PRELOAD LIBRARY_PATH CPATH MANPATH MODULEPATH PWD OLDPWD SHELL SHLVL HOSTNAME TERM \
+        DISPLAY CUDA_VISIBLE_DEVICES _
+        """.fields
+    private static let ofSchedulers = """
+        sbatch salloc scancel scontrol squeue sacct sstat sinfo sbcast seff qsub qstat qdel qalter pbsdsh pbsnodes \
+        aprun ibrun
+        """.fields
+    private static let ofContainers = "singularity apptainer shifter enroot docker podman".fields
+    /// Words behind which a command begins.
+    private static let openers = "if then else elif do while until time exec eval nohup srun ! {".fields
+
+    private static let needsBash =
+        "this line needs bash, which sh is on most clusters and in few images; write #!/bin/bash"
+
+    private var draft: Draft { script.draft }
+
+    /// The lines that are no comments, without the comment at their end.
+    private var code: [(line: Int, text: String)] {
+        zip(1..., script.lines).filter { $1.fields.first?.hasPrefix("#") == false }
+            .map { ($0, String($1.split(separator: " #", maxSplits: 1).first ?? "")) }
+    }
+
+    func remark() {
+        let code = code
+        var said: Set<String> = []
+        func say(_ line: Int, _ subject: String, _ difference: Difference?, _ reason: String) {
+            if said.insert(subject).inserted { draft.remark(line, subject, difference, reason) }
+        }
+        let assigned = Set(code.flatMap { assignedNames(in: $0.text) })
+        let given = draft.submitter.arguments.map { (line: 0, text: $0) }
+        for (line, text) in code {
+            for name in variableNames(in: text)
+            where draft.variable(name) == nil && !script.lateVariables.contains(name) {
+                let isOfScheduler = name.hasPrefix("SLURM") || name.hasPrefix("PBS_")
+                if exportsAll, !isOfScheduler, !Self.ofTheMachine.contains(name),
+                    let value = draft.submitter.environment(name)
+                {
+                    draft.setVariable(name, value)
+                    draft.reasons["env.\(name)"] = "from the submitter's environment"
+                } else if isOfScheduler, !assigned.contains(name), !SlurmScript.setOnRequest.contains(name) {
+                    say(line, "$" + name, .variables, "this variable is not set here")
+                } else if name.contains("SCRATCH") || ["WORK", "PROJECT"].contains(name), !assigned.contains(name) {
+                    say(line, "$" + name, .paths, "this folder of the other cluster is not set here")
+                }
+            }
+            if script.shell == "sh", text.fields.contains(where: { $0.hasPrefix("((") || $0 == "&>" }) {
+                say(line, "#!/bin/sh", .shell, Self.needsBash)
+            }
+            for words in commands(in: text) {
+                if words[0] == "module" || words[0] == "ml" {
+                    if !script.programs.contains(where: { $0.name == words[0] }) {
+                        script.programs.append((words[0], "#!/bin/sh\n"))
+                    }
+                    say(
+                        line,
+                        words.joined(separator: " "),
+                        nil,
+                        "there are no modules; the image must have the software"
+                    )
+                } else if ["conda", "mamba", "source"].contains(words[0]), words.dropFirst().first == "activate" {
+                    say(line, words.joined(separator: " "), nil, "the image must have this environment")
+                } else if ["source", "[[", "declare", "function"].contains(words[0]), script.shell == "sh" {
+                    say(line, "#!/bin/sh", .shell, Self.needsBash)
+                } else if Self.ofSchedulers.contains(words[0]) {
+                    say(line, words[0], .scheduler, "this command of the other system does not exist here")
+                } else if Self.ofContainers.contains(words[0]) {
+                    say(line, words[0], .containers, "a container cannot start another; give its image with --image")
+                }
+            }
+        }
+        for (line, text) in code + given {
+            for path in paths(in: text, assigned: assigned) where !script.sees(path.resolved) {
+                say(
+                    line,
+                    path.written,
+                    .paths,
+                    "the container does not see this path; convert the file and add a mount"
+                )
+            }
+        }
+        let passed = exportsAll ? "; of your variables only those that it names go along" : ""
+        draft.remark(
+            0,
+            "",
+            nil,
+            "the script sees the image and \(draft.mounts.map(\.source).joined(separator: ", "))\(passed)"
+        )
+    }
+
+    /// The words of each command of a line, and once more without each word that only opens it.
+    func commands(in text: String) -> [[String]] {
+        text.split { ";|&()`".contains($0) }.flatMap { part -> [[String]] in
+            var words = String(part).fields.drop { isVariableName($0.cut(at: "=").head) && $0.contains("=") }
+            var found: [[String]] = []
+            while let first = words.first, found.count < 8 {
+                found.append(Array(words))
+                guard Self.openers.contains(first) else { break }
+                words = words.dropFirst().drop { $0.hasPrefix("-") }
+            }
+            return found
+        }
+    }
+
+    /// Each use of a command, with its line.
+    func uses(of command: String) -> [(line: Int, words: [String])] {
+        code.flatMap { line, text in commands(in: text).filter { $0[0] == command }.map { (line, $0) } }
+    }
+
+    private func assignedNames(in text: String) -> [String] {
+        text.fields.filter { $0.contains("=") }.map { $0.cut(at: "=").head }
+    }
+
+    /// Words that look like a path of the node: above the script's folder, or absolute and none that images have.
+    private func paths(in text: String, assigned: Set<String>) -> [(written: String, resolved: String)] {
+        let words = text.filter { !"\"'".contains($0) }.split { $0.isWhitespace || "=<>();|&,`".contains($0) }
+        return words.flatMap { $0.contains("://") ? [] : $0.split(separator: ":") }.compactMap { part in
+            // As in ${DATA:-/scratch}.
+            let word = String(part.trimmingPrefix("-"))
+            var path = word
+            if word == "~" || word.hasPrefix("~/") {
+                path = (draft.variable("HOME") ?? "/home") + word.dropFirst()
+            } else if word.hasPrefix("$"), let name = variableNames(in: word).first, !assigned.contains(name) {
+                let rest = word.dropFirst().trimmingPrefix("{").dropFirst(name.count).trimmingPrefix("}")
+                guard let value = draft.variable(name), value.hasPrefix("/") else { return nil }
+                path = value + rest
+            }
+            if path == ".." || path.hasPrefix("../") { return (word, absolute(path, from: script.folder)) }
+            guard path.hasPrefix("/"), path.dropFirst().first?.isLetter == true else { return nil }
+            let resolved = absolute(path, from: "/")
+            return Self.ofTheImage.contains(resolved.parts(between: "/")[1]) ? nil : (word, resolved)
+        }
+    }
+}
