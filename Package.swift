@@ -241,9 +241,8 @@ let package = Package(
         .executableTarget(
             name: "godwit",
             dependencies: [
-                "ControlAPI", "ControlMessages", "Methods", "ClusterModel", "LinuxSystem", "TLS", "Transport", nio,
-                protobuf,
-                argumentParser,
+                "ControlAPI", "ControlMessages", "Methods", "ClusterModel", "ForeignJobs", "LinuxSystem", "TLS",
+                "Transport", nio, protobuf, argumentParser, yams,
             ]
         ),
         .executableTarget(name: "godwit-shim", dependencies: ["CLinux"]),

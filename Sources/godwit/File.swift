@@ -36,6 +36,9 @@ enum File {
         }
     }
 
+    /// Whether something has this path; with a slash at its end, a folder.
+    static func exists(_ path: String) -> Bool { unsafe access(path, F_OK) == 0 }
+
     /// The folder in which the program was started.
     static func workingDirectory() throws -> String {
         guard let path = unsafe getcwd(nil, 0) else {

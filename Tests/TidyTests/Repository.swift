@@ -41,7 +41,11 @@ enum Repository {
                 walk.skipDescendants()
                 continue
             }
-            if walk.fileAttributes?[.type] as? FileAttributeType == .typeRegular { found.append("\(folder)/\(name)") }
+            // A source that is linked into a second target is compiled there too.
+            let type = walk.fileAttributes?[.type] as? FileAttributeType
+            if type == .typeRegular || type == .typeSymbolicLink && name.hasSuffix(".swift") {
+                found.append("\(folder)/\(name)")
+            }
         }
         return found.sorted()
     }

@@ -196,13 +196,13 @@ _godwit_job() {
     unset 'unparsed_words[0]'
     unparsed_words=("${unparsed_words[@]}")
     case "${subcommand}" in
-    submit|plan|list|show|watch|explain|logs|hold|release|pause|resume|update|checkpoint|restore|resize|migrate|cancel|restart|graph)
+    submit|plan|list|show|watch|explain|logs|hold|release|pause|resume|update|checkpoint|restore|resize|migrate|cancel|restart|graph|convert)
         # Offer subcommand argument completions
         "_godwit_job_${subcommand}"
         ;;
     *)
         # Offer subcommand completions
-        COMPREPLY+=($(compgen -W 'submit plan list show watch explain logs hold release pause resume update checkpoint restore resize migrate cancel restart graph' -- "${cur}"))
+        COMPREPLY+=($(compgen -W 'submit plan list show watch explain logs hold release pause resume update checkpoint restore resize migrate cancel restart graph convert' -- "${cur}"))
         ;;
     esac
 }
@@ -210,12 +210,19 @@ _godwit_job() {
 _godwit_job_submit() {
     repeating_flags=()
     non_repeating_flags=(--allow-infeasible --wait --raw --version -h --help)
-    repeating_options=(--agent)
-    non_repeating_options=(--identity --timeout -o --output --color)
-    __godwit_offer_flags_options 1
+    repeating_options=(--accept --agent)
+    non_repeating_options=(--image --identity --timeout -o --output --color)
+    __godwit_offer_flags_options -1
 
     # Offer option value completions
     case "${prev}" in
+    '--image')
+        return
+        ;;
+    '--accept')
+        __godwit_add_completions -W 'containers'$'\n''dependency'$'\n''documents'$'\n''files'$'\n''health'$'\n''index'$'\n''limits'$'\n''network'$'\n''nodes'$'\n''paths'$'\n''placement'$'\n''ports'$'\n''privileges'$'\n''retries'$'\n''schedule'$'\n''scheduler'$'\n''secrets'$'\n''service'$'\n''shell'$'\n''signal'$'\n''start'$'\n''tasks'$'\n''unknown'$'\n''variables'$'\n''volumes'
+        return
+        ;;
     '--agent')
         return
         ;;
@@ -239,7 +246,7 @@ _godwit_job_submit() {
     # Offer positional completions
     case "${positional_number}" in
     1)
-        __godwit_add_completions -o plusdirs -fX '!*.@(yaml|yml|json)'
+        __godwit_add_completions -o plusdirs -fX '!*.@(yaml|yml|json|sbatch|slurm|pbs|sh|nomad|hcl)'
         return
         ;;
     esac
@@ -248,12 +255,19 @@ _godwit_job_submit() {
 _godwit_job_plan() {
     repeating_flags=()
     non_repeating_flags=(--raw --version -h --help)
-    repeating_options=(--agent)
-    non_repeating_options=(--identity --timeout -o --output --color)
-    __godwit_offer_flags_options 1
+    repeating_options=(--accept --agent)
+    non_repeating_options=(--image --identity --timeout -o --output --color)
+    __godwit_offer_flags_options -1
 
     # Offer option value completions
     case "${prev}" in
+    '--image')
+        return
+        ;;
+    '--accept')
+        __godwit_add_completions -W 'containers'$'\n''dependency'$'\n''documents'$'\n''files'$'\n''health'$'\n''index'$'\n''limits'$'\n''network'$'\n''nodes'$'\n''paths'$'\n''placement'$'\n''ports'$'\n''privileges'$'\n''retries'$'\n''schedule'$'\n''scheduler'$'\n''secrets'$'\n''service'$'\n''shell'$'\n''signal'$'\n''start'$'\n''tasks'$'\n''unknown'$'\n''variables'$'\n''volumes'
+        return
+        ;;
     '--agent')
         return
         ;;
@@ -277,7 +291,7 @@ _godwit_job_plan() {
     # Offer positional completions
     case "${positional_number}" in
     1)
-        __godwit_add_completions -o plusdirs -fX '!*.@(yaml|yml|json)'
+        __godwit_add_completions -o plusdirs -fX '!*.@(yaml|yml|json|sbatch|slurm|pbs|sh|nomad|hcl)'
         return
         ;;
     esac
@@ -1032,6 +1046,29 @@ _godwit_job_graph() {
     case "${positional_number}" in
     1)
         __godwit_add_completions -W "$(eval 'godwit completions jobs 2>/dev/null')"
+        return
+        ;;
+    esac
+}
+
+_godwit_job_convert() {
+    repeating_flags=()
+    non_repeating_flags=(--version -h --help)
+    repeating_options=()
+    non_repeating_options=(--image)
+    __godwit_offer_flags_options -1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--image')
+        return
+        ;;
+    esac
+
+    # Offer positional completions
+    case "${positional_number}" in
+    1)
+        __godwit_add_completions -o plusdirs -fX '!*.@(yaml|yml|json|sbatch|slurm|pbs|sh|nomad|hcl)'
         return
         ;;
     esac

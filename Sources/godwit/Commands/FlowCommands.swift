@@ -1,5 +1,6 @@
 import ArgumentParser
 import ControlMessages
+import ForeignJobs
 import Methods
 import SwiftProtobuf
 
@@ -93,6 +94,8 @@ extension ClusterOptions {
     ) async throws -> Reply {
         guard let file else { return try await question(nil) }
         return try await DocumentArgument.parse(["--", file])
-            .ask(outcome: outcome, options: outputOptions, in: surroundings) { try await question($0) }
+            .ask(outcome: outcome, accepting: Difference.allCases, options: self, in: surroundings) {
+                try await question($0)
+            }
     }
 }

@@ -12,7 +12,7 @@ struct JobGroup: ParsableCommand {
             JobSubmit.self, JobPlan.self, JobList.self, JobShow.self, JobWatch.self, JobExplain.self, JobLogs.self,
             JobHold.self, JobRelease.self, JobPause.self, JobResume.self, JobUpdate.self,
             JobCheckpoint.self, JobRestore.self, JobResize.self, JobMigrate.self, JobCancel.self,
-            JobRestart.self, JobGraph.self,
+            JobRestart.self, JobGraph.self, JobConvert.self,
         ]
     )
 }

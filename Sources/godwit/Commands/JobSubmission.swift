@@ -1,6 +1,7 @@
 import ArgumentParser
 import ClusterModel
 import ControlMessages
+import ForeignJobs
 import FoundationEssentials
 import Methods
 
@@ -10,12 +11,23 @@ import Methods
 struct DocumentArgument: ParsableArguments {
     @Argument(
         help: ArgumentHelp(
-            "The job's document, YAML or JSON; - reads standard input. Relative paths in it start at its folder.",
+            "The job's file; - reads standard input. Relative paths in YAML and JSON start at its folder.",
             valueName: "file"
         ),
-        completion: .file(extensions: ["yaml", "yml", "json"])
+        completion: .file(extensions: ["yaml", "yml", "json", "sbatch", "slurm", "pbs", "sh", "nomad", "hcl"])
     )
     var file: String
+
+    @Option(
+        help: ArgumentHelp(
+            "The image for another system's file: python:3.12, ./image.tar, or ./folder with a root file system.",
+            valueName: "image"
+        )
+    )
+    var image: String?
+
+    @Argument(help: ArgumentHelp("Arguments for a script, after --.", valueName: "argument"))
+    var arguments: [String] = []
 
     /// Asks an agent about the document and shows its problems in their places; `outcome` says what became of it then.
     ///
@@ -23,11 +35,38 @@ struct DocumentArgument: ParsableArguments {
     /// and is asked once more with the user's zone written there, which agents of every release understand.
     func ask<Reply>(
         outcome: String,
-        options: OutputOptions,
+        accepting accepted: [Difference],
+        options: ClusterOptions,
         in surroundings: Surroundings,
         _ question: (WireDocument) async throws -> Reply
     ) async throws -> Reply {
-        var document = try load(in: surroundings)
+        let source = try load(in: surroundings)
+        let isExpected = image != nil || !arguments.isEmpty
+        if let job = try translate(
+            source,
+            isExpected: isExpected,
+            outcome: outcome,
+            options: options.outputOptions,
+            in: surroundings
+        ) {
+            let submission = ForeignSubmission(
+                job: job,
+                source: source,
+                outcome: outcome,
+                options: options,
+                surroundings: surroundings
+            )
+            try submission.announce(accepting: accepted)
+            return try await submission.ask(question)
+        }
+        guard !isExpected else {
+            let what = image == nil ? "further arguments are" : "--image is"
+            throw CommandFailure(
+                .usage,
+                "\(what) for files of other systems, and \(source.name) is none; write it there"
+            )
+        }
+        var document = source
         let written = Array(document.content)
         do {
             do {
@@ -39,22 +78,12 @@ struct DocumentArgument: ParsableArguments {
                 return try await question(document)
             }
         } catch let failure as CommandFailure {
-            guard !failure.problems.isEmpty else { throw failure }
-            var located = failure
-            let style = options.presentation(on: surroundings.diagnostics, in: surroundings)
-            located.excerpt = documentExcerpt(
-                failure.problems,
-                name: document.name,
-                content: written,
-                style: style
-            )
-            located.message = "\(document.name) has \(style.count(failure.problems.count, "problem")); \(outcome)"
-            throw located
+            throw failure.located(in: source, outcome: outcome, options: options.outputOptions, in: surroundings)
         }
     }
 
     /// The document as it is sent.
-    private func load(in surroundings: Surroundings) throws -> WireDocument {
+    func load(in surroundings: Surroundings) throws -> WireDocument {
         var document = WireDocument()
         let bytes: [UInt8]
         if file == "-" {
@@ -69,6 +98,23 @@ struct DocumentArgument: ParsableArguments {
         // Agents of every release understand plain text; what is no text is for the agent to refuse.
         document.content = Data((try? SavedText.read(bytes)).map { Array($0.utf8) } ?? bytes)
         return document
+    }
+}
+
+extension CommandFailure {
+    /// The same with its problems shown in their places in the document; `outcome` says what became of that.
+    func located(
+        in document: WireDocument,
+        outcome: String,
+        options: OutputOptions,
+        in surroundings: Surroundings
+    ) -> CommandFailure {
+        guard !problems.isEmpty else { return self }
+        var located = self
+        let style = options.presentation(on: surroundings.diagnostics, in: surroundings)
+        located.excerpt = documentExcerpt(problems, name: document.name, content: Array(document.content), style: style)
+        located.message = "\(document.name) has \(style.count(problems.count, "problem")); \(outcome)"
+        return located
     }
 }
 
@@ -129,10 +175,17 @@ struct JobSubmit: GodwitCommand {
             A job whose deadline cannot be met, or whose image or mounted folder is missing, is refused with status 4, unless \
             --allow-infeasible accepts it all the same. With --wait the command follows the job and ends with its fate: 0 when it \
             completed, 1 when it failed or was cancelled. JSON: JobSubmitReply, with --wait followed by JobShowReply.
+
+            Files of Slurm, PBS, Kubernetes, Marathon, Chronos, Nomad and compose are taken too. What is not carried over is \
+            listed first; what would change the result is refused with status 4 unless --accept names it.
+
+              godwit job submit run.sbatch --image python:3.12 -- data.csv
+              godwit job submit job.yaml --accept secrets,volumes
             """
     )
 
     @OptionGroup var document: DocumentArgument
+    @OptionGroup var accepted: AcceptedDifferences
 
     @Flag(help: "Accept the job although its deadline cannot be met or something is missing.")
     var allowInfeasible = false
@@ -155,7 +208,8 @@ struct JobSubmit: GodwitCommand {
         let submission = request
         let reply = try await document.ask(
             outcome: "nothing was submitted",
-            options: options.outputOptions,
+            accepting: accepted.all,
+            options: options,
             in: surroundings
         ) { document in
             var request = submission
@@ -222,17 +276,19 @@ struct JobPlan: GodwitCommand {
         abstract: "Say whether a job's deadline would hold and why, without submitting it.",
         discussion: """
             What the file can say: godwit help job-file. Ends with status 4 when the job is not possible: its deadline cannot be met, or \
-            what it needs is not there. JSON: JobPlanReply.
+            what it needs is not there. Files of other systems are taken as by 'godwit job submit'. JSON: JobPlanReply.
             """
     )
 
     @OptionGroup var document: DocumentArgument
+    @OptionGroup var accepted: AcceptedDifferences
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in surroundings: Surroundings) async throws -> ExitStatus {
         let reply = try await document.ask(
             outcome: "there is nothing to plan",
-            options: options.outputOptions,
+            accepting: accepted.all,
+            options: options,
             in: surroundings
         ) { document in
             var request = WireJobPlanRequest()

@@ -1,0 +1,77 @@
+import ControlMessages
+import ForeignJobs
+import FoundationEssentials
+import Methods
+
+/// Brings a job of another system before an agent.
+struct ForeignSubmission {
+    /// How often another submission may be quicker to take the next name.
+    private static let attemptLimit = 100
+
+    let job: ForeignJob
+    let source: WireDocument
+    /// What became of the file when it is refused.
+    let outcome: String
+    let options: ClusterOptions
+    let surroundings: Surroundings
+
+    /// Lists the remarks, and refuses a job that differs in more than is accepted.
+    func announce(accepting accepted: [Difference]) throws {
+        let lines = job.remarks.map {
+            printable("\(source.name):\($0.line > 0 ? "\($0.line):" : "") \($0.text)") + "\n"
+        }
+        surroundings.diagnostics.write(lines.joined())
+        let names = job.differences(beyond: accepted)
+        guard !names.isEmpty else { return }
+        let all = (accepted + names).map(\.rawValue).joined(separator: ",")
+        throw CommandFailure(
+            .refused,
+            "the \(job.kind.rawValue) would do something else here, so \(outcome); change it, or add --accept \(all)"
+        )
+    }
+
+    /// Asks about the job under the first name that is free.
+    func ask<Reply>(_ question: (WireDocument) async throws -> Reply) async throws -> Reply {
+        var taken = job.isScheduled ? [] : try await takenNames()
+        var (namesUser, attemptCount) = (true, 0)
+        while true {
+            let name = job.name(beside: taken)
+            var document = source
+            document.name += " (converted)"
+            document.content = Data(job.text(named: name, namesUser: namesUser).utf8)
+            do { return try await question(document) } catch let failure as CommandFailure {
+                attemptCount += 1
+                // The failure has no code of its own.
+                let isTaken = failure.message.contains("The name '\(name)' belongs to job")
+                if isTaken, !job.isScheduled, attemptCount < Self.attemptLimit {
+                    taken.insert(name)
+                } else if failure.status == .forbidden, job.isScript, namesUser {
+                    // Where administrators gave the user an account, the script runs as that, whatever its number.
+                    namesUser = false
+                } else {
+                    throw failure.located(
+                        in: document,
+                        outcome: outcome,
+                        options: options.outputOptions,
+                        in: surroundings
+                    )
+                }
+            }
+        }
+    }
+
+    /// The names of the jobs that have not ended; none for a user who may not list them.
+    private func takenNames() async throws -> Set<String> {
+        try await options.withConnection(in: surroundings) { connection in
+            var names: Set<String> = []
+            do {
+                try await WireJobListRequest().forEachPage {
+                    try await connection.call(.jobList, $0)
+                } _: { page in
+                    names.formUnion(page.jobs.map(\.name))
+                }
+            } catch let failure as CommandFailure where failure.status == .forbidden {}
+            return names
+        }
+    }
+}

@@ -1,0 +1,139 @@
+import ArgumentParser
+import ClusterModel
+import ControlMessages
+import ForeignJobs
+import Glibc
+
+/// `godwit job convert`.
+struct JobConvert: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "convert",
+        abstract: "Print a job file of another system as one of Godwit.",
+        discussion: """
+            Reads scripts of Slurm and PBS, a Job or CronJob of Kubernetes, JSON of Marathon and Chronos, a job of Nomad \
+            and a compose file. Comments say what differs and why. No agent is asked.
+
+              godwit job convert job.yaml > godwit.yaml
+              godwit job convert run.sbatch --image python:3.12 -- data.csv
+            """
+    )
+
+    @OptionGroup var document: DocumentArgument
+
+    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+        let source = try document.load(in: surroundings)
+        let (outcome, options) = ("nothing was converted", try OutputOptions.parse([]))
+        guard
+            let job = try document.translate(
+                source,
+                isExpected: true,
+                outcome: outcome,
+                options: options,
+                in: surroundings
+            )
+        else {
+            let help = "'godwit job convert --help' names them, and a file of Godwit is submitted as it is"
+            throw CommandFailure(.failure, "\(source.name) is of no other system that is known; \(help)")
+        }
+        try surroundings.output.send(job.text(named: job.name))
+        let names = job.differences(beyond: []).map(\.rawValue).joined(separator: ", ")
+        if !names.isEmpty {
+            surroundings.diagnostics.write("godwit: the job differs in \(names); its comments say how\n")
+        }
+        return .success
+    }
+}
+
+/// What the user allows a job to do otherwise than where it comes from.
+struct AcceptedDifferences: ParsableArguments {
+    @Option(
+        name: .customLong("accept"),
+        help: ArgumentHelp(
+            "Run another system's file although it differs in this; may be repeated, or a list with commas.",
+            valueName: "name"
+        ),
+        completion: .list(Difference.allCases.map(\.rawValue))
+    )
+    var lists: [String] = []
+
+    private var words: [String] { lists.flatMap { $0.split(separator: ",").map(String.init) } }
+    var all: [Difference] { words.compactMap(Difference.init) }
+
+    func validate() throws {
+        guard let word = words.first(where: { Difference(rawValue: $0) == nil }) else { return }
+        let names = Difference.allCases.map(\.rawValue)
+        let remedy = closestText(to: word, among: names) ?? "one of " + names.joined(separator: ", ")
+        throw ValidationError("--accept does not know '\(word)'; use \(remedy)")
+    }
+}
+
+// Files of other systems.
+extension DocumentArgument {
+    /// The file as a job of Godwit; nil when it is of no other system.
+    ///
+    /// What cannot be read at all is left to the agent, unless another system's file `isExpected`.
+    func translate(
+        _ source: WireDocument,
+        isExpected: Bool,
+        outcome: String,
+        options: OutputOptions,
+        in surroundings: Surroundings
+    ) throws -> ForeignJob? {
+        let bytes = Array(source.content)
+        do throws(DocumentProblems) {
+            if let text = try? SavedText.read(bytes) {
+                let submitter = submitter(of: source, in: surroundings)
+                if let job = try ForeignJob(text: text, by: submitter, reader: readYAML) { return job }
+            }
+            if isExpected { _ = try readYAML(bytes: bytes) }
+            return nil
+        } catch {
+            throw CommandFailure(error).located(in: source, outcome: outcome, options: options, in: surroundings)
+        }
+    }
+
+    private func submitter(of source: WireDocument, in surroundings: Surroundings) -> Submitter {
+        var submitter = Submitter()
+        submitter.fileName = file == "-" ? "script" : String(file.split(separator: "/").last ?? "")
+        submitter.fileFolder = source.workingDirectory
+        submitter.folder = (try? File.workingDirectory()) ?? source.workingDirectory
+        (submitter.arguments, submitter.environment) = (arguments, surroundings.environment)
+        submitter.user = "\(getuid()):\(getgid())"
+        let known = unsafe getpwuid(getuid()).map { unsafe String(cString: $0.pointee.pw_name) }
+        submitter.userName = surroundings.environment("USER") ?? known ?? "\(getuid())"
+        var host = [CChar](repeating: 0, count: 256)
+        _ = unsafe gethostname(&host, host.count - 1)
+        submitter.host = String(decoding: host.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
+        // Scripts reckon with it, some in 32 bits.
+        submitter.number = .random(in: 100_000_000..<1_000_000_000)
+        submitter.hasEnvironmentFile = File.exists(source.workingDirectory + "/.env")
+        submitter.image = image.map { text in
+            guard text == "." || ["/", "./", "../"].contains(where: { text.hasPrefix($0) }) else { return .named(text) }
+            let path = text.hasPrefix("/") ? text : submitter.folder + "/" + text
+            return File.exists(path + "/") && !File.exists(path + "/oci-layout") ? .rootFolder(path) : .named(path)
+        }
+        return submitter
+    }
+}
+
+private func readYAML(_ text: String) throws(DocumentProblems) -> DocumentNode { try readYAML(bytes: Array(text.utf8)) }
+
+private func readYAML(bytes: [UInt8]) throws(DocumentProblems) -> DocumentNode {
+    do { return try YAMLDocument.read(bytes) } catch {
+        let whole = DocumentProblem(place: DocumentPlace(line: 0, column: 0), path: "", message: "\(error)")
+        throw error as? DocumentProblems ?? DocumentProblems([whole])
+    }
+}
+
+extension CommandFailure {
+    /// Problems that were found here, as an agent would tell them.
+    fileprivate init(_ found: DocumentProblems) {
+        self.init(.failure, found.description)
+        problems = found.problems.map { problem in
+            var wire = WireDocumentProblem()
+            (wire.line, wire.column) = (UInt32(clamping: problem.place.line), UInt32(clamping: problem.place.column))
+            (wire.path, wire.message) = (problem.path, problem.message)
+            return wire
+        }
+    }
+}
