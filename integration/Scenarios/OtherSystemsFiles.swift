@@ -1,0 +1,94 @@
+import LinuxSystem
+
+/// A script of Slurm and a job of Kubernetes run as they are.
+struct OtherSystemsFiles: Scenario {
+    static let name = "OtherSystemsFiles"
+    static let promise =
+        "a Slurm array and a Kubernetes job find their variables and output files; a second submission gets the next "
+        + "name; what differs is refused until it is accepted"
+
+    /// Its tasks stay until the file `go` is there.
+    private static let script = """
+        #!/bin/sh
+        #SBATCH -J train --array=3-4 --output=%x-%a-%A.out
+        module load gcc
+        srun echo "$SLURM_JOB_NAME $SLURM_ARRAY_TASK_ID $SLURM_SUBMIT_DIR $1"
+        while [ ! -e go ]; do sleep 0.1; done
+
+        """
+
+    private static let manifest = """
+        apiVersion: batch/v1
+        kind: Job
+        metadata: {name: sum}
+        spec:
+          completions: 2
+          completionMode: Indexed
+          backoffLimit: 0
+          template:
+            spec:
+              containers:
+                - image: alpine
+                  command: [sh, -c, 'echo "part $JOB_COMPLETION_INDEX"']
+                  envFrom: [{secretRef: {name: keys}}]
+
+        """
+
+    /// Makes `root` of this machine's shell and the few programs that the files need.
+    private static let makesRoot = """
+        mkdir -p root/bin root/tmp && chmod 1777 root/tmp
+        for name in sh mktemp chmod sleep echo; do
+            cp /bin/$name root/bin/
+            cp --parents $(ldd /bin/$name | grep -o '/[^ ]*') root/
+        done
+        """
+
+    func run(_ run: ScenarioRun) async throws {
+        let cluster = try AgentCluster(run, count: 1, partitionTimeout: .seconds(120))
+        do { try await tell(cluster, in: run.folder + "/work") } catch {
+            cluster.showLogs()
+            throw error
+        }
+    }
+
+    private func tell(_ cluster: AgentCluster, in folder: String) async throws {
+        let (run, agent) = (cluster.run, cluster.agents[0])
+        try FileSystem.createFolder(folder, mode: 0o777)
+        try FileSystem.replace(folder + "/train.sbatch", with: Self.script)
+        try FileSystem.replace(folder + "/sum.yaml", with: Self.manifest)
+        @discardableResult
+        func shell(_ text: String, _ words: [String] = []) async throws -> String {
+            let command = ProgramCommand("/bin/sh", ["-ec", text] + words, workingDirectory: folder)
+            let result = try await ProcessRunner.run(command, timeout: .seconds(40))
+            try expect(result.isSuccess, "`\(text)` failed: \(result.complaint)")
+            return result.outputText
+        }
+        try await shell(Self.makesRoot)
+        try await cluster.start()
+        try await cluster.expectVoters(1, within: .seconds(60))
+        let image = "--image \(folder)/root"
+
+        let sum = "job submit \(folder)/sum.yaml \(image)"
+        try await cluster.refused(sum, asking: agent, because: "sum.yaml:13: differs (secrets)", "--accept secrets")
+        try await cluster.refused("job show sum", asking: agent, because: "no job")
+        try await cluster.done(sum + " --accept secrets --wait", asking: agent)
+        let logs = try await cluster.done("job logs sum[1]", asking: agent)
+        try expect(logs.contains("part 1"), "the second task said: \(logs)")
+
+        // A script works in the folder of its submission, so `godwit` has to stand there.
+        let program = run.programs.hasPrefix("/") ? run.programs : "/proc/$PPID/cwd/" + run.programs
+        let words = try ["godwit"] + cluster.words(asking: agent)
+        for (name, argument) in [("train", "first"), ("train-2", "second")] {
+            try await shell("\"\(program)/godwit\" job submit train.sbatch \(image) \"$@\" -- \(argument)", words)
+            try await cluster.done("job show \(name)", asking: agent)
+        }
+        try FileSystem.replace(folder + "/go", with: "")
+        for name in ["train", "train-2"] { try await cluster.done("job watch \(name)", asking: agent) }
+        let place = try await shell("pwd -P")
+        for index in [3, 4] {
+            let lines = try await shell("cat train-\(index)-*.out").split(separator: "\n").map(String.init).sorted()
+            let expected = ["first", "second"].map { "train \(index) \(place) \($0)" }
+            try expect(lines == expected, "the files of task \(index) hold \(lines)")
+        }
+    }
+}
