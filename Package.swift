@@ -73,6 +73,7 @@ let package = Package(
         .target(name: "Overlay", dependencies: ["ClusterModel", "WireFormat"]),
         .target(name: "ResourceSamples", dependencies: ["ClusterModel"]),
         .target(name: "AgentConfiguration", dependencies: ["ClusterModel"]),
+        .target(name: "ForeignJobs", dependencies: ["ClusterModel"]),
 
         // MARK: System: the only code that touches the kernel or a C library
         .systemLibrary(name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
@@ -240,9 +241,8 @@ let package = Package(
         .executableTarget(
             name: "godwit",
             dependencies: [
-                "ControlAPI", "ControlMessages", "Methods", "ClusterModel", "LinuxSystem", "TLS", "Transport", nio,
-                protobuf,
-                argumentParser,
+                "ControlAPI", "ControlMessages", "Methods", "ClusterModel", "ForeignJobs", "LinuxSystem", "TLS",
+                "Transport", nio, protobuf, argumentParser, yams,
             ]
         ),
         .executableTarget(name: "godwit-shim", dependencies: ["CLinux"]),
