@@ -14,7 +14,6 @@ let nio = Target.Dependency.product(name: "NIO", package: "swift-nio")
 let protobuf = Target.Dependency.product(name: "SwiftProtobuf", package: "swift-protobuf")
 let sqlite = Target.Dependency.product(name: "GRDBSQLite", package: "GRDB.swift")
 let unixSignals = Target.Dependency.product(name: "UnixSignals", package: "swift-service-lifecycle")
-let yams = Target.Dependency.product(name: "Yams", package: "Yams")
 
 let package = Package(
     name: "godwit",
@@ -35,7 +34,6 @@ let package = Package(
         // again.
         .package(url: "https://github.com/apple/swift-protobuf", from: "1.39.0", traits: []),
         .package(url: "https://github.com/groue/GRDB.swift", from: "7.10.0"),
-        .package(url: "https://github.com/jpsim/Yams", from: "6.2.2"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
     ],
     targets: [
@@ -78,12 +76,14 @@ let package = Package(
         // MARK: System: the only code that touches the kernel or a C library
         .systemLibrary(name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
         .systemLibrary(name: "CLZ4", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"])]),
+        .systemLibrary(name: "CYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
         .target(name: "CLinux"),
         .target(name: "CNVML"),
         .target(name: "CCurl"),
         .target(name: "CExpat"),
         .target(name: "CShims", dependencies: ["COpenSSL"]),
         .target(name: "LinuxSystem", dependencies: ["CLinux", "ResourceSamples", "ClusterModel"]),
+        .target(name: "YAML", dependencies: ["CYAML", "ClusterModel"]),
         .target(name: "TLS", dependencies: ["COpenSSL", "CShims", "ClusterModel", nio]),
         .target(name: "ControlMessages", dependencies: [protobuf]),
         .target(
@@ -93,7 +93,7 @@ let package = Package(
         .target(name: "Storage", dependencies: ["CLZ4", "ClusterModel", grdb]),
         .target(
             name: "Containers",
-            dependencies: ["LinuxSystem", "AccessRules", "Checkpointing", "ClusterModel", "ResourceSamples", yams]
+            dependencies: ["LinuxSystem", "AccessRules", "Checkpointing", "ClusterModel", "ResourceSamples", "YAML"]
         ),
         .target(
             name: "ImageStore",
@@ -213,7 +213,7 @@ let package = Package(
                 "ResourceSamples",
                 "LinuxSystem", "TLS", "ControlMessages", "Transport", "Storage", "ImageStore", "GPU", "Methods",
                 "Telemetry", "Replication", "Capabilities", "Peers", "Gossip", "Secrets", "Copies", "Jobs", "Cluster",
-                "Certificates", lifecycle, logging, metrics, nio, protobuf, yams,
+                "Certificates", "YAML", lifecycle, logging, metrics, nio, protobuf,
             ]
         ),
 
@@ -225,7 +225,7 @@ let package = Package(
                 "LinuxSystem", "TLS", "Transport", "Storage", "Containers", "ImageStore", "GPU", "Telemetry",
                 "Replication", "Capabilities", "Peers", "Gossip", "Secrets", "Copies", "Jobs", "Cluster",
                 "Certificates", "Sites", "Tunnels", "Network", "Providers", "Scaling",
-                "Ports", "Control", lifecycle, logging, metrics, nio, unixSignals,
+                "Ports", "Control", "YAML", lifecycle, logging, metrics, nio, unixSignals,
             ]
         ),
         .target(
@@ -242,7 +242,7 @@ let package = Package(
             name: "godwit",
             dependencies: [
                 "ControlAPI", "ControlMessages", "Methods", "ClusterModel", "ForeignJobs", "LinuxSystem", "TLS",
-                "Transport", nio, protobuf, argumentParser, yams,
+                "Transport", "YAML", nio, protobuf, argumentParser,
             ]
         ),
         .executableTarget(name: "godwit-shim", dependencies: ["CLinux"]),
@@ -360,9 +360,7 @@ let package = Package(
                 "ImageStore", "GPU", "Methods", "Telemetry", "Replication", "Capabilities", "Peers", "Gossip",
                 "Secrets", "Copies",
                 "Jobs", "Cluster", "Certificates", "Ports", "Tunnels", "Network", "Providers", "Scaling", "Control",
-                "Agent",
-                "ControlAPI",
-                "COpenSSL",
+                "Agent", "ControlAPI", "YAML", "COpenSSL",
                 lifecycle,
                 logging,
                 metrics, nio,
@@ -372,7 +370,8 @@ let package = Package(
         .testTarget(
             name: "GodwitTests",
             dependencies: [
-                "godwit", "godwitd", "Methods", "AgentConfiguration", "ClusterModel", "ControlMessages", "Transport",
+                "YAML", "godwit", "godwitd", "Methods", "AgentConfiguration", "ClusterModel", "ControlMessages",
+                "Transport",
                 protobuf,
                 argumentParser,
             ],
@@ -429,7 +428,8 @@ let generated: Set = ["ControlMessages"]
 
 // These mostly wait for others. Optimised for size, they are compiled sooner.
 let waiting: Set = [
-    "godwit", "Agent", "AgentConfiguration", "Certificates", "Cluster", "Containers", "Network", "Providers", "Scaling",
+    "godwit", "Agent", "AgentConfiguration", "Certificates", "Cluster", "Containers", "ForeignJobs", "Network",
+    "Providers", "Scaling",
     "Secrets", "Tunnels",
 ]
 

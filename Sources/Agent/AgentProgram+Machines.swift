@@ -5,6 +5,7 @@ import LinuxSystem
 import Providers
 import Scaling
 import TLS
+import YAML
 
 // An agent's part in machines that come and go: the providers that it calls, and its own first certificate.
 extension AgentProgram {

@@ -6,6 +6,7 @@ import GPU
 import Glibc
 import LinuxSystem
 import Tunnels
+import YAML
 
 /// The commands of `godwitd`.
 package enum AgentProgram {

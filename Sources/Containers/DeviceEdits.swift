@@ -1,6 +1,6 @@
 internal import Glibc
 internal import LinuxSystem
-internal import Yams
+internal import YAML
 
 /// What the GPU devices of a container add to its configuration, from the node's CDI specification where there is one.
 struct DeviceEdits {
@@ -32,41 +32,6 @@ struct DeviceEdits {
         var tool: String { self == .amd ? "rocminfo" : "nvidia-smi" }
     }
 
-    /// The parts of a CDI specification (tags.cncf.io/container-device-interface, version 0.5 and later) that are used
-    /// here.
-    private struct CDI: Decodable {
-        struct Node: Decodable {
-            var path: String
-            var hostPath: String?
-        }
-        struct Mount: Decodable {
-            var hostPath: String
-            var containerPath: String
-            var options: [String]?
-        }
-        struct Hook: Decodable {
-            var hookName: String
-            var path: String
-            var args: [String]?
-            var env: [String]?
-            var timeout: Int?
-        }
-        struct Edits: Decodable {
-            var env: [String]?
-            var deviceNodes: [Node]?
-            var mounts: [Mount]?
-            var hooks: [Hook]?
-            var additionalGids: [UInt32]?
-        }
-        struct Device: Decodable {
-            var name: String
-            var containerEdits: Edits
-        }
-        var kind: String
-        var devices: [Device]
-        var containerEdits: Edits?
-    }
-
     /// Where CDI specifications lie; a later folder wins (CDI specification, "Directories").
     static let standardFolders = ["/etc/cdi", "/var/run/cdi"]
 
@@ -95,7 +60,8 @@ struct DeviceEdits {
             for name in ((try? FileSystem.list(folder)) ?? []).sorted()
             where [".json", ".yaml", ".yml"].contains(where: { name.hasSuffix($0) }) {
                 guard let text = try? FileSystem.readText("\(folder)/\(name)", limit: 8 << 20),
-                    let found = try? YAMLDecoder().decode(CDI.self, from: text), found.kind == maker.rawValue
+                    let document = try? YAMLDocument.read(Array(text.utf8), byteLimit: 8 << 20),
+                    let found = try? CDI(document), found.kind == maker.rawValue
                 else { continue }
                 return found
             }
@@ -119,9 +85,9 @@ struct DeviceEdits {
     }
 
     private mutating func apply(_ edits: CDI.Edits, of maker: Maker) throws {
-        for node in edits.deviceNodes ?? [] { try add(node: node.path, of: node.hostPath ?? node.path, maker) }
-        groups.formUnion(edits.additionalGids ?? [])
-        for mount in edits.mounts ?? [] {
+        for node in edits.deviceNodes { try add(node: node.path, of: node.hostPath ?? node.path, maker) }
+        groups.formUnion(edits.additionalGids)
+        for mount in edits.mounts {
             mounts.append(
                 .init(
                     destination: mount.containerPath,
@@ -131,8 +97,8 @@ struct DeviceEdits {
                 )
             )
         }
-        environment += edits.env ?? []
-        for hook in edits.hooks ?? [] {
+        environment += edits.env
+        for hook in edits.hooks {
             let entry = RuntimeSpecification.Hook(
                 path: hook.path,
                 args: hook.args,

@@ -1,5 +1,6 @@
 import ClusterModel
 import LinuxSystem
+import YAML
 
 /// Reads documents that users wrote: bytes in, valid values or every problem out.
 struct DocumentShell: Sendable {
@@ -10,21 +11,17 @@ struct DocumentShell: Sendable {
     /// - Throws: `DocumentProblems`.
     func jobSpecification(_ bytes: [UInt8], name: String, baseFolder: String) throws -> JobSpecification {
         let folder = baseFolder.hasPrefix("/") ? baseFolder : "/"
-        return try JobSpecificationParser.parse(tree(bytes), folder: folder, now: WallClock.now())
+        return try JobSpecificationParser.parse(YAMLDocument.read(bytes), folder: folder, now: WallClock.now())
     }
 
     /// The same for a document that may be a workflow.
     func work(_ bytes: [UInt8], baseFolder: String) throws -> Work {
-        let (document, folder, now) = (try tree(bytes), baseFolder.hasPrefix("/") ? baseFolder : "/", WallClock.now())
+        let (document, folder, now) = (
+            try YAMLDocument.read(bytes), baseFolder.hasPrefix("/") ? baseFolder : "/", WallClock.now()
+        )
         if let workflow = try Workflow(document, folder: folder, now: now) {
             return Work(workflow: workflow.name, jobs: workflow.jobs)
         }
         return Work(jobs: [try JobSpecificationParser.parse(document, folder: folder, now: now)])
-    }
-
-    private func tree(_ bytes: [UInt8]) throws -> DocumentNode {
-        do { return try YAMLDocument.read(bytes) } catch let problem as DocumentProblem {
-            throw DocumentProblems([problem])
-        }
     }
 }

@@ -7,6 +7,7 @@ import Placement
 import Providers
 import SwiftProtobuf
 import Testing
+import YAML
 
 @testable import Control
 @testable import Jobs

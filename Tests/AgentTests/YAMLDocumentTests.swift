@@ -1,5 +1,6 @@
 import ClusterModel
 import Testing
+import YAML
 
 @testable import Control
 
@@ -13,7 +14,7 @@ private func problem(_ bytes: [UInt8]) -> DocumentProblem? {
         _ = try YAMLDocument.read(bytes)
         return nil
     } catch {
-        return (error as? DocumentProblems)?.problems.first
+        return error.problems.first
     }
 }
 

@@ -2,6 +2,7 @@ import ClusterModel
 import ControlMessages
 import Foundation
 import Testing
+import YAML
 
 @testable import godwit
 

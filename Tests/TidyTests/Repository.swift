@@ -41,11 +41,7 @@ enum Repository {
                 walk.skipDescendants()
                 continue
             }
-            // A source that is linked into a second target is compiled there too.
-            let type = walk.fileAttributes?[.type] as? FileAttributeType
-            if type == .typeRegular || type == .typeSymbolicLink && name.hasSuffix(".swift") {
-                found.append("\(folder)/\(name)")
-            }
+            if walk.fileAttributes?[.type] as? FileAttributeType == .typeRegular { found.append("\(folder)/\(name)") }
         }
         return found.sorted()
     }

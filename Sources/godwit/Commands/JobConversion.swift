@@ -3,6 +3,7 @@ import ClusterModel
 import ControlMessages
 import ForeignJobs
 import Glibc
+import YAML
 
 /// `godwit job convert`.
 struct JobConvert: GodwitCommand {
@@ -83,13 +84,17 @@ extension DocumentArgument {
         do throws(DocumentProblems) {
             if let text = try? SavedText.read(bytes) {
                 let submitter = submitter(of: source, in: surroundings)
-                if let job = try ForeignJob(text: text, by: submitter, reader: readYAML) { return job }
+                if let job = try ForeignJob(text: text, by: submitter, reader: Self.readYAML) { return job }
             }
-            if isExpected { _ = try readYAML(bytes: bytes) }
+            if isExpected { _ = try YAMLDocument.read(bytes) }
             return nil
         } catch {
             throw CommandFailure(error).located(in: source, outcome: outcome, options: options, in: surroundings)
         }
+    }
+
+    private static func readYAML(_ text: String) throws(DocumentProblems) -> DocumentNode {
+        try YAMLDocument.read(Array(text.utf8))
     }
 
     private func submitter(of source: WireDocument, in surroundings: Surroundings) -> Submitter {
@@ -113,15 +118,6 @@ extension DocumentArgument {
             return File.exists(path + "/") && !File.exists(path + "/oci-layout") ? .rootFolder(path) : .named(path)
         }
         return submitter
-    }
-}
-
-private func readYAML(_ text: String) throws(DocumentProblems) -> DocumentNode { try readYAML(bytes: Array(text.utf8)) }
-
-private func readYAML(bytes: [UInt8]) throws(DocumentProblems) -> DocumentNode {
-    do { return try YAMLDocument.read(bytes) } catch {
-        let whole = DocumentProblem(place: DocumentPlace(line: 0, column: 0), path: "", message: "\(error)")
-        throw error as? DocumentProblems ?? DocumentProblems([whole])
     }
 }
 

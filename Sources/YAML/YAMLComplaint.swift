@@ -1,0 +1,58 @@
+import ClusterModel
+
+/// Why libyaml cannot go on, in its own words.
+struct YAMLComplaint: Error {
+    var problem: String
+    var place = DocumentPlace.start
+    /// Whether a character is at fault that YAML does not allow anywhere.
+    var isOfCharacter = false
+    /// What it was reading, and where that began.
+    var context: (text: String, place: DocumentPlace)?
+
+    /// What people have usually done when it says so, with the remedy.
+    func explained(in text: String) -> String {
+        if isOfCharacter { return "\(problem); remove the character" }
+        let lines = text.split(separator: "\n", omittingEmptySubsequences: false)
+        let line = place.line <= lines.count ? lines[place.line - 1] : ""
+        if line.hasPrefix("```") {
+            return "the lines with ``` belong to the page that this was copied from; remove them"
+        }
+        if YAMLDocument.isJSON(text),
+            let comment = lines.prefix(place.line).firstIndex(where: { $0.drop { $0 == " " }.hasPrefix("//") })
+        {
+            return "line \(comment + 1) begins with //; comments begin with #"
+        }
+        if line.prefix(while: { $0 == " " || $0 == "\t" }).contains("\t")
+            || problem.contains("cannot start any token") && line.contains("\t")
+        {
+            return "there is a tab here, and YAML is indented with spaces; replace it by spaces"
+        }
+        if [": */", ": * ", ": @"].contains(where: { line.contains($0) }), context?.place.line == place.line,
+            context?.text.contains("scanning") == true
+        {
+            return "a text that begins with * or @ needs quotes, as in schedule: \"*/5 * * * *\""
+        }
+        let around = Array(line.dropFirst(max(0, place.column - 2)).prefix(3))
+        if around.count == 3, around[0].isLetter || around[0].isNumber, around[1] == "[", around[2].isNumber {
+            return "within brackets the name of a task needs quotes, as in [\"sweep[17]\"]"
+        }
+        if problem.contains("mapping values are not allowed") {
+            return "a colon is not expected here; put a text with a colon into quotes, and check the indentation"
+        }
+        if problem.contains("did not find expected key") || problem.contains("expected <block end>") {
+            return "the indentation does not fit the lines above; keys of one mapping begin in the same column"
+        }
+        if problem.contains("did not find expected ',' or") {
+            let opened = context.map { " (opened in line \($0.place.line), column \($0.place.column))" } ?? ""
+            return "a bracket\(opened) is not closed, or a comma is missing before this"
+        }
+        if problem.contains("another document") {
+            return "a second document begins here; a file holds one, remove the rest from ---"
+        }
+        if problem.contains("unexpected end of stream"), context?.text.contains("quoted scalar") == true {
+            return "the quotes opened in line \(context?.place.line ?? 1) are not closed; close them"
+        }
+        let within = context.map { " \($0.text) that begins in line \($0.place.line), column \($0.place.column)" } ?? ""
+        return "this is not YAML: \(problem)\(within)"
+    }
+}

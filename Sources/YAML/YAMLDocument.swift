@@ -1,0 +1,63 @@
+package import ClusterModel
+
+/// Reads YAML, and JSON, which YAML contains, into a document that remembers where each part stands.
+///
+/// What comes in over the network is bounded before it is believed: bytes, depth, parts, aliases. Keys are texts and
+/// occur once in a mapping; the tags of YAML's own schema are accepted, others are refused, since they would mean
+/// nothing here.
+package enum YAMLDocument {
+    /// Bytes of a document.
+    package static let byteLimit = 1 << 20
+    /// Lists and mappings inside one another.
+    package static let depthLimit = 32
+    /// Scalars, lists and mappings of a document, with what aliases repeat.
+    package static let partLimit = 100_000
+    /// Uses of `*name`; with these bounds no repetition of repetitions can grow beyond what is read in milliseconds.
+    package static let aliasLimit = 32
+
+    /// Reads the only document of a text; an empty text is an empty scalar.
+    ///
+    /// - Throws: the place and the remedy.
+    package static func read(_ bytes: [UInt8], byteLimit: Int = byteLimit) throws(DocumentProblems) -> DocumentNode {
+        let text = try checkedText(bytes, byteLimit: byteLimit)
+        var tree: YAMLTree
+        do { tree = YAMLTree(try YAMLEvent.all(in: text)) } catch {
+            throw DocumentProblems(error.place, error.explained(in: text))
+        }
+        return try tree.node()
+    }
+
+    private static func checkedText(_ bytes: [UInt8], byteLimit: Int) throws(DocumentProblems) -> String {
+        guard bytes.count <= byteLimit else {
+            throw DocumentProblems(
+                .start,
+                "the document has \(ByteCount.bytes(Int64(bytes.count))), more than the \(ByteCount.bytes(Int64(byteLimit))) that are read; "
+                    + "put large data into the image or a mount"
+            )
+        }
+        var text: String
+        do { text = try SavedText.read(bytes) } catch { throw DocumentProblems([error]) }
+        if isJSON(text) { text = withoutPairs(text) }
+        return text
+    }
+
+    static func isJSON(_ text: String) -> Bool { text.first { !$0.isWhitespace } == "{" }
+
+    /// JSON with each escaped pair of surrogates (`\ud83d\udcbb`) as the character that it is: YAML knows no such
+    /// pairs.
+    private static func withoutPairs(_ text: String) -> String {
+        guard text.utf8.contains(UInt8(ascii: "\\")) else { return text }
+        return text.replacing(/\\(?:u([dD][89abAB][0-9a-fA-F]{2})\\u([dD][c-fC-F][0-9a-fA-F]{2})|.)/) { match in
+            guard let high = match.1.flatMap({ UInt16($0, radix: 16) }),
+                let low = match.2.flatMap({ UInt16($0, radix: 16) })
+            else { return String(match.0) }
+            return String(decoding: [high, low], as: UTF16.self)
+        }
+    }
+}
+
+extension DocumentProblems {
+    init(_ place: DocumentPlace, path: String = "", _ message: String) {
+        self.init([DocumentProblem(place: place, path: path, message: message)])
+    }
+}

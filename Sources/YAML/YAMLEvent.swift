@@ -1,0 +1,95 @@
+import CYAML
+import ClusterModel
+
+/// What libyaml finds next in a text.
+struct YAMLEvent {
+    enum Kind: Equatable {
+        case scalar(String, isPlain: Bool)
+        case alias(String)
+        case sequence, mapping
+        /// Of a sequence or a mapping.
+        case end
+    }
+
+    var kind: Kind
+    var place: DocumentPlace
+    var anchor: String?
+    var tag: String?
+
+    /// Those of the only document of a text; they break off beyond the depth or the count of parts that is read.
+    static func all(in text: String) throws(YAMLComplaint) -> [YAMLEvent] {
+        let bytes = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: text.utf8.count + 1)
+        // The parser holds its own address.
+        let parser = UnsafeMutablePointer<yaml_parser_t>.allocate(capacity: 1)
+        defer { _ = unsafe (bytes.deallocate(), parser.deallocate()) }
+        guard unsafe yaml_parser_initialize(parser) == 1 else { throw YAMLComplaint(problem: "memory is exhausted") }
+        defer { unsafe yaml_parser_delete(parser) }
+        unsafe yaml_parser_set_input_string(parser, bytes.baseAddress, bytes.initialize(fromContentsOf: text.utf8))
+
+        var (events, depth, partCount) = ([YAMLEvent](), 0, 0)
+        while depth <= YAMLDocument.depthLimit, partCount <= YAMLDocument.partLimit * 2 {
+            var raw = unsafe yaml_event_t()
+            guard unsafe yaml_parser_parse(parser, &raw) == 1 else { throw unsafe complaint(of: parser, in: text) }
+            defer { unsafe yaml_event_delete(&raw) }
+            if unsafe raw.type == YAML_STREAM_END_EVENT { break }
+            if unsafe raw.type == YAML_DOCUMENT_START_EVENT, !events.isEmpty {
+                throw YAMLComplaint(problem: "found another document", place: unsafe DocumentPlace(raw.start_mark))
+            }
+            guard let event = unsafe YAMLEvent(raw) else { continue }
+            depth += event.kind == .end ? -1 : event.kind == .sequence || event.kind == .mapping ? 1 : 0
+            // The keys of mappings are no parts, hence twice the limit.
+            partCount += event.kind == .end ? 0 : 1
+            events.append(event)
+        }
+        return events
+    }
+
+    init(kind: Kind, place: DocumentPlace, tag: String?) { (self.kind, self.place, self.tag) = (kind, place, tag) }
+
+    private init?(_ raw: yaml_event_t) {
+        func text(_ pointer: UnsafeMutablePointer<yaml_char_t>?) -> String? {
+            unsafe pointer.map { unsafe String(cString: $0) }
+        }
+        place = unsafe DocumentPlace(raw.start_mark)
+        switch unsafe raw.type {
+        case YAML_SCALAR_EVENT:
+            let scalar = unsafe raw.data.scalar
+            let value = unsafe String(
+                decoding: UnsafeBufferPointer(start: scalar.value, count: scalar.length),
+                as: UTF8.self
+            )
+            kind = .scalar(value, isPlain: unsafe scalar.style == YAML_PLAIN_SCALAR_STYLE)
+            (anchor, tag) = unsafe (text(scalar.anchor), text(scalar.tag))
+        case YAML_SEQUENCE_START_EVENT:
+            (kind, anchor, tag) = unsafe (
+                .sequence, text(raw.data.sequence_start.anchor), text(raw.data.sequence_start.tag)
+            )
+        case YAML_MAPPING_START_EVENT:
+            (kind, anchor, tag) = unsafe (
+                .mapping, text(raw.data.mapping_start.anchor), text(raw.data.mapping_start.tag)
+            )
+        case YAML_ALIAS_EVENT: kind = .alias(unsafe text(raw.data.alias.anchor) ?? "")
+        case YAML_SEQUENCE_END_EVENT, YAML_MAPPING_END_EVENT: kind = .end
+        default: return nil
+        }
+    }
+
+    private static func complaint(of parser: UnsafeMutablePointer<yaml_parser_t>, in text: String) -> YAMLComplaint {
+        let state = unsafe parser.pointee
+        let problem = unsafe state.problem.map { unsafe String(cString: $0) } ?? "memory is exhausted"
+        guard unsafe state.error != YAML_READER_ERROR else {
+            let place = SavedText.place(ofByte: unsafe state.problem_offset, in: Array(text.utf8))
+            return YAMLComplaint(problem: problem, place: place, isOfCharacter: true)
+        }
+        var complaint = YAMLComplaint(problem: problem, place: unsafe DocumentPlace(state.problem_mark))
+        complaint.context = unsafe state.context.map { unsafe (String(cString: $0), DocumentPlace(state.context_mark)) }
+        return complaint
+    }
+}
+
+extension DocumentPlace {
+    /// Of the first character.
+    static let start = DocumentPlace(line: 1, column: 1)
+
+    fileprivate init(_ mark: yaml_mark_t) { self.init(line: mark.line + 1, column: mark.column + 1) }
+}

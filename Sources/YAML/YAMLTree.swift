@@ -1,0 +1,134 @@
+import ClusterModel
+
+/// Makes a document of events, and counts what it makes.
+struct YAMLTree {
+    private static let schema = "tag:yaml.org,2002:"
+
+    private var events: ArraySlice<YAMLEvent>
+    private var (partCount, aliasCount) = (0, 0)
+    /// The events of what has an anchor, with those that its own aliases stand for.
+    private var anchors: [String: Range<Int>] = [:]
+    private var taken: [YAMLEvent] = []
+
+    init(_ events: [YAMLEvent]) { self.events = events[...] }
+
+    /// The next part; an empty scalar when there is none.
+    mutating func node(depth: Int = 1, path: String = "") throws(DocumentProblems) -> DocumentNode {
+        guard let event = try next(path) else {
+            return DocumentNode(content: .scalar(text: "", isQuoted: false), place: .start)
+        }
+        let (place, first) = (event.place, taken.count - 1)
+        partCount += 1
+        guard partCount <= YAMLDocument.partLimit else {
+            throw DocumentProblems(
+                place,
+                path: path,
+                "the document has more than \(YAMLDocument.partLimit) parts, counting what its aliases repeat; make it smaller"
+            )
+        }
+        guard depth <= YAMLDocument.depthLimit else {
+            throw DocumentProblems(
+                place,
+                path: path,
+                "lists and mappings are nested more than \(YAMLDocument.depthLimit) deep; make them flatter"
+            )
+        }
+        defer { if let anchor = event.anchor { anchors[anchor] = first..<taken.count } }
+        switch event.kind {
+        case .scalar(let text, let isPlain):
+            try check(event, allowing: ["str", "int", "float", "bool", "null", "timestamp"], path)
+            let isText = !isPlain || event.tag == Self.schema + "str"
+            if !isText { try checkQuotes(text, place, path) }
+            return DocumentNode(content: .scalar(text: text, isQuoted: isText), place: place)
+        case .sequence:
+            try check(event, allowing: ["seq"], path)
+            var elements: [DocumentNode] = []
+            while try !takeEnd() { elements.append(try node(depth: depth + 1, path: "\(path)[\(elements.count)]")) }
+            return DocumentNode(content: .sequence(elements), place: place)
+        case .mapping, .alias, .end:
+            try check(event, allowing: ["map"], path)
+            return DocumentNode(content: .mapping(try pairs(depth: depth, path: path)), place: place)
+        }
+    }
+
+    private mutating func pairs(
+        depth: Int,
+        path: String
+    ) throws(DocumentProblems) -> [(key: DocumentKey, value: DocumentNode)] {
+        var (pairs, keys) = ([(key: DocumentKey, value: DocumentNode)](), Set<String>())
+        while try !takeEnd(), let key = try next(path) {
+            guard case .scalar(let text, let isPlain) = key.kind else {
+                throw DocumentProblems(key.place, path: path, "a key must be a text, not a list or a mapping")
+            }
+            if let anchor = key.anchor { anchors[anchor] = taken.count - 1..<taken.count }
+            let full = path.isEmpty ? text : "\(path).\(text)"
+            guard text != "<<" || !isPlain else {
+                throw DocumentProblems(key.place, path: full, "merge keys (<<) are not supported; write the keys out")
+            }
+            guard keys.insert(text).inserted else {
+                throw DocumentProblems(
+                    key.place,
+                    path: text,
+                    "the key '\(text)' occurs twice in one mapping; keep one of them"
+                )
+            }
+            pairs.append((DocumentKey(text: text, place: key.place), try node(depth: depth + 1, path: full)))
+        }
+        return pairs
+    }
+
+    /// Never an alias: the events that it stands for come in its place.
+    private mutating func next(_ path: String) throws(DocumentProblems) -> YAMLEvent? {
+        guard let event = events.popFirst() else { return nil }
+        guard case .alias(let name) = event.kind else {
+            taken.append(event)
+            return event
+        }
+        guard let range = anchors[name] else {
+            throw DocumentProblems(
+                event.place,
+                path: path,
+                "*\(name) has no &\(name) before it; put a text that begins with * into quotes"
+            )
+        }
+        aliasCount += 1
+        guard aliasCount <= YAMLDocument.aliasLimit else {
+            throw DocumentProblems(
+                event.place,
+                "the document uses more than the \(YAMLDocument.aliasLimit) aliases (*name) that are followed; write the values out"
+            )
+        }
+        events = (taken[range].map { YAMLEvent(kind: $0.kind, place: $0.place, tag: $0.tag) } + events)[...]
+        return try next(path)
+    }
+
+    /// Whether a sequence or mapping ends here.
+    private mutating func takeEnd() throws(DocumentProblems) -> Bool {
+        guard events.first?.kind ?? .end == .end else { return false }
+        _ = try next("")
+        return true
+    }
+
+    private static let curlyQuotes: Set<Unicode.Scalar> = [
+        "\u{201C}", "\u{201D}", "\u{201E}", "\u{2018}", "\u{2019}",
+    ]
+
+    /// Word processors and phones turn quotes into curly ones, which would become part of the text.
+    ///
+    /// A text that goes on behind what it quotes means them, as does one that begins with an apostrophe.
+    private func checkQuotes(_ text: String, _ place: DocumentPlace, _ path: String) throws(DocumentProblems) {
+        guard let first = text.unicodeScalars.first, Self.curlyQuotes.contains(first), first != "\u{2019}",
+            !text.unicodeScalars.dropFirst().dropLast().contains(where: { Self.curlyQuotes.contains($0) })
+        else { return }
+        throw DocumentProblems(
+            place,
+            path: path,
+            "\(first) is a curly quote, which does not quote anything here; type straight quotes: \" or '"
+        )
+    }
+
+    private func check(_ event: YAMLEvent, allowing names: [String], _ path: String) throws(DocumentProblems) {
+        guard let tag = event.tag, tag != "!", !names.contains(where: { Self.schema + $0 == tag }) else { return }
+        throw DocumentProblems(event.place, path: path, "the tag \(tag) is not supported; remove it")
+    }
+}
