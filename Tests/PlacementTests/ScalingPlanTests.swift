@@ -349,4 +349,16 @@ struct ScalingPlanTests {
         check(cloud.notes.first, has: cause)
         check(cloud.notes.first, has: "On the nodes that are there or on their way it ends at ")
     }
+
+    @Test mutating func everyLateArrayIsToldAndOneWithAHeldTaskIsNot() throws {
+        cloud = Cloud(vcpus: 4)
+        cloud.set { $0.pause = .seconds(900) }
+        cloud.fault = .refuses
+        let roomy = cloud.submit(due: (40, 100_000)) { $0.array = .init(indices: .init(count: 3)) }
+        for _ in 0..<6 { _ = sweep(within: 400) }
+        let task = try #require(cloud.state.jobs(in: .children(of: roomy)).map(\.id).last)
+        cloud.bench.apply(.steer(.steer(Steering(.hold, by: Bench.user, time: cloud.time), jobs: [task])))
+        cloud.run(50)
+        #expect(cloud.notes.count == 6 && cloud.notes.allSatisfy { $0.hasSuffix(" late.") }, "\(cloud.notes)")
+    }
 }

@@ -6,38 +6,43 @@ import Elasticity
 ///
 /// Tasks wait in the line, so machines come for them as for any job; nothing is started here.
 struct ArrayDeadlines: Sendable {
-    /// Arrays that one look rehearses, the earliest deadlines first.
+    /// Arrays that one look rehearses; the others have their turns in the next ones.
     private static let limit = 4
     /// How often they are rehearsed while a machine is overdue.
     private static let period = Duration.seconds(10)
 
     private var nextLook = Timestamp.epoch
+    /// What has happened last, and the arrays that were not rehearsed since; the earliest deadline is the last.
+    private var (cause, unchecked) = ("", [JobID]())
     /// Those that know that they are late.
     private var told: Set<JobID> = []
 
     /// The warnings that are due after the orders of a look; `arrays` are all that have not ended.
     mutating func warnings(for arrays: some Sequence<JobID>, _ demand: Demand, _ look: MachineLook) -> [Command] {
-        let (state, fleet, now) = (look.stock.state, look.stock.fleet, look.stock.now)
+        let (state, now) = (look.stock.state, look.stock.now)
         let failure = look.failures.min { $0.key < $1.key }?.value
-        guard let cause = failure ?? (now >= nextLook ? Self.delay(in: look.stock) : nil) else { return [] }
-        nextLook = now + Self.period
-        told.formIntersection(arrays)
-        let due = arrays.filter { !told.contains($0) }.compactMap(state.job).filter {
-            $0.mayBeget && $0.deadlineOfTasks ?? now > now
-        }.sorted { ($0.deadlineOfTasks ?? now, $0.id) < ($1.deadlineOfTasks ?? now, $1.id) }
-        return due.prefix(Self.limit).compactMap { array in
-            guard let deadline = array.deadlineOfTasks,
-                let end = fleet.course(of: array.id, tasks: state.waitingTasks(of: array), demand, now: now.seconds)?
-                    .end, end > deadline.seconds
-            else { return nil }
-            told.insert(array.id)
-            let rest = end < 9e9 ? Timestamp(seconds: end) : nil
-            let outlook = rest.map {
-                "On the nodes that are there or on their way it ends at \($0.secondsText), \(($0 - deadline).text) late."
+        if let news = failure ?? (now >= nextLook && unchecked.isEmpty ? Self.delay(in: look.stock) : nil) {
+            told.formIntersection(arrays)
+            let due = arrays.filter { !told.contains($0) }.compactMap { id in
+                state.job(id)?.deadlineOfTasks.map { (deadline: $0, id: id) }
             }
-            let sentence = "\(cause) \(outlook ?? "No node that is there or on its way can run its tasks.")"
-            return .job(.note([Decision(time: now, job: array.id, kind: .deadlineAtRisk, sentence: sentence)]))
+            (cause, unchecked, nextLook) = (news, due.sorted { $0 > $1 }.map(\.id), now + Self.period)
         }
+        let turn = unchecked.suffix(Self.limit).compactMap(state.job)
+        unchecked = unchecked.dropLast(Self.limit)
+        return turn.compactMap { warning(for: $0, demand, look.stock) }
+    }
+
+    private mutating func warning(for array: JobRecord, _ demand: Demand, _ stock: Stock) -> Command? {
+        guard let deadline = array.deadlineOfTasks, deadline > stock.now,
+            let end = stock.course(of: array, demand)?.end, end > deadline.seconds
+        else { return nil }
+        told.insert(array.id)
+        let outlook = (end < 9e9 ? Timestamp(seconds: end) : nil).map {
+            "On the nodes that are there or on their way it ends at \($0.secondsText), \(($0 - deadline).text) late."
+        }
+        let sentence = "\(cause) \(outlook ?? "No node that is there or on its way can run its tasks.")"
+        return .job(.note([Decision(time: stock.now, job: array.id, kind: .deadlineAtRisk, sentence: sentence)]))
     }
 
     private static func delay(in stock: Stock) -> String? {
@@ -45,13 +50,6 @@ struct ArrayDeadlines: Sendable {
         return stock.records.indices.first {
             stock.records[$0].power == .booting && stock.fleet.readiness(of: $0, now: now) < now
         }.map { "Machine \(stock.records[$0].name) takes longer than expected." }
-    }
-}
-
-extension ClusterState {
-    fileprivate func waitingTasks(of array: JobRecord) -> Int {
-        let born = jobs(in: .children(of: array.id)).count { $0.state == .queued && $0.assignment == nil }
-        return born + (array.tasks?.unbornCount ?? 0)
     }
 }
 
@@ -68,16 +66,13 @@ extension Placement {
         var state = state
         guard !state.machines.classes.isEmpty, submission.specification.objective != nil,
             state.apply(.flow(.submitTogether(first: submission, others: []))).refusal == nil,
-            let array = state.job(submission.id), array.mayBeget, let deadline = array.deadlineOfTasks
+            let array = state.job(submission.id), let deadline = array.deadlineOfTasks
         else { return nil }
         var (stock, scheduler) = (Stock(state, now: now), Scheduler())
         let demand = scheduler.demand(on: stock, supposed: stock.supposedState(), suspects: suspects)
-        func course() -> Fleet.Course? {
-            stock.fleet.course(of: array.id, tasks: state.waitingTasks(of: array), demand, now: now.seconds)
-        }
-        guard let without = course(), without.end > deadline.seconds else { return nil }
+        guard let without = stock.course(of: array, demand), without.end > deadline.seconds else { return nil }
         let orders = stock.fleet.look(at: demand, now: now.seconds).orders
-        guard let with = course(), with.end < without.end else { return nil }
+        guard let with = stock.course(of: array, demand), with.end < without.end else { return nil }
         let new = orders.filter { $0.action == .start || $0.action == .wake }.compactMap { order in
             with.lastUse[order.machine].map { (machine: order.machine, seconds: $0 - now.seconds) }
         }
@@ -90,6 +85,16 @@ extension Placement {
 }
 
 extension Stock {
+    /// How the tasks of an array fare that lack only room; nil when the whole array waits for something else.
+    fileprivate func course(of array: JobRecord, _ demand: Demand) -> Fleet.Course? {
+        let waiting = state.jobs(in: .children(of: array.id)).filter {
+            $0.state == .queued && $0.assignment == nil && !$0.isOnHold && $0.notBefore ?? now <= now
+        }
+        guard waiting.contains(where: { RescuePlan.lacksOnlyRoom($0, state, now: now) }) else { return nil }
+        let count = waiting.count + (array.tasks?.unbornCount ?? 0)
+        return fleet.course(of: array.id, tasks: count, demand, now: now.seconds)
+    }
+
     /// Such as "two more `large`, about 1.10 EUR", for machines that are paid for so long.
     func offer(_ machines: [(machine: Int, seconds: Double)]) -> String {
         let words = ["one", "two", "three", "four", "five", "six", "seven", "eight", "nine"]

@@ -1,7 +1,6 @@
 package import ClusterModel
 package import ClusterState
 import QoS
-import QoS
 import Queueing
 
 /// Keeps a `Line` in step with the replicated state, and says which jobs start where.
