@@ -58,12 +58,14 @@ struct LeaderReplayTests {
         #expect(report.moves == 1 && report.deadlinesRefused == 1 && report.deadlinesMet == 2, "\(story)")
     }
 
-    @Test func whatNoClusterCouldBeIsReplayedMoreSimplyAndSaysSo() throws {
-        let (report, _) = try replay("due,0,4,100,150,", on: "class,cpus,minimum,maximum,boot\nown,4,1,2000,10s")
-        #expect(
-            report.deadlinesMet == 1 && report.notes.contains { $0.contains("--maximum 0 to 1000") },
-            "\(report.notes)"
-        )
+    @Test(arguments: [
+        ("0", "own,4,1,2000,10s", "--maximum 0 to 1000"), ("8e9", "own,4,1,1,10s", "century"),
+        ("0", "own,4,1,1,10s\nOwn,4,0,0,10s", "differ only in case"),
+    ])
+    func whatNoClusterCouldBeIsReplayedMoreSimplyAndSaysSo(submitted: String, lines: String, words: String) throws {
+        let jobs = ("first,0,4,1,,", "due,\(submitted),4,100,150,")
+        let (report, _) = try replay(jobs.0, jobs.1, on: "class,cpus,minimum,maximum,boot\n" + lines)
+        #expect(report.deadlinesMet == 1 && report.notes.contains { $0.contains(words) }, "\(report.notes)")
     }
 
     /// The quick replay leaves out the state and placement; that must not change its answer.

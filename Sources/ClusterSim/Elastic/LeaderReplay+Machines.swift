@@ -83,7 +83,7 @@ extension LeaderReplay {
         for settings in machines.classes {
             try apply(.machine(.setClass(settings, cluster: cluster, draw: "0", by: user, time: now)))
         }
-        guard machines.numbers.count == machines.names.count else {
+        guard Set(machines.classes.map(\.name)).count == machines.classes.count else {
             throw Refusal(.conflict, "The names of two classes differ only in case, or in - and _.")
         }
         var decision = MachineDecision(revision: state.machines.revision, time: now)
@@ -103,9 +103,9 @@ extension LeaderReplay {
         }
     }
 
-    /// Lets the leader look, unless it has just done so, and the provider carry out what comes of it.
+    /// Lets the leader look, if it has a reason or has not for 10 s, and the provider carry out what comes of it.
     mutating func scale() throws(Refusal) {
-        guard seconds >= machines.lastLook + 1 else { return }
+        guard seconds >= min(machines.nextLook, machines.lastLook + 10) else { return }
         machines.sight.silences = Dictionary(uniqueKeysWithValues: nodes.keys.map { (machines.names[$0], .zero) })
         var count = machines.tokenCount
         let outcome = machines.plan.look(at: state, machines.sight, now: now) {

@@ -23,6 +23,8 @@ package struct LeaderReplay {
 
     /// More would take minutes.
     static var jobLimit: Int { 50_000 }
+    /// Seconds that a timestamp can be after the origin.
+    private static var timeLimit: Double { 7e9 }
     /// The beginning of a month, where budgets begin.
     static let origin = Timestamp(seconds: 1_798_761_600)
 
@@ -51,6 +53,8 @@ package struct LeaderReplay {
             throw Refusal(.exhausted, "That is replayed for up to \(Self.jobLimit) jobs with times of submission.")
         }
         jobs = prepared.jobs
+        let span = jobs.reduce(jobs.last?.submitted ?? 0) { $0 + $1.length } + (jobs.compactMap(\.deadline).max() ?? 0)
+        guard span < Self.timeLimit / 2 else { throw Refusal(.exhausted, "The jobs may take more than a century.") }
         machines = ReplayedMachines(classes, pools: prepared.pools, seed: seed)
         books = ReplayBooks(prepared, of: trace, classes: classes, machineCount: machines.names.count)
         if jobs.contains(where: \.isScheduled) {
@@ -71,13 +75,17 @@ package struct LeaderReplay {
     /// Runs until all jobs are done and the machines have gone that will go; `tell` hears each decision.
     package consuming func run(tell: ((Double, String) -> Void)? = nil) throws(TableProblem) -> ReplayReport {
         self.tell = tell
-        let patience = ReplayBooks.stuckAfter + (jobs.map(\.length).max() ?? 0)
+        // Only a budget makes a job wait for weeks and yet start.
+        let hasBudget = machines.classes.contains { $0.dayBudget != nil || $0.monthBudget != nil }
+        let patience = (hasBudget ? ReplayBooks.stuckAfter : 7 * 86400) + (jobs.map(\.length).max() ?? 0)
         do throws(Refusal) {
             while true {
                 try act()
                 guard !isDone || hasSurplus else { break }
                 let next = nextMoment()
-                guard next < (submitted < jobs.count ? .infinity : progress + patience) else { break }
+                guard next < min(Self.timeLimit, submitted < jobs.count ? .infinity : progress + patience) else {
+                    break
+                }
                 try advance(to: next)
             }
         } catch { throw TableProblem("after \(Int(seconds)) s the replay cannot go on; please report this. \(error)") }
@@ -129,8 +137,8 @@ package struct LeaderReplay {
         for job in state.activeJobs + state.jobs(in: .waitingDeadline).prefix(100) {
             if let pauseEnd = job.notBefore, pauseEnd > now { next = min(next, seconds + (pauseEnd - now).inSeconds) }
             guard let deadline = job.deadline, deadline > now else { continue }
-            // Agents decide once a second; a hundredth of the time that is left is as good, and far quicker.
-            next = min(next, seconds + max(1, (deadline - now).inSeconds / 100))
+            // Agents decide once a second; a twentieth of the time that is left is nearly as good, and far quicker.
+            next = min(next, seconds + max(1, (deadline - now).inSeconds / 20))
         }
         return max(next, seconds + 1e-3)
     }
