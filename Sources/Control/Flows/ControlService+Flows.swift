@@ -51,11 +51,13 @@ extension ControlService {
             if let estimate { await controller.outlook.note(estimate, for: all[0].id) }
         }
         guard let record else { throw Refusal(.conflict, "Not accepted.") }
+        // An array's message only counts its tasks.
+        let ofDeadline = record.tasks != nil && record.specification.objective != nil ? record.admission?.reason : nil
         return .with {
             ($0.id, $0.name) = (record.id.rawValue, record.specification.name)
             if let admission = record.admission { $0.admission = admission.wire }
             if let estimate { $0.estimate = estimate.wire }
-            $0.waitsFor = "Was submitted. \(record.message)"
+            $0.waitsFor = "Was submitted. \(ofDeadline ?? record.message)"
         }
     }
 
