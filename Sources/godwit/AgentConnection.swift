@@ -6,6 +6,9 @@ import Transport
 ///
 /// Refusals and failures of the connection are thrown as `CommandFailure`.
 protocol AgentConnection: Sendable {
+    /// Whom the agent takes the caller for; nil with the certificate of a node.
+    var user: String? { get }
+
     /// Calls a method that answers once.
     func call<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) async throws -> Reply
 

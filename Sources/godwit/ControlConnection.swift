@@ -1,3 +1,4 @@
+import ClusterModel
 import ControlAPI
 import ControlMessages
 import Methods
@@ -11,6 +12,7 @@ struct ControlConnection: AgentConnection {
     /// What the user said a call may take; nil means what each method needs.
     private let timeout: Duration?
     private let revocations: RevocationFile?
+    let user: String?
 
     /// The longest time for the way to an agent: name, TCP, TLS, hello.
     private static let connectLimit = Duration.seconds(10)
@@ -31,7 +33,13 @@ struct ControlConnection: AgentConnection {
                 )
             }
         }
-        return ControlConnection(client: client, timeout: request.timeout, revocations: credentials.revocations)
+        let user: String? = if case .user(_, let user, _) = credentials.identity.identity { user.rawValue } else { nil }
+        return ControlConnection(
+            client: client,
+            timeout: request.timeout,
+            revocations: credentials.revocations,
+            user: user
+        )
     }
 
     /// Reads the identity, and finds the agents.

@@ -1,19 +1,22 @@
 import ControlMessages
 
 /// How the program ends; the numbers are promised in `godwit --help` and godwit(1).
-enum ExitStatus: Int32, Sendable {
-    case success = 0
+struct ExitStatus: Sendable, Equatable {
+    /// Any number for `godwit run`, which ends as its container did.
+    let rawValue: Int32
+
+    static let success = Self(rawValue: 0)
     /// The agent said no, or the job did not complete.
-    case failure = 1
-    case usage = 2
-    case notFound = 3
+    static let failure = Self(rawValue: 1)
+    static let usage = Self(rawValue: 2)
+    static let notFound = Self(rawValue: 3)
     /// The deadline cannot be met.
-    case refused = 4
+    static let refused = Self(rawValue: 4)
     /// No agent could be reached, or none could serve the request now.
-    case unreachable = 5
-    case forbidden = 6
-    case timedOut = 7
-    case interrupted = 130
+    static let unreachable = Self(rawValue: 5)
+    static let forbidden = Self(rawValue: 6)
+    static let timedOut = Self(rawValue: 7)
+    static let interrupted = Self(rawValue: 130)
 }
 
 /// Why a command ended without doing what was asked: one line that says what failed, why, and what to do next.
@@ -44,5 +47,13 @@ struct CommandFailure: Error, Sendable, Equatable {
             }
         message = failure.message.isEmpty ? "the agent refused without a reason (\(failure.code))" : failure.message
         problems = failure.problems
+    }
+}
+
+extension CommandFailure {
+    /// Says it on standard error.
+    func tell(in surroundings: Surroundings) {
+        surroundings.diagnostics.write(excerpt)
+        surroundings.diagnostics.write("godwit: \(oneLine(message))\n")
     }
 }

@@ -8,12 +8,12 @@ enum ForeignWords {
     /// Commands of docker, kubectl, nomad, slurm and systemctl that have another name here.
     static let commands: [String: String] = [
         "ps": "job list", "jobs": "job list", "ls": "job list", "squeue": "job list", "get": "job list",
-        "run": "job submit", "start": "job submit", "create": "job submit", "apply": "job submit",
+        "start": "job submit", "create": "job submit", "apply": "job submit",
         "sbatch": "job submit", "qsub": "job submit",
         "stop": "job cancel", "kill": "job cancel", "rm": "job cancel", "delete": "job cancel", "scancel": "job cancel",
         "qdel": "job cancel", "qstat": "job list", "sacct": "job list", "sinfo": "node list",
         "unpause": "job resume", "uncordon": "node undrain",
-        "inspect": "job show", "describe": "job show", "log": "job logs", "attach": "job watch", "wait": "job watch",
+        "inspect": "job show", "describe": "job show", "log": "job logs", "attach": "job watch",
         "stats": "top", "info": "status", "nodes": "node list", "members": "cluster members",
         "checkpoints": "checkpoint list", "events": "cluster events", "srun": "job submit",
         "dispatch": "job submit", "suspend": "job checkpoint", "qhold": "job hold", "qrls": "job release",
@@ -26,7 +26,7 @@ enum ForeignWords {
             "ls": "list", "ps": "list", "status": "show", "inspect": "show", "describe": "show", "get": "show",
             "stop": "cancel", "kill": "cancel", "rm": "cancel", "delete": "cancel", "remove": "cancel",
             "run": "submit", "start": "submit", "create": "submit", "apply": "submit", "validate": "plan",
-            "log": "logs", "tail": "logs", "attach": "watch", "wait": "watch", "history": "explain", "move": "migrate",
+            "log": "logs", "tail": "logs", "attach": "watch", "history": "explain", "move": "migrate",
             "scale": "resize", "unpause": "resume", "continue": "restore",
             "suspend": "checkpoint", "requeue": "restart", "dispatch": "submit",
         ],

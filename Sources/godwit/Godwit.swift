@@ -41,7 +41,8 @@ struct Godwit: ParsableCommand {
             """,
         version: version,
         subcommands: [
-            JobGroup.self, CheckpointGroup.self, NodeGroup.self, SiteGroup.self, ClusterGroup.self, StatusCommand.self,
+            JobGroup.self, RunCommand.self, CheckpointGroup.self, NodeGroup.self, SiteGroup.self, ClusterGroup.self,
+            StatusCommand.self,
             TopCommand.self,
             AccountGroup.self, QueueGroup.self, ScaleGroup.self, AuthorityGroup.self, AccessGroup.self,
             NetworkGroup.self, ForwardCommand.self, CompletionsCommand.self,

@@ -6,6 +6,8 @@ import Synchronization
 enum Interruption {
     /// The last word: what restores the terminal, and what goes on without the command.
     static let note = Note()
+    /// Who is told of the next signal instead.
+    static let receiver = Mutex<AsyncStream<ExitStatus>.Continuation?>(nil)
 
     /// A text that the signals' thread reads.
     final class Note: Sendable {
@@ -14,29 +16,45 @@ enum Interruption {
         var bytes: [UInt8] { text.withLock { Array($0.utf8) } }
     }
 
-    /// Takes the signals over; to be called before any other thread exists, because threads inherit what is blocked.
+    /// Carries the numbers of signals from their handler to a thread, which unlike a handler may do anything.
+    private static let ends: (read: Int32, write: Int32)? = {
+        var ends: [Int32] = [-1, -1]
+        return unsafe pipe(&ends) == 0 ? (ends[0], ends[1]) : nil
+    }()
+
+    /// Takes the signals over.
     ///
-    /// A thread that waits for the signals may do anything, unlike a signal handler.
+    /// Blocking them for sigwait(3) would not do: Dispatch parks the main thread with no signal blocked.
     static func prepare() {
-        var signals = sigset_t()
-        unsafe sigemptyset(&signals)
-        // Who started this in the background may have told it to ignore Ctrl-C; that is kept.
-        for number in [SIGINT, SIGTERM] where !isIgnored(number) { unsafe sigaddset(&signals, number) }
-        unsafe pthread_sigmask(SIG_BLOCK, &signals, nil)
+        guard ends != nil else { return }
         var handle = pthread_t()
-        _ = unsafe pthread_create(
-            &handle,
-            nil,
-            { _ in
-                var waited = sigset_t()
-                unsafe pthread_sigmask(SIG_BLOCK, nil, &waited)
-                var number: Int32 = 0
-                unsafe sigwait(&waited, &number)
-                _ = File.write(Interruption.note.bytes, to: STDERR_FILENO)
-                _exit(128 + number)
-            },
-            nil
-        )
+        guard unsafe pthread_create(&handle, nil, { _ in Interruption.listen() }, nil) == 0 else { return }
+        // Who started this in the background may have told it to ignore Ctrl-C; that is kept.
+        for number in [SIGINT, SIGTERM] where !isIgnored(number) {
+            _ = signal(number) { number in
+                let before = errno
+                var byte = UInt8(truncatingIfNeeded: number)
+                _ = unsafe write(Interruption.ends?.write ?? -1, &byte, 1)
+                errno = before
+            }
+        }
+    }
+
+    private static func listen() -> Never {
+        while true {
+            var byte: UInt8 = 0
+            guard unsafe read(ends?.read ?? -1, &byte, 1) == 1 else { continue }
+            let number = Int32(byte)
+            if let receiver = receiver.withLock({ $0.take() }) {
+                receiver.yield(ExitStatus(rawValue: 128 + number))
+                continue
+            }
+            // First, so that one more signal ends a process whose last word nobody reads.
+            _ = signal(number, SIG_DFL)
+            _ = File.write(note.bytes, to: STDERR_FILENO)
+            // By the signal itself: only then does a shell leave the loop that this is part of.
+            kill(getpid(), number)
+        }
     }
 
     private static func isIgnored(_ number: Int32) -> Bool {

@@ -1,8 +1,19 @@
 import ArgumentParser
 import ClusterModel
 
+/// What `--output` takes.
+protocol OutputChoice: ExpressibleByArgument, Sendable {
+    /// The default.
+    static var table: Self { get }
+}
+
+/// The options of every command that prints a table or JSON, and nothing else.
+typealias ClusterOptions = GlobalOptions<OutputFormat>
+/// Those of them that say how to print.
+typealias OutputOptions = PrintingOptions<OutputFormat>
+
 /// How answers are printed.
-enum OutputFormat: String, ExpressibleByArgument, CaseIterable, Sendable {
+enum OutputFormat: String, OutputChoice, CaseIterable {
     /// For people.
     case table
     /// For programs: the proto3 JSON mapping of the messages in proto/control.proto.
@@ -17,12 +28,12 @@ enum ColorChoice: String, ExpressibleByArgument, CaseIterable, Sendable {
 }
 
 /// How to print.
-struct OutputOptions: ParsableArguments {
+struct PrintingOptions<Format: OutputChoice>: ParsableArguments {
     @Option(
         name: [.customShort("o"), .long],
         help: ArgumentHelp("Print a table for people, or JSON for programs.", valueName: "format")
     )
-    var output: OutputFormat = .table
+    var output: Format = .table
 
     @Option(help: ArgumentHelp("Use colours.", valueName: "when"))
     var color: ColorChoice = .auto
@@ -59,7 +70,7 @@ extension Surroundings {
 }
 
 /// Whom to ask, as whom, and how to print the answer.
-struct ClusterOptions: ParsableArguments {
+struct GlobalOptions<Format: OutputChoice>: ParsableArguments {
     @Option(
         name: .customLong("agent"),
         help: ArgumentHelp(
@@ -90,7 +101,16 @@ struct ClusterOptions: ParsableArguments {
     )
     var timeout: Duration?
 
-    @OptionGroup var outputOptions: OutputOptions
+    @OptionGroup var outputOptions: PrintingOptions<Format>
+
+    /// The same with a format that every command has.
+    func printing(_ format: OutputFormat) -> ClusterOptions {
+        var (options, printing) = (ClusterOptions(), OutputOptions())
+        (printing.output, printing.color, printing.raw) = (format, outputOptions.color, outputOptions.raw)
+        (options.agents, options.identity, options.timeout) = (agents, identity, timeout)
+        options.outputOptions = printing
+        return options
+    }
 
     /// Opens a connection, hands it over, and closes it whatever happens.
     func withConnection<Result>(

@@ -3,6 +3,9 @@ import ArgumentParser
 /// The program's entry.
 @main
 enum Program {
+    /// Whether the command line has `--`, which ArgumentParser does not tell.
+    @TaskLocal static var hasTerminator = false
+
     static func main() async {
         let status = await execute(Array(CommandLine.arguments.dropFirst()), in: .live())
         endProcess(status)
@@ -12,7 +15,7 @@ enum Program {
     static func execute(_ arguments: [String], in surroundings: Surroundings) async -> ExitStatus {
         defer { for channel in [surroundings.output, surroundings.diagnostics] { channel.finish() } }
         return await Terminal.$isRaw.withValue(arguments.prefix { $0 != "--" }.contains("--raw")) {
-            await run(arguments, in: surroundings)
+            await $hasTerminator.withValue(arguments.contains("--")) { await run(arguments, in: surroundings) }
         }
     }
 
@@ -38,8 +41,7 @@ enum Program {
             }
             return try await command.run(in: surroundings)
         } catch let failure as CommandFailure {
-            surroundings.diagnostics.write(failure.excerpt)
-            surroundings.diagnostics.write("godwit: \(oneLine(failure.message))\n")
+            failure.tell(in: surroundings)
             return failure.status
         } catch is OutputClosed {
             // The reader went away (`godwit job list | head -1`): nobody is left to tell.
@@ -111,7 +113,8 @@ enum Program {
             }
         }
         guard !hoisted.isEmpty else { return arguments }
-        let end = rest.firstIndex(of: "--") ?? rest.endIndex
+        // The last words of `run` are its container's.
+        let end = rest.first == "run" ? rest.startIndex + 1 : rest.firstIndex(of: "--") ?? rest.endIndex
         return Array(rest[..<end]) + hoisted + Array(rest[end...])
     }
 }

@@ -1,5 +1,6 @@
 import ClusterModel
 import Glibc
+import Synchronization
 
 /// Everything a command takes from outside.
 struct Surroundings: Sendable {
@@ -17,6 +18,10 @@ struct Surroundings: Sendable {
     var connect: @Sendable (ConnectionRequest) async throws -> any AgentConnection
     /// Prepares for the user's Ctrl-C: the text is written to standard error, then the process ends with status 130.
     var onInterrupt: @Sendable (String) -> Void
+    /// Hands the first Ctrl-C or SIGTERM over, as the status that it stands for; only the next ends the process.
+    var divertInterrupt: @Sendable (AsyncStream<ExitStatus>.Continuation) -> Void = { _ in }
+    /// Shows a question and reads the line that is typed; nil when there is no terminal for that.
+    var ask: @Sendable (String) -> String? = { _ in nil }
 
     /// The real terminal, clock, environment and cluster.
     static func live() -> Surroundings {
@@ -36,7 +41,13 @@ struct Surroundings: Sendable {
             calendar: .local,
             readStandardInput: { try File.readStandardInput() },
             connect: { try await ControlConnection.open($0) },
-            onInterrupt: { Interruption.note.set(Terminal.harmless($0)) }
+            onInterrupt: { Interruption.note.set(Terminal.harmless($0)) },
+            divertInterrupt: { receiver in Interruption.receiver.withLock { $0 = receiver } },
+            ask: { question in
+                guard isatty(STDIN_FILENO) == 1, isatty(STDERR_FILENO) == 1 else { return nil }
+                OutputChannel.standardError().write(question)
+                return readLine() ?? ""
+            }
         )
     }
 }

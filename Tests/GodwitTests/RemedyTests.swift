@@ -158,8 +158,8 @@ struct RemedyTests {
 
     @Test(
         arguments: [
-            (["ps"], "godwit ps", "job list"), (["run", "hello.yaml"], "godwit run", "job submit hello.yaml"),
-            (["run", "debian:12"], "godwit run", "job submit FILE"),
+            (["ps"], "godwit ps", "job list"), (["start", "hello.yaml"], "godwit start", "job submit hello.yaml"),
+            (["start", "debian:12"], "godwit start", "job submit FILE"),
             (["logs", "hello"], "godwit logs", "job logs hello"),
             (["submit"], "godwit submit", "job submit FILE"), (["jobs"], "godwit jobs", "job list"),
             (["job", "ls"], "godwit job ls", "job list"),

@@ -109,9 +109,12 @@ final class ScriptedAgent: AgentConnection {
         var closedCount = 0
         /// Whether a job's end takes until somebody has asked for the job twice.
         var isHeldUp = false
+        /// What is said of single jobs, by what they are asked for with.
+        var shown: [String: WireJobShowReply] = [:]
     }
 
     let state = Mutex(State())
+    let user: String? = "ada"
 
     /// Answers requests for this type of reply with the given one.
     func answer<Reply: Message>(_ reply: Reply) -> Self {
@@ -134,6 +137,9 @@ final class ScriptedAgent: AgentConnection {
         try state.withLock { state in
             state.requests.append(request)
             if !state.failures.isEmpty, let failure = state.failures.removeFirst() { throw failure }
+            if let name = (request as? WireJobShowRequest)?.job.nameOrID, let reply = state.shown[name] as? Reply {
+                return reply
+            }
             return state.answers[ObjectIdentifier(Reply.self)] as? Reply ?? Reply()
         }
     }
@@ -231,7 +237,8 @@ func execute(
             agent.state.withLock { $0.connections.append(request) }
             return agent
         },
-        onInterrupt: { _ in }
+        onInterrupt: { _ in },
+        ask: { _ in width == nil ? nil : input }
     )
     let status = await Program.execute(arguments, in: surroundings)
     return Run(status: status, output: output.text, diagnostics: diagnostics.text)

@@ -173,13 +173,13 @@ _godwit() {
     unset 'unparsed_words[0]'
     unparsed_words=("${unparsed_words[@]}")
     case "${subcommand}" in
-    job|checkpoint|node|site|cluster|status|top|account|queue|scale|ca|access|network|forward|completions|help)
+    job|run|checkpoint|node|site|cluster|status|top|account|queue|scale|ca|access|network|forward|completions|help)
         # Offer subcommand argument completions
         "_godwit_${subcommand}"
         ;;
     *)
         # Offer subcommand completions
-        COMPREPLY+=($(compgen -W 'job checkpoint node site cluster status top account queue scale ca access network forward completions help' -- "${cur}"))
+        COMPREPLY+=($(compgen -W 'job run checkpoint node site cluster status top account queue scale ca access network forward completions help' -- "${cur}"))
         ;;
     esac
 }
@@ -196,13 +196,13 @@ _godwit_job() {
     unset 'unparsed_words[0]'
     unparsed_words=("${unparsed_words[@]}")
     case "${subcommand}" in
-    submit|plan|list|show|watch|explain|logs|hold|release|pause|resume|update|checkpoint|restore|resize|migrate|cancel|restart|graph|convert)
+    submit|plan|list|show|watch|wait|explain|logs|hold|release|pause|resume|update|checkpoint|restore|resize|migrate|cancel|restart|graph|convert)
         # Offer subcommand argument completions
         "_godwit_job_${subcommand}"
         ;;
     *)
         # Offer subcommand completions
-        COMPREPLY+=($(compgen -W 'submit plan list show watch explain logs hold release pause resume update checkpoint restore resize migrate cancel restart graph convert' -- "${cur}"))
+        COMPREPLY+=($(compgen -W 'submit plan list show watch wait explain logs hold release pause resume update checkpoint restore resize migrate cancel restart graph convert' -- "${cur}"))
         ;;
     esac
 }
@@ -299,9 +299,9 @@ _godwit_job_plan() {
 
 _godwit_job_list() {
     repeating_flags=()
-    non_repeating_flags=(-a --all -w --watch --raw --version -h --help)
-    repeating_options=(--state --agent)
-    non_repeating_options=(--tasks-of --interval --identity --timeout -o --output --color)
+    non_repeating_flags=(-a --all --reverse -w --watch --raw --version -h --help)
+    repeating_options=(--state --label --agent)
+    non_repeating_options=(--tasks-of --user --since --sort --interval --identity --timeout -o --output --color)
     __godwit_offer_flags_options 0
 
     # Offer option value completions
@@ -312,6 +312,19 @@ _godwit_job_list() {
         ;;
     '--tasks-of')
         __godwit_add_completions -W "$(eval 'godwit completions jobs 2>/dev/null')"
+        return
+        ;;
+    '--label')
+        return
+        ;;
+    '--user')
+        return
+        ;;
+    '--since')
+        return
+        ;;
+    '--sort')
+        __godwit_add_completions -W 'name'$'\n''state'$'\n''user'$'\n''node'$'\n''priority'$'\n''submitted'$'\n''ended'$'\n''deadline'$'\n''cpu-time'
         return
         ;;
     '--interval')
@@ -328,7 +341,7 @@ _godwit_job_list() {
         return
         ;;
     '-o'|'--output')
-        __godwit_add_completions -W 'table'$'\n''json'
+        __godwit_add_completions -W 'table'$'\n''wide'$'\n''name'$'\n''json'
         return
         ;;
     '--color')
@@ -420,6 +433,44 @@ _godwit_job_watch() {
     esac
 }
 
+_godwit_job_wait() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options -1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+
+    # Offer positional completions
+    case "${positional_number}" in
+    *)
+        __godwit_add_completions -W "$(eval 'godwit completions jobs 2>/dev/null')"
+        return
+        ;;
+    esac
+}
+
 _godwit_job_explain() {
     repeating_flags=()
     non_repeating_flags=(-a --all --raw --version -h --help)
@@ -469,11 +520,14 @@ _godwit_job_logs() {
     repeating_flags=()
     non_repeating_flags=(-f --follow --stdout --stderr -t --timestamps --raw --version -h --help)
     repeating_options=(--agent)
-    non_repeating_options=(-n --tail --identity --timeout -o --output --color)
-    __godwit_offer_flags_options 1
+    non_repeating_options=(--since -n --tail --identity --timeout -o --output --color)
+    __godwit_offer_flags_options -1
 
     # Offer option value completions
     case "${prev}" in
+    '--since')
+        return
+        ;;
     '-n'|'--tail')
         return
         ;;
@@ -499,7 +553,7 @@ _godwit_job_logs() {
 
     # Offer positional completions
     case "${positional_number}" in
-    1)
+    *)
         __godwit_add_completions -W "$(eval 'godwit completions jobs 2>/dev/null')"
         return
         ;;
@@ -928,13 +982,19 @@ _godwit_job_migrate() {
 
 _godwit_job_cancel() {
     repeating_flags=()
-    non_repeating_flags=(--raw --version -h --help)
-    repeating_options=(--agent)
-    non_repeating_options=(--grace --identity --timeout -o --output --color)
-    __godwit_offer_flags_options 1
+    non_repeating_flags=(--all -y --yes --raw --version -h --help)
+    repeating_options=(--label --agent)
+    non_repeating_options=(--user --grace --identity --timeout -o --output --color)
+    __godwit_offer_flags_options -1
 
     # Offer option value completions
     case "${prev}" in
+    '--label')
+        return
+        ;;
+    '--user')
+        return
+        ;;
     '--grace')
         return
         ;;
@@ -960,7 +1020,7 @@ _godwit_job_cancel() {
 
     # Offer positional completions
     case "${positional_number}" in
-    1)
+    *)
         __godwit_add_completions -W "$(eval 'godwit completions jobs 2>/dev/null')"
         return
         ;;
@@ -1069,6 +1129,66 @@ _godwit_job_convert() {
     case "${positional_number}" in
     1)
         __godwit_add_completions -o plusdirs -fX '!*.@(yaml|yml|json|sbatch|slurm|pbs|sh|nomad|hcl)'
+        return
+        ;;
+    esac
+}
+
+_godwit_run() {
+    repeating_flags=()
+    non_repeating_flags=(--detach -d --rm --raw --version -h --help)
+    repeating_options=(--volume -v --env -e --agent)
+    non_repeating_options=(--name --memory -m --cpus --gpus --workdir -w --user -u --deadline --cpu-time --identity --timeout -o --output --color)
+    __godwit_offer_flags_options -1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--name')
+        return
+        ;;
+    '--volume'|'-v')
+        return
+        ;;
+    '--env'|'-e')
+        return
+        ;;
+    '--memory'|'-m')
+        return
+        ;;
+    '--cpus')
+        return
+        ;;
+    '--gpus')
+        return
+        ;;
+    '--workdir'|'-w')
+        return
+        ;;
+    '--user'|'-u')
+        return
+        ;;
+    '--deadline')
+        return
+        ;;
+    '--cpu-time')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
         return
         ;;
     esac

@@ -9,79 +9,13 @@ struct JobGroup: ParsableCommand {
         commandName: "job",
         abstract: "Submit jobs, follow them, act on them.",
         subcommands: [
-            JobSubmit.self, JobPlan.self, JobList.self, JobShow.self, JobWatch.self, JobExplain.self, JobLogs.self,
+            JobSubmit.self, JobPlan.self, JobList.self, JobShow.self, JobWatch.self, JobWait.self, JobExplain.self,
+            JobLogs.self,
             JobHold.self, JobRelease.self, JobPause.self, JobResume.self, JobUpdate.self,
             JobCheckpoint.self, JobRestore.self, JobResize.self, JobMigrate.self, JobCancel.self,
             JobRestart.self, JobGraph.self, JobConvert.self,
         ]
     )
-}
-
-/// `godwit job list`.
-struct JobList: GodwitCommand {
-    static let configuration = CommandConfiguration.ofCommand(
-        commandName: "list",
-        abstract: "List the jobs that have not ended.",
-        discussion: "JSON: JobListReply."
-    )
-
-    @Flag(name: [.customShort("a"), .long], help: "Also list the jobs that have ended.")
-    var all = false
-
-    @Option(
-        help: ArgumentHelp("Only jobs in this state; may be repeated.", valueName: "state"),
-        completion: .list(JobState.allCases.map(\.rawValue))
-    )
-    var state: [String] = []
-
-    @Option(
-        help: ArgumentHelp("Only the tasks of this array that have begun, or are next.", valueName: "job"),
-        completion: jobCompletion
-    )
-    var tasksOf: String?
-
-    @OptionGroup var watching: WatchOptions
-    @OptionGroup(title: "Global options") var options: ClusterOptions
-
-    func validate() throws {
-        for state in state where JobState(rawValue: state) == nil {
-            let known = JobState.allCases.map(\.rawValue).joined(separator: ", ")
-            throw ValidationError("'\(state)' is not a state of a job; there are \(known)")
-        }
-    }
-
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        var request = WireJobListRequest()
-        // Who asks for a state that only ended jobs have wants to see those.
-        request.includeEnded = all || state.contains { JobState(rawValue: $0)?.isFinal == true }
-        (request.states, request.tasksOf) = (state, tasksOf ?? "")
-        let none = [request.includeEnded ? "no jobs" : "no jobs; --all shows those that have ended"]
-        guard watching.watch || options.outputOptions.output == .json else {
-            var layout = Table.Layout()
-            try await options.withConnection(in: surroundings) { connection in
-                try await request.forEachPage {
-                    try await connection.call(.jobList, $0)
-                } _: { page in
-                    if !page.nextPageToken.isEmpty { layout.isContinued = true }
-                    try options.print(page, in: surroundings) { style in
-                        page.jobs.isEmpty && !layout.isContinued
-                            ? none : style.table(of: page.jobs).lines(style, &layout)
-                    }
-                }
-            }
-            return .success
-        }
-        // A picture shows no more than its first page.
-        let isPicture = watching.watch && surroundings.output.isTerminal && options.outputOptions.output == .table
-        request.pageSize = 250
-        try await options.printRepeatedly(every: watching.period, in: surroundings) { connection in
-            if isPicture { return try await connection.call(.jobList, request) }
-            return try await request.allPages { try await connection.call(.jobList, $0) }
-        } table: {
-            $0.jobs.isEmpty ? none : $1.jobTable($0.jobs)
-        }
-        return .success
-    }
 }
 
 /// `godwit job show`.
@@ -187,6 +121,19 @@ struct JobFollower {
         }
     }
 
+    /// What is said of a job that has ended; nil when it completed.
+    static func failure(of job: WireJobSummary) -> CommandFailure? {
+        guard job.state != JobState.completed.rawValue else { return nil }
+        let reason = withoutStop(oneLine(job.message))
+        // One command to go on with is enough.
+        let remedy = reason.contains("`\(program) ") ? "" : "; see 'godwit job explain \(job.id)'"
+        return CommandFailure(
+            .failure,
+            "job \(job.name) \(job.state == "cancelled" ? "was cancelled" : job.state)"
+                + (reason.isEmpty ? "" : ": \(reason)") + remedy
+        )
+    }
+
     /// Watches the job to its end and reports its fate.
     func follow(_ id: String, in surroundings: Surroundings) async throws -> ExitStatus {
         let shown = try await watch(id, in: surroundings).first
@@ -213,16 +160,7 @@ struct JobFollower {
         if options.outputOptions.output == .json {
             try surroundings.output.send(jsonText(reply, isIndented: surroundings.output.isTerminal))
         }
-        guard job.state == JobState.completed.rawValue else {
-            let reason = withoutStop(oneLine(job.message))
-            // One command to go on with is enough.
-            let remedy = reason.contains("`\(Self.program) ") ? "" : "; see 'godwit job explain \(job.id)'"
-            throw CommandFailure(
-                .failure,
-                "job \(job.name) \(job.state == "cancelled" ? "was cancelled" : job.state)"
-                    + (reason.isEmpty ? "" : ": \(reason)") + remedy
-            )
-        }
+        if let failure = Self.failure(of: job) { throw failure }
         if options.outputOptions.output == .table {
             let style = options.outputOptions.presentation(on: surroundings.output, in: surroundings)
             try surroundings.output.send(style.ending(job) + "\n")
@@ -322,179 +260,5 @@ struct JobExplain: GodwitCommand {
             if !missing.isEmpty { surroundings.diagnostics.write("godwit: \(missing)\n") }
         }
         return .success
-    }
-}
-
-/// `godwit job logs`.
-struct JobLogs: GodwitCommand {
-    static let configuration = CommandConfiguration.ofCommand(
-        commandName: "logs",
-        abstract: "Print what a job wrote.",
-        discussion: """
-            The job's standard output goes to standard output, its standard error to standard error. JSON: one LogLine on each line; \
-            text is base64. A terminal is shown control characters as escapes, unless you say --raw; a pipe gets every byte.
-            """
-    )
-
-    @OptionGroup var job: JobArgument
-
-    @Flag(name: [.customShort("f"), .long], help: "Go on until the job has ended.")
-    var follow = false
-
-    @Option(name: [.customShort("n"), .long], help: ArgumentHelp("Only the last lines.", valueName: "count"))
-    var tail: UInt32?
-
-    @Flag(help: "Only standard output.")
-    var stdout = false
-
-    @Flag(help: "Only standard error.")
-    var stderr = false
-
-    @Flag(name: [.customShort("t"), .long], help: "Put the time before each line.")
-    var timestamps = false
-
-    @OptionGroup(title: "Global options") var options: ClusterOptions
-
-    func validate() throws {
-        if tail == 0 { throw ValidationError("--tail 0 would print nothing; leave it out to print all") }
-    }
-
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        var request = WireJobLogsRequest()
-        request.job = job.reference
-        request.follow = follow
-        request.tailLines = tail ?? 0
-        request.noStdout = stderr && !stdout
-        request.noStderr = stdout && !stderr
-        if follow { surroundings.onInterrupt("") }
-        let style = options.outputOptions.presentation(on: surroundings.output, in: surroundings)
-        // Whether the last bytes of each stream ended a line.
-        var isOpen = (output: false, error: false)
-        var place = LogPlace()
-        var attempts = 0
-        while true {
-            do {
-                let question = request
-                try await options.withConnection(in: surroundings) { connection in
-                    try await connection.stream(.jobLogs, question) { reply in
-                        let lines = place.new(reply.lines)
-                        // An agent that has nothing new to say is not better than none.
-                        if !lines.isEmpty { attempts = 0 }
-                        if place.hasGap {
-                            surroundings.diagnostics.write(
-                                "godwit: lines are missing here; 'godwit job logs \(job.job)' has all that are kept\n"
-                            )
-                            place.hasGap = false
-                        }
-                        try show(lines, &isOpen, style, surroundings)
-                    }
-                }
-                return .success
-            } catch let failure as CommandFailure where follow && failure.status == .unreachable && place.isKnown {
-                // The job lives on while its agent restarts.
-                if attempts == 0 {
-                    surroundings.diagnostics.write("godwit: \(oneLine(failure.message)); looking for it again\n")
-                }
-                // What has ended writes nothing more: then the reason is another one.
-                if attempts > 0, await hasEnded(in: surroundings) { throw failure }
-                guard attempts < JobFollower.reconnectLimit else { throw failure }
-                attempts += 1
-                place.begin(isTail: tail != nil)
-                request.tailLines = LogPlace.tailLineCount
-                try await surroundings.sleep(.seconds(1))
-            }
-        }
-    }
-
-    /// Whether an agent says that the job has ended.
-    private func hasEnded(in surroundings: Surroundings) async -> Bool {
-        var request = WireJobShowRequest()
-        request.job = job.reference
-        let question = request
-        let reply = try? await options.withConnection(in: surroundings) { try await $0.call(.jobShow, question) }
-        return reply?.job.hasEnded ?? false
-    }
-
-    private func show(
-        _ lines: [WireLogLine],
-        _ isOpen: inout (output: Bool, error: Bool),
-        _ style: Presentation,
-        _ surroundings: Surroundings
-    ) throws {
-        if options.outputOptions.output == .json {
-            for line in lines { try surroundings.output.send(jsonText(line, isIndented: false)) }
-            return
-        }
-        // Lines in a row for one stream leave in one write.
-        var pending: [UInt8] = []
-        var isError = false
-        func flush() throws {
-            if isError {
-                try? surroundings.diagnostics.send(pending)
-            } else {
-                try surroundings.output.send(pending)
-            }
-            pending = []
-        }
-        for line in lines {
-            if line.isStderr != isError {
-                if !pending.isEmpty { try flush() }
-                isError = line.isStderr
-            }
-            let continues = isError ? isOpen.error : isOpen.output
-            if timestamps, !continues { pending += Array("\(style.clock(line.timeUnixSeconds)) ".utf8) }
-            pending += line.text
-            if !line.isPartial { pending.append(0x0A) }
-            if isError { isOpen.error = line.isPartial } else { isOpen.output = line.isPartial }
-        }
-        if !pending.isEmpty { try flush() }
-    }
-}
-
-/// How far output was read, so that it can be gone on with after a connection broke: lines have a time and no number.
-struct LogPlace {
-    /// How many of the last lines are asked for then; an agent sends no more.
-    static let tailLineCount: UInt32 = 10_000
-
-    private var time = -Double.infinity
-    private var firstTime: Double?
-    /// Lines of exactly that time that were read.
-    private var count = 0
-    /// Lines of that time that come once more.
-    private var known = 0
-    private var isBeginning = false
-    /// Whether more was written since than came again.
-    var hasGap = false
-
-    /// Whether anything was read.
-    var isKnown: Bool { time > -.infinity }
-
-    /// The same lines come again from here on, or the last of them; `isTail`: those that were read first had others of
-    /// their time before them.
-    mutating func begin(isTail: Bool = false) {
-        known = isTail && time == firstTime ? .max : count
-        isBeginning = true
-    }
-
-    /// Those of these lines that were not read before.
-    mutating func new(_ lines: [WireLogLine]) -> [WireLogLine] {
-        if isBeginning, let first = lines.first {
-            (hasGap, isBeginning) = (first.timeUnixSeconds > time && isKnown, false)
-        }
-        firstTime = firstTime ?? lines.first?.timeUnixSeconds
-        return lines.filter { line in
-            if line.timeUnixSeconds < time, known > 0 { return false }
-            if line.timeUnixSeconds == time, known > 0 {
-                known -= 1
-                return false
-            }
-            known = 0
-            if line.timeUnixSeconds > time {
-                (time, count) = (line.timeUnixSeconds, 1)
-            } else if line.timeUnixSeconds == time {
-                count += 1
-            }
-            return true
-        }
     }
 }

@@ -34,13 +34,14 @@ struct DocumentArgument: ParsableArguments {
     /// The agent cannot know the time zone of a deadline that does not name one. It says where that deadline stands,
     /// and is asked once more with the user's zone written there, which agents of every release understand.
     func ask<Reply>(
+        about loaded: WireDocument? = nil,
         outcome: String,
         accepting accepted: [Difference],
         options: ClusterOptions,
         in surroundings: Surroundings,
         _ question: (WireDocument) async throws -> Reply
     ) async throws -> Reply {
-        let source = try load(in: surroundings)
+        let source = try loaded ?? load(in: surroundings)
         let isExpected = image != nil || !arguments.isEmpty
         if let job = try translate(
             source,
@@ -168,7 +169,7 @@ func offset(of written: WrittenMoment, _ reading: LocalCalendar.ClockReading) ->
 struct JobSubmit: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "submit",
-        abstract: "Submit a job.",
+        abstract: "Submit jobs.",
         discussion: """
             What the file can say: godwit help job-file.
 
@@ -179,6 +180,11 @@ struct JobSubmit: GodwitCommand {
             Files of Slurm, PBS, Kubernetes, Marathon, Chronos, Nomad and compose are taken too. What is not carried over is \
             listed first; what would change the result is refused with status 4 unless --accept names it.
 
+            Several files and folders are submitted in order, up to the first that fails: it and the rest are named, and \
+            those before it go on. Their --wait is that of 'godwit job wait'. What follows a script is its arguments, so \
+            several scripts are submitted by their folder.
+
+              godwit job submit prepare.yaml train.yaml nightly/
               godwit job submit run.sbatch --image python:3.12 -- data.csv
               godwit job submit job.yaml --accept secrets,volumes
             """
@@ -196,6 +202,33 @@ struct JobSubmit: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in surroundings: Surroundings) async throws -> ExitStatus {
+        let submission = Submission(options: options, accepted: accepted.all, allowInfeasible: allowInfeasible)
+        let files = try document.files(in: surroundings)
+        guard files.count == 1, let (file, source) = files.first else {
+            let jobs = try await submission.submitAll(files, in: surroundings)
+            return wait ? try await JobFollower(options: options).waitForAll(jobs, in: surroundings) : .success
+        }
+        let reply = try await submission.submit(source, as: file, outcome: "nothing was submitted", in: surroundings)
+        try options.print(reply, in: surroundings) { [$0.submissionText(reply)] }
+        guard wait else { return .success }
+        let note = "godwit: job \(reply.name) goes on; follow it again with 'godwit job watch \(reply.id)'\n"
+        return try await JobFollower(options: options, interruptNote: note).follow(reply.id, in: surroundings)
+    }
+}
+
+/// Makes jobs of documents: for `job submit` and `run`.
+struct Submission {
+    var options: ClusterOptions
+    var accepted: [Difference] = []
+    var allowInfeasible = false
+
+    /// Submits one document; `outcome` says what became of it when it has problems.
+    func submit(
+        _ source: WireDocument,
+        as document: DocumentArgument,
+        outcome: String,
+        in surroundings: Surroundings
+    ) async throws -> WireJobSubmitReply {
         var request = WireJobSubmitRequest()
         request.allowInfeasible = allowInfeasible
         request.refuseMissing = true
@@ -207,8 +240,9 @@ struct JobSubmit: GodwitCommand {
         .joined(separator: "-")
         let submission = request
         let reply = try await document.ask(
-            outcome: "nothing was submitted",
-            accepting: accepted.all,
+            about: source,
+            outcome: outcome,
+            accepting: accepted,
             options: options,
             in: surroundings
         ) { document in
@@ -217,10 +251,7 @@ struct JobSubmit: GodwitCommand {
             return try await submit(request, in: surroundings)
         }
         if reply.id.isEmpty { throw refusal(reply) }
-        try options.print(reply, in: surroundings) { [$0.submissionText(reply)] }
-        guard wait else { return .success }
-        let note = "godwit: job \(reply.name) goes on; follow it again with 'godwit job watch \(reply.id)'\n"
-        return try await JobFollower(options: options, interruptNote: note).follow(reply.id, in: surroundings)
+        return reply
     }
 
     /// Sends the request, once more when the agent went away meanwhile: the key makes that harmless.

@@ -29,6 +29,36 @@ struct JobArgument: ParsableArguments {
     }
 }
 
+/// Refuses names that no job has, and more of them than one command takes.
+func validateJobNames(_ names: [String], limit: Int = 1000) throws {
+    if names.contains("") { throw ValidationError("The job's name is empty") }
+    if names.count > limit { throw ValidationError("Name at most \(limit) jobs") }
+}
+
+/// The first few of many names, for a message.
+func someOf(_ names: [String]) -> String {
+    let rest = names.count - 10
+    return names.prefix(10).map { printable($0) }.joined(separator: ", ") + (rest > 0 ? " and \(rest) more" : "")
+}
+
+extension Array where Element: Sendable {
+    /// What `body` makes of each element, in their order, with at most `limit` under way at once.
+    func mapAtOnce<Answer: Sendable>(
+        limit: Int = 32,
+        _ body: @escaping @Sendable (Element) async throws -> Answer
+    ) async throws -> [Answer] {
+        try await withThrowingTaskGroup(of: (Int, Answer).self) { group in
+            var answers = [Answer?](repeating: nil, count: count)
+            for (index, element) in enumerated() {
+                if index >= limit, let (place, answer) = try await group.next() { answers[place] = answer }
+                group.addTask { (index, try await body(element)) }
+            }
+            for try await (place, answer) in group { answers[place] = answer }
+            return answers.compactMap { $0 }
+        }
+    }
+}
+
 extension ClusterOptions {
     /// Prints an answer as the user asked for it.
     func print(

@@ -1,0 +1,95 @@
+import ArgumentParser
+import ClusterModel
+import ControlMessages
+import Methods
+import SwiftProtobuf
+
+/// `godwit job wait`.
+struct JobWait: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "wait",
+        abstract: "Wait until jobs have ended.",
+        discussion: """
+            Ends with 0 when all completed, 1 when one failed or was cancelled. Here --timeout is the longest wait for all of \
+            them, without a default; then the status is 7, and the jobs go on. JSON: one JobSummary on each line.
+
+              godwit job wait prepare train
+              godwit job wait sweep --timeout 2h
+            """
+    )
+
+    @Argument(help: ArgumentHelp("Names or ids.", valueName: "job"), completion: jobCompletion)
+    var jobs: [String]
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func validate() throws { try validateJobNames(jobs) }
+
+    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+        // All names first: a wrong one is told at once, and a name may pass to another job during the wait.
+        let found = try await options.withConnection(in: surroundings) { connection in
+            try await jobs.mapAtOnce { name in try await connection.call(.jobShow, .with { $0.job.nameOrID = name }).job
+            }
+        }
+        let follower = JobFollower(options: options)
+        guard let limit = options.timeout, !found.allSatisfy(\.hasEnded) else {
+            return try await follower.waitForAll(found, in: surroundings)
+        }
+        return try await withThrowingTaskGroup(of: ExitStatus.self) { group in
+            group.addTask { try await follower.waitForAll(found, in: surroundings) }
+            group.addTask {
+                try await surroundings.sleep(limit)
+                throw CommandFailure(.timedOut, "the time of --timeout is over; what has not ended goes on")
+            }
+            defer { group.cancelAll() }
+            return try await group.next() ?? .timedOut
+        }
+    }
+}
+
+// Following without a picture.
+extension JobFollower {
+    /// Tells the fate of each job, in their order but first of those that have ended; fails unless all completed.
+    func waitForAll(_ jobs: [WireJobSummary], in surroundings: Surroundings) async throws -> ExitStatus {
+        var status = ExitStatus.success
+        for known in jobs.filter(\.hasEnded) + jobs.filter({ !$0.hasEnded }) {
+            let job = known.hasEnded ? known : try await wait(for: known.id, in: surroundings) { $0.hasEnded }
+            let failure = Self.failure(of: job)
+            try options.print(job, in: surroundings) { _ in failure == nil ? ["\(printable(job.name)) completed"] : [] }
+            failure?.tell(in: surroundings)
+            status = failure?.status ?? status
+        }
+        return status
+    }
+
+    /// The job, which is known to exist, as soon as it is as wanted; outlasts restarts of agents and elections.
+    func wait(
+        for id: String,
+        in surroundings: Surroundings,
+        until isWanted: (WireJobSummary) -> Bool
+    ) async throws -> WireJobSummary {
+        let request = WireJobWatchRequest.with { ($0.job.nameOrID, $0.intervalMilliseconds) = (id, 200) }
+        var attempts = 0
+        while true {
+            do {
+                var found: WireJobSummary?
+                try await options.withConnection(in: surroundings) { connection in
+                    try await connection.follow(.jobWatch, request) { reply in
+                        attempts = 0
+                        found = reply.jobs.first(where: isWanted)
+                        return found == nil
+                    }
+                }
+                if let found { return found }
+                throw CommandFailure(.failure, "the agent ended the watch of job \(id); see 'godwit job show \(id)'")
+            } catch let failure as CommandFailure where failure.status == .unreachable && !Task.isCancelled {
+                if attempts == 0 {
+                    surroundings.diagnostics.write("godwit: \(oneLine(failure.message)); looking for it again\n")
+                }
+                guard attempts < Self.reconnectLimit else { throw failure }
+                attempts += 1
+                try await surroundings.sleep(.seconds(1))
+            }
+        }
+    }
+}

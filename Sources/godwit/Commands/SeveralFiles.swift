@@ -1,0 +1,102 @@
+import ArgumentParser
+import ControlMessages
+import ForeignJobs
+import LinuxSystem
+import SwiftProtobuf
+
+// Several files and folders in one `job submit`.
+extension DocumentArgument {
+    /// A file as if it were the only one, and what it holds.
+    typealias Loaded = (file: DocumentArgument, source: WireDocument)
+
+    private static let fileLimit = 1000
+    private static let scriptEndings = [".sbatch", ".slurm", ".pbs"]
+    /// What counts in a folder; `.sh` does not, since most such files are no jobs.
+    private static let endings = [".yaml", ".yml", ".json", ".nomad", ".hcl"] + scriptEndings
+
+    /// One file without arguments.
+    static func only(_ file: String, image: String? = nil) -> Self {
+        var document = Self()
+        (document.file, document.image, document.arguments) = (file, image, [])
+        return document
+    }
+
+    /// Reads all that is named, so that a wrong path is told before anything is submitted.
+    func files(in surroundings: Surroundings) throws -> [Loaded] {
+        var loaded: [Loaded] = []
+        var paths = [file] + arguments
+        if file == "-" || !File.exists(file + "/") {
+            let source = try load(in: surroundings)
+            if arguments.isEmpty || Program.hasTerminator { return [(self, source)] }
+            let job = try translate(
+                source,
+                isExpected: false,
+                outcome: "nothing was submitted",
+                options: .parse([]),
+                in: surroundings
+            )
+            if job?.isScript == true {
+                if let other = arguments.first(where: { Self.scriptEndings.contains(where: $0.hasSuffix) }) {
+                    let note = "\(other) is an argument of \(file), not a job; submit several scripts by their folder"
+                    surroundings.diagnostics.write("godwit: \(oneLine(note))\n")
+                }
+                return [(self, source)]
+            }
+            loaded = [(.only(file, image: image), source)]
+            paths.removeFirst()
+        } else if Program.hasTerminator, !arguments.isEmpty {
+            throw CommandFailure(.usage, "arguments are for one script, and \(file) is a folder")
+        }
+        paths = try paths.flatMap(Self.paths)
+        guard loaded.count + paths.count <= Self.fileLimit else {
+            throw CommandFailure(
+                .usage,
+                "these are more than \(Self.fileLimit) files; submit them in parts, or as an array"
+            )
+        }
+        return try loaded + paths.map { Self.only($0, image: image) }.map { ($0, try $0.load(in: surroundings)) }
+    }
+
+    /// The job files of a folder by name, without those of its folders; any other path as it is.
+    private static func paths(_ path: String) throws -> [String] {
+        let folder = path.hasSuffix("/") ? path : path + "/"
+        guard !path.isEmpty, path != "-", File.exists(folder) else { return [path] }
+        let names: [String]
+        do { names = try FileSystem.list(folder) } catch { throw CommandFailure(.failure, "\(error)") }
+        let files = names.sorted().filter { name in
+            !name.hasPrefix(".") && endings.contains(where: name.hasSuffix) && !File.exists(folder + name + "/")
+        }
+        guard !files.isEmpty else {
+            throw CommandFailure(
+                .failure,
+                "no file in \(path) ends in \(endings.joined(separator: ", ")); nothing was submitted"
+            )
+        }
+        return files.map { folder + $0 }
+    }
+}
+
+extension Submission {
+    /// Submits files in order and stops at the first that fails, since later ones may come `after` it.
+    func submitAll(_ files: [DocumentArgument.Loaded], in surroundings: Surroundings) async throws -> [WireJobSummary] {
+        var jobs: [WireJobSummary] = []
+        for (file, source) in files {
+            do {
+                let reply = try await submit(source, as: file, outcome: "it was not submitted", in: surroundings)
+                // A reader that went away is no reason to leave out the rest.
+                try? options.print(reply, in: surroundings) { [$0.submissionText(reply)] }
+                jobs.append(.with { ($0.id, $0.name) = (reply.id, reply.name) })
+            } catch let failure as CommandFailure {
+                failure.tell(in: surroundings)
+                let rest = files.dropFirst(jobs.count + 1).map(\.source.name)
+                let doubt = [.unreachable, .timedOut].contains(failure.status) ? ", which may have arrived" : ""
+                throw CommandFailure(
+                    failure.status,
+                    "stopped at \(source.name)\(doubt); submitted: \(jobs.isEmpty ? "none" : someOf(jobs.map(\.name)))"
+                        + (rest.isEmpty ? "" : "; not tried: \(someOf(rest))")
+                )
+            }
+        }
+        return jobs
+    }
+}
