@@ -19,7 +19,7 @@ let scenarios: [any Scenario.Type] = [
     CheckpointOutlivesNode.self, Migration.self, NetworkedContainers.self, DeadlinesAreSaved.self,
     MigrationUnderFaults.self, KillNine.self, Partitions.self,
     QueueOrder.self, QueueTraces.self, MachinesComeAndGo.self, ProvidersFail.self,
-    EverythingAtOnce.self, LeastRights.self, RulesNamesGuests.self, OtherSystemsFiles.self,
+    EverythingAtOnce.self, LeastRights.self, RulesNamesGuests.self, OtherSystemsFiles.self, DayCommands.self,
 ]
 
 let usage = """

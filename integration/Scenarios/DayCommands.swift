@@ -1,0 +1,75 @@
+import LinuxSystem
+
+/// `godwit run`, and the commands that take several jobs or files, as a user types them.
+struct DayCommands: Scenario {
+    static let name = "DayCommands"
+    static let promise =
+        "`run` ends with its container's exit code and cancels it when interrupted; several files, names and labels "
+        + "are submitted, listed, read, cancelled and waited for, and what fails is named"
+
+    /// Stops at the first step that goes wrong, and says which.
+    private static let script = #"""
+        ends() {
+            wanted=$1 words=$2 status=0
+            shift 2
+            "$godwit" "$@" >said 2>&1 </dev/null || status=$?
+            [ $status = $wanted ] && grep -qF -- "$words" said && return
+            echo "godwit $*: status $status, not $wanted with '$words': $(cat said)" >&2
+            exit 1
+        }
+        job() { echo "{name: $1, image: {rootfs: $PWD/root}, resources: {cpus: 0.1}, labels: {set: $2}, command: [sh, -c, '$3']}"; }
+        mkdir -p root/bin jobs
+        for name in sh sleep; do
+            cp /bin/$name root/bin/
+            cp --parents $(ldd /bin/$name | grep -o '/[^ ]*') root/
+        done
+
+        ends 3 "hello /in/jobs" run --rm -e A=hello -v .:/in:ro -w /in/jobs -m 64m ./root sh -c 'echo $A $PWD; exit 3'
+        ends 2 "name" run --name Wrong ./root sh
+        "$godwit" run --name stopped ./root sh -c 'echo up; exec sleep 600' >attached 2>&1 &
+        until grep -qs '^up' attached; do kill -0 $!; sleep 0.1; done
+        # What runs in the background ignores Ctrl-C; SIGTERM does the same.
+        kill $!
+        wait $! || [ $? = 143 ]
+        ends 1 "job stopped was cancelled" job wait stopped
+
+        job one short 'echo first' >jobs/1.yaml
+        job two short 'echo second; exit 1' >jobs/2.yaml
+        job three long 'exec sleep 600' >jobs/3.yaml
+        echo 'name: [' >broken.yaml
+        ends 1 "submitted: one, two, three; not tried: jobs/1.yaml" job submit jobs broken.yaml jobs/1.yaml
+        ends 0 "two | second" job logs --follow --since 1h one two
+        ends 0 "one completed" job wait one
+        ends 1 "job two failed" job wait one two
+        ends 3 "nobody" job wait three nobody
+        ends 7 "goes on" job wait three --timeout 2s
+        ends 0 "one" job list --all --label set=short --sort name --reverse -o name
+        [ "$(echo $(cat said))" = "two one" ] || { echo "the list is $(cat said)" >&2; exit 1; }
+        ends 2 "add --yes" job cancel --all
+        ends 0 "three is cancelled" job cancel --label set=long --yes
+        ends 3 "nobody" job cancel three nobody
+        """#
+
+    func run(_ run: ScenarioRun) async throws {
+        let cluster = try AgentCluster(run, count: 1, partitionTimeout: .seconds(120))
+        do { try await tell(cluster, in: run.folder + "/work") } catch {
+            cluster.showLogs()
+            throw error
+        }
+    }
+
+    private func tell(_ cluster: AgentCluster, in folder: String) async throws {
+        let (run, agent) = (cluster.run, cluster.agents[0])
+        try FileSystem.createFolder(folder, mode: 0o777)
+        try await cluster.start()
+        try await cluster.expectVoters(1, within: .seconds(60))
+        let programs = run.programs.hasPrefix("/") ? run.programs : "/proc/$PPID/cwd/" + run.programs
+        // The words are --identity FILE --agent ADDRESS.
+        let start = "godwit=\"\(programs)/godwit\"; export GODWIT_IDENTITY=\"$2\" GODWIT_AGENT=\"$4\"\n"
+        let words = try ["-ec", start + Self.script, "godwit"] + cluster.words(asking: agent)
+        let command = ProgramCommand("/bin/sh", words, workingDirectory: folder)
+        let result = try await ProcessRunner.run(command, timeout: .seconds(90))
+        try expectInTime(!result.hasTimedOut, "the commands did not end within 90 s: \(result.complaint)")
+        try expect(result.isSuccess, "a command went wrong: \(result.complaint)")
+    }
+}
