@@ -34,7 +34,7 @@ struct CloudSettingsTests {
                 "line 2, column 1: regoin: unknown key 'regoin'",
                 "line 1, column 1: region: expected a region such as eu-central-1",
                 "line 3, column 1: endpoint: expected a URL with https:// or http://, without user or query",
-                "line 4, column 1: caFile: expected the path of a file that begins with /",
+                "line 4, column 1: caFile: expected an absolute path, found 'a.pem'",
                 "line 1, column 1: credentials: no credentials",
             ]
         )
