@@ -71,7 +71,7 @@ package struct JobKey: Sendable {
         """
 
     /// Every key, in the order of the document.
-    package static let all = program + resources + network + objective + terms + place + failure + flow
+    package static let all = program + container + resources + network + objective + terms + place + failure + flow
 
     /// What other systems call some of them.
     package static let otherWords = [
@@ -87,6 +87,9 @@ package struct JobKey: Sendable {
         "src": "mounts[].source", "hostpath": "mounts[].source",
         "cron": "schedule", "timezone": "schedule.zone", "parallelism": "array.atOnce", "needs": "after",
         "dependson": "after", "dependency": "after", "parents": "after",
+        "shmsize": "resources.sharedMemory", "shm_size": "resources.sharedMemory", "rlimits": "ulimits",
+        "cap_add": "capabilities.add", "cap_drop": "capabilities.drop", "stop_signal": "stop.signal",
+        "stop_grace_period": "stop.grace",
     ]
 
     private static let program: [JobKey] = [
@@ -223,11 +226,26 @@ package struct JobKey: Sendable {
             "no limit",
             "a container that uses more is ended by the kernel"
         ),
+        JobKey(
+            .resources,
+            "resources.sharedMemory",
+            "memory, at least `1MiB`",
+            "`resources.memory`, or half of the node's",
+            "the size of `/dev/shm`; what lies there counts as the job's memory"
+        ),
         JobKey(.resources, "resources.gpus", "0 to 64, or the keys below", "0", "whole GPU devices"),
         JobKey(.resources, "resources.gpus.count", "1 to 64", "1", "how many"),
         JobKey(.resources, "resources.gpus.model", "a text", "any", "whole words of the device's name: `A100`"),
         JobKey(.resources, "resources.gpus.memory", "memory", "any", "the least that each device has"),
         JobKey(.resources, "resources.processes", "1 to 4194304", "4096", "the most processes and threads"),
+        JobKey(
+            .resources,
+            "ulimits",
+            "names, each with a number, `unlimited` or `\"SOFT:HARD\"`",
+            "the agent's",
+            "limits of each process, up to the agent's hard ones: `core`, `data`, `fsize`, `memlock`, `msgqueue`, `rss` and `stack` in "
+                + "bytes or as memory; `cpu`, `locks`, `nice`, `nofile`, `nproc`, `rtprio`, `rttime` and `sigpending` as in setrlimit(2)"
+        ),
     ]
 
     private static let network: [JobKey] = [

@@ -14,7 +14,10 @@ extension JobSpecification {
             ("workingDirectory", workingDirectory.map(DocumentNode.text)),
             ("user", user.map(DocumentNode.text)),
             ("mounts", mounts.isEmpty ? nil : .list(mounts.map(\.document))),
-            ("resources", resources.document),
+        ]
+        pairs += container.documentPairs
+        pairs += [
+            ("resources", resources.document(sharedMemory: container.sharedMemory)),
             ("network", network?.document),
             ("objective", objective?.document),
         ]
@@ -57,14 +60,31 @@ extension JobSpecification.Mount {
 }
 
 extension JobSpecification.Resources {
-    fileprivate var document: DocumentNode {
+    fileprivate func document(sharedMemory: ByteCount?) -> DocumentNode {
         .mapping([
             ("cpus", .number(cpus.rawValue)),
             ("cpuLimit", cpuLimit.map { .number($0.rawValue) }),
             ("memory", memory.map { .plain($0.documentText) }),
+            ("sharedMemory", sharedMemory.map { .plain($0.documentText) }),
             ("gpus", gpus == 0 ? nil : gpuKind?.document(count: gpus) ?? .plain("\(gpus)")),
             ("processes", processLimit == Self().processLimit ? nil : .plain("\(processLimit)")),
         ])
+    }
+}
+
+extension ContainerSetup {
+    fileprivate var documentPairs: [(String, DocumentNode?)] {
+        func list(_ names: [String]?) -> DocumentNode? { names.map { .list($0.map(DocumentNode.text)) } }
+        func mapping(_ pairs: [(String, DocumentNode?)]) -> DocumentNode? {
+            pairs.contains { $0.1 != nil } ? .mapping(pairs) : nil
+        }
+        let signal = stopSignal.map { DocumentNode.text(SignalName.text($0)) }
+        return [
+            ("hostname", hostname.map(DocumentNode.text)),
+            ("capabilities", mapping([("add", list(addedCapabilities)), ("drop", list(droppedCapabilities))])),
+            ("stop", mapping([("signal", signal), ("grace", stopGrace.map(DocumentNode.duration))])),
+            ("ulimits", mapping((ulimits ?? []).map { ($0.name.rawValue, .text($0.text)) })),
+        ]
     }
 }
 

@@ -49,6 +49,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     var givenSpread: Spread?
     var givenTerms: JobTerms?
     var givenArguments: [String]?
+    var givenContainer: ContainerSetup?
     /// The address of the container's own; nil means that it uses the node's network, as any process of the node does.
     package var network: Network?
 
@@ -62,6 +63,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
         case givenTerms = "terms"
         case array, schedule, after, ifNever
         case givenArguments = "arguments"
+        case givenContainer = "container"
     }
 
     /// What follows ``command``, or else the image's entry point, instead of the image's command; default none.

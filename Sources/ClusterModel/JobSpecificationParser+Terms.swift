@@ -29,7 +29,9 @@ extension JobSpecificationParser {
         terms.longestRun = reader.duration(given, path: "longestRun.time", in: JobTerms.runs)
         guard let time = terms.longestRun, (mapping["signal"] ?? mapping["grace"]) != nil else { return }
         var warning = JobTerms.Warning(signal: 15, grace: min(.seconds(30), .nanoseconds(time.nanoseconds / 2)))
-        if let node = mapping["signal"] { warning.signal = signal(node) ?? warning.signal }
+        if let node = mapping["signal"] {
+            warning.signal = signal(node, "longestRun.signal", among: JobTerms.Warning.signals) ?? warning.signal
+        }
         if let node = mapping["grace"],
             let grace = reader.duration(node, path: "longestRun.grace", in: .milliseconds(100) ... .seconds(86400))
         {
@@ -42,14 +44,12 @@ extension JobSpecificationParser {
         terms.warning = warning
     }
 
-    private mutating func signal(_ node: DocumentNode) -> Int32? {
-        guard let text = reader.text(node, path: "longestRun.signal") else { return nil }
-        let signals = JobTerms.Warning.signals
-        for (name, number) in signals where [name, "SIG" + name, "\(number)"].contains(text.uppercased()) {
-            return number
-        }
-        let names = signals.map(\.key).joined(separator: ", ")
-        reader.report(node.place, "longestRun.signal", "'\(text)' is not known here; write one of \(names)")
+    /// `names` are the only ones that are taken; nil takes all.
+    mutating func signal(_ node: DocumentNode, _ path: String, among names: [String]? = nil) -> Int32? {
+        guard let text = reader.text(node, path: path) else { return nil }
+        if let number = SignalName.number(text), names?.contains(SignalName.text(number)) ?? true { return number }
+        let remedy = names.map { "one of " + $0.joined(separator: ", ") } ?? "a name such as INT, or 1 to 64"
+        reader.report(node.place, path, "'\(text)' is not known here; write \(remedy)")
         return nil
     }
 

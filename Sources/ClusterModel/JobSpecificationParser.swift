@@ -54,8 +54,10 @@ package struct JobSpecificationParser {
         if let node = root["workingDirectory"] { result.workingDirectory = containerPath(node, "workingDirectory") }
         if let node = root["user"] { result.user = user(node) }
         if let node = root["mounts"] { result.mounts = mounts(node) }
+        var container = container(root)
         let problemsBefore = reader.problems.count
-        if let node = root["resources"] { result.resources = resources(node) }
+        if let node = root["resources"] { result.resources = resources(node, &container) }
+        result.container = container
         let resourcesAreRight = reader.problems.count == problemsBefore
         if let node = root["network"] { result.network = network(node) }
         if let node = root["objective"] {
@@ -300,7 +302,7 @@ extension JobSpecificationParser {
     }
 
     /// The pairs of a mapping whose keys are the user's own; each key once.
-    private mutating func pairs(
+    mutating func pairs(
         _ node: DocumentNode,
         _ path: String,
         example: String
@@ -382,7 +384,7 @@ extension JobSpecificationParser {
             reader.report(node.place, path, "'\(text)' has a .. in it; write the path without")
             return nil
         }
-        return normalized(text)
+        return absolute(text, from: "/")
     }
 
     private mutating func nodePath(_ node: DocumentNode, _ path: String) -> String? {
@@ -400,8 +402,7 @@ extension JobSpecificationParser {
             reader.report(place, path, "'\(text)': the agent does not know your home folder; write the whole path")
             return nil
         }
-        guard !text.hasPrefix("/") else { return normalized(text) }
-        guard folder.hasPrefix("/") else {
+        guard text.hasPrefix("/") || folder.hasPrefix("/") else {
             reader.report(
                 place,
                 path,
@@ -409,16 +410,7 @@ extension JobSpecificationParser {
             )
             return nil
         }
-        return normalized("\(folder)/\(text)")
-    }
-
-    /// Without `.`, `..` and doubled slashes; `..` at the root stays there, as in the kernel.
-    private func normalized(_ path: String) -> String {
-        var parts: [Substring] = []
-        for part in path.split(separator: "/") where part != "." {
-            if part == ".." { _ = parts.popLast() } else { parts.append(part) }
-        }
-        return "/" + parts.joined(separator: "/")
+        return absolute(text, from: folder)
     }
 
     /// Refuses what no kernel interface can carry.
@@ -432,7 +424,10 @@ extension JobSpecificationParser {
 // MARK: What it may use, and what is kept
 
 extension JobSpecificationParser {
-    private mutating func resources(_ node: DocumentNode) -> JobSpecification.Resources {
+    private mutating func resources(
+        _ node: DocumentNode,
+        _ container: inout ContainerSetup
+    ) -> JobSpecification.Resources {
         var result = JobSpecification.Resources()
         guard let mapping = reader.mapping(node, path: "resources") else { return result }
         let vcpus = VCPUCount(0.01)...VCPUCount(4096)
@@ -440,7 +435,8 @@ extension JobSpecificationParser {
         if let node = mapping["cpuLimit"] {
             result.cpuLimit = reader.vcpus(node, path: "resources.cpuLimit", in: vcpus)
         }
-        if let node = mapping["memory"] { result.memory = memory(node) }
+        if let node = mapping["memory"] { result.memory = memory(node, "resources.memory") }
+        if let node = mapping["sharedMemory"] { container.sharedMemory = memory(node, "resources.sharedMemory") }
         if let node = mapping["gpus"] { (result.gpus, result.gpuKind) = gpus(node) }
         if let node = mapping["processes"] {
             result.processLimit = reader.integer(node, path: "resources.processes", in: 1...4_194_304) ?? 1
@@ -448,17 +444,17 @@ extension JobSpecificationParser {
         return result
     }
 
-    private mutating func memory(_ node: DocumentNode) -> ByteCount? {
+    private mutating func memory(_ node: DocumentNode, _ path: String) -> ByteCount? {
         if case .scalar(let text, _) = node.content, let number = decimalNumber(text), (1..<1_048_576).contains(number)
         {
             reader.report(
                 node.place,
-                "resources.memory",
+                path,
                 "\(text) without a unit means bytes, too few for any program; write \(text)MiB or \(text)GiB"
             )
             return nil
         }
-        return reader.bytes(node, path: "resources.memory", in: .mebibytes(1)...ByteCount.bytes(1 << 60))
+        return reader.bytes(node, path: path, in: .mebibytes(1)...ByteCount.bytes(1 << 60))
     }
 
     private mutating func retries(_ node: DocumentNode) -> JobSpecification.Retries {

@@ -23,10 +23,8 @@ package struct ReservationID: Identifier {
 package struct JobTerms: Sendable, Codable, Hashable {
     /// What tells a program that its time is nearly over.
     package struct Warning: Sendable, Codable, Hashable {
-        /// Linux numbers for x86-64 and arm64, of the signals that programs take for such news.
-        static let signals: KeyValuePairs<String, Int32> = [
-            "HUP": 1, "INT": 2, "QUIT": 3, "USR1": 10, "USR2": 12, "ALRM": 14, "TERM": 15, "URG": 23, "XCPU": 24,
-        ]
+        /// The signals that programs take for such news.
+        static let signals = ["HUP", "INT", "QUIT", "USR1", "USR2", "ALRM", "TERM", "URG", "XCPU"]
 
         /// Its number.
         package var signal: Int32
@@ -36,7 +34,7 @@ package struct JobTerms: Sendable, Codable, Hashable {
         package init(signal: Int32, grace: Duration) { (self.signal, self.grace) = (signal, grace) }
 
         /// Such as `USR1`.
-        package var signalName: String { Self.signals.first { $0.value == signal }?.key ?? "\(signal)" }
+        package var signalName: String { SignalName.text(signal) }
     }
 
     /// The priorities of jobs and of queues.

@@ -66,22 +66,3 @@ enum DockerArchive {
         enum CodingKeys: String, CodingKey { case tags = "RepoTags" }
     }
 }
-
-/// Signals by the names that images use.
-enum SignalName {
-    private static let numbers: [String: Int32] = [
-        "HUP": 1, "INT": 2, "QUIT": 3, "ABRT": 6, "KILL": 9, "USR1": 10, "USR2": 12, "PIPE": 13, "ALRM": 14, "TERM": 15,
-        "CONT": 18, "STOP": 19, "TSTP": 20, "WINCH": 28, "PWR": 30,
-    ]
-
-    /// `SIGTERM`, `TERM`, `15`, `SIGRTMIN+3`; nil for anything else.
-    static func number(_ text: String) -> Int32? {
-        var name = text.uppercased()
-        if name.hasPrefix("SIG") { name.removeFirst(3) }
-        if let number = Int32(name), (1...64).contains(number) { return number }
-        if name.hasPrefix("RTMIN+"), let offset = Int32(name.dropFirst(6)), (0...30).contains(offset) {
-            return 34 + offset
-        }
-        return numbers[name]
-    }
-}

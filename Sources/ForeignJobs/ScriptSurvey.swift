@@ -1,3 +1,5 @@
+import ClusterModel
+
 /// Looks through a script for what it expects of the other cluster: folders, variables, modules, commands.
 ///
 /// It reads words and runs nothing, so it does not see what the programs that the script calls expect.

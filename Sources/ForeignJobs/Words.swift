@@ -52,15 +52,6 @@ func label(from text: String) -> String {
     return label.isEmpty ? "job" : isLabel(text) ? text : String(label.hasSuffix("-") ? label.dropLast() : label)
 }
 
-/// An absolute path without `.` and `..`; a relative one starts at `folder`.
-func absolute(_ path: String, from folder: String) -> String {
-    var parts: [String] = []
-    for part in (path.hasPrefix("/") ? path : folder + "/" + path).parts(between: "/") where part != "" && part != "." {
-        if part == ".." { _ = parts.popLast() } else { parts.append(part) }
-    }
-    return "/" + parts.joined(separator: "/")
-}
-
 /// A whole number that can be multiplied with another such without overflow.
 func wholeNumber(_ text: String) -> Int? { Int32(text).flatMap { $0 < 0 ? nil : Int($0) } }
 

@@ -57,12 +57,12 @@ extension JobSpecification {
     /// The same as a job that stands alone, which is what an exported checkpoint becomes.
     package var untied: JobSpecification {
         var result = self
-        (result.name, result.after, result.ifNever) = (hostname, nil, nil)
+        (result.name, result.after, result.ifNever) = (nameAsLabel, nil, nil)
         return result
     }
 
     /// The name as a DNS label: `sweep-17` of the task `sweep[17]`, `etl-load` of the job `load` in a workflow.
-    package var hostname: String {
+    var nameAsLabel: String {
         String(name.split { "[].".contains($0) }.joined(separator: "-").suffix(63).drop { $0 == "-" })
     }
 }

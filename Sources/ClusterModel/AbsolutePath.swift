@@ -1,0 +1,12 @@
+/// An absolute path without `.`, `..` and doubled slashes; a relative one starts at `folder`.
+///
+/// `..` at the root stays there, as in the kernel.
+package func absolute(_ path: String, from folder: String) -> String {
+    // By scalars: a slash with a combining mark is one character, and still a slash to the kernel.
+    let whole = path.unicodeScalars.first == "/" ? path : folder + "/" + path
+    var parts: [String] = []
+    for part in whole.unicodeScalars.split(separator: "/").map({ String($0) }) where part != "." {
+        if part == ".." { _ = parts.popLast() } else { parts.append(part) }
+    }
+    return "/" + parts.joined(separator: "/")
+}

@@ -1,0 +1,157 @@
+/// What a job changes of the container that every job gets; nil leaves a thing as it is.
+package struct ContainerSetup: Sendable, Codable, Equatable {
+    /// Between the signal and the kill, for a job that names no grace.
+    package static let standardGrace = Duration.seconds(10)
+    /// Bounded, because a drain waits for it.
+    package static let graces = Duration.zero ... .seconds(3600)
+
+    /// Letters, digits and `-_.`, at most 63.
+    package var hostname: String?
+    /// The size of `/dev/shm`.
+    package var sharedMemory: ByteCount?
+    /// Sorted by name; nil rather than empty, as are the other lists.
+    package var ulimits: [Ulimit]?
+    /// The number of the signal that asks the program to end.
+    package var stopSignal: Int32?
+    /// How long after that signal it is killed.
+    package var stopGrace: Duration?
+    /// Sorted names of ``LinuxCapability/all``; they win over the dropped ones.
+    package var addedCapabilities: [String]?
+    /// Likewise, or `ALL`.
+    package var droppedCapabilities: [String]?
+
+    /// That of a job that says nothing.
+    package init() {}
+
+    /// Those that root has in the container, sorted.
+    package var capabilities: [String] {
+        let dropped = droppedCapabilities ?? []
+        let kept = dropped.contains("ALL") ? [] : LinuxCapability.standard.filter { !dropped.contains($0) }
+        return Set(kept + (addedCapabilities ?? [])).sorted()
+    }
+
+    /// Those of them that a node must allow.
+    package var furtherCapabilities: [String] { LinuxCapability.beyondStandard(addedCapabilities ?? []) }
+
+    /// The first of those that a node with these labels does not allow.
+    package func capability(refusedBy labels: [JobSpecification.Label]) -> String? {
+        guard addedCapabilities != nil else { return nil }
+        let allowed = labels.first { $0.key == LinuxCapability.labelKey }?.value.split(separator: ",") ?? []
+        return furtherCapabilities.first { !allowed.contains($0[...]) }
+    }
+
+    /// Whether a text can be a host name, and a word of `/etc/hosts`.
+    package static func isHostname(_ text: String) -> Bool {
+        text.utf8.count <= 63 && text.allSatisfy(\.isASCII)
+            && text.split(separator: ".", omittingEmptySubsequences: false).allSatisfy {
+                isLabel(String($0.lowercased().map { $0 == "_" ? "-" : $0 }))
+            }
+    }
+}
+
+/// A limit of setrlimit(2) for each process of a container.
+package struct Ulimit: Sendable, Codable, Equatable {
+    /// Those that Docker knows, with Linux's numbers for x86-64 and arm64.
+    package enum Name: String, Sendable, Codable, CaseIterable {
+        case cpu, fsize, data, stack, core, rss, nproc, nofile, memlock, locks, sigpending, msgqueue, nice, rtprio
+        case rttime
+
+        /// The kernel's, which has one for the address space after `memlock`.
+        package var number: Int {
+            let position = Self.allCases.prefix { $0 != self }.count
+            return position < 9 ? position : position + 1
+        }
+
+        var countsBytes: Bool { [.fsize, .data, .stack, .core, .rss, .memlock, .msgqueue].contains(self) }
+    }
+
+    /// Stands for no limit.
+    package static let unlimited = Int64.max
+
+    package var name: Name
+    /// What holds; in the kernel's unit.
+    package var soft: Int64
+    /// How far a program may raise that; no less than `soft`.
+    package var hard: Int64
+
+    package init(_ name: Name, soft: Int64, hard: Int64) { (self.name, self.soft, self.hard) = (name, soft, hard) }
+
+    /// One value as a document has it.
+    package static func text(_ value: Int64) -> String { value == unlimited ? "unlimited" : "\(value)" }
+
+    var text: String { soft == hard ? Self.text(soft) : "\(Self.text(soft)):\(Self.text(hard))" }
+}
+
+/// The capabilities of capabilities(7), by their names without `CAP_`.
+package enum LinuxCapability {
+    /// In the order of their numbers.
+    package static let all = """
+        CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KILL SETGID SETUID SETPCAP LINUX_IMMUTABLE NET_BIND_SERVICE \
+        NET_BROADCAST NET_ADMIN NET_RAW IPC_LOCK IPC_OWNER SYS_MODULE SYS_RAWIO SYS_CHROOT SYS_PTRACE SYS_PACCT \
+        SYS_ADMIN SYS_BOOT SYS_NICE SYS_RESOURCE SYS_TIME SYS_TTY_CONFIG MKNOD LEASE AUDIT_WRITE AUDIT_CONTROL SETFCAP \
+        MAC_OVERRIDE MAC_ADMIN SYSLOG WAKE_ALARM BLOCK_SUSPEND AUDIT_READ PERFMON BPF CHECKPOINT_RESTORE
+        """.split(separator: " ").map(String.init)
+
+    /// What other engines grant by default, without raw sockets: on the node's network those could listen to
+    /// everything.
+    package static let standard = [
+        "AUDIT_WRITE", "CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "KILL", "MKNOD", "NET_BIND_SERVICE", "SETFCAP",
+        "SETGID", "SETPCAP", "SETUID", "SYS_CHROOT",
+    ]
+
+    fileprivate static let labelKey = "godwit-capabilities"
+
+    /// The label by which a node says what it allows; none when that is nothing.
+    package static func labels(allowing names: [String]) -> [JobSpecification.Label] {
+        names.isEmpty ? [] : [.init(key: labelKey, value: names.joined(separator: ","))]
+    }
+
+    /// `IPC_LOCK` of `cap_ipc_lock`; nil for what is none.
+    package static func name(_ text: String) -> String? {
+        let name = String(text.uppercased().trimmingPrefix("CAP_"))
+        return all.contains(name) ? name : nil
+    }
+
+    /// Those of some names that not every container may have.
+    package static func beyondStandard(_ names: [String]) -> [String] { names.filter { !standard.contains($0) } }
+}
+
+extension DocumentReader {
+    /// Reads a list of capabilities, or one text with commas, as sorted names; `ALL` only where it is taken.
+    package mutating func capabilities(_ node: DocumentNode, path: String, takesAll: Bool = false) -> [String] {
+        var elements = [node]
+        if case .sequence(let nodes) = node.content { elements = nodes }
+        var names: Set<String> = []
+        for element in elements {
+            let text = text(element, path: path, expected: "capabilities such as [IPC_LOCK]") ?? ""
+            // The brackets of a list that a flag or a variable holds.
+            for word in text.split(whereSeparator: ", []".contains).map({ $0.uppercased() }) {
+                guard let name = takesAll && word == "ALL" ? word : LinuxCapability.name(word) else {
+                    let closest = closestText(to: String(word.trimmingPrefix("CAP_")), among: LinuxCapability.all)
+                    let remedy = closest.map { "did you mean '\($0)'?" } ?? "name each as capabilities(7) does"
+                    report(element.place, path, "'\(word.prefix(40))' is no capability; \(remedy)")
+                    return []
+                }
+                names.insert(name)
+            }
+        }
+        return names.sorted()
+    }
+}
+
+extension JobSpecification {
+    /// What it changes of its container.
+    package var container: ContainerSetup {
+        get { givenContainer ?? ContainerSetup() }
+        set { givenContainer = newValue == ContainerSetup() ? nil : newValue }
+    }
+
+    /// Whether it changes anything there, which agents before version 9 would overlook.
+    package var hasContainerSetup: Bool { givenContainer != nil }
+
+    /// What its container calls itself.
+    package var hostname: String { container.hostname ?? nameAsLabel }
+
+    /// How long it has to end when it is asked to.
+    package var stopGrace: Duration { container.stopGrace ?? ContainerSetup.standardGrace }
+}
