@@ -227,6 +227,8 @@ package struct LimitConfiguration: Sendable, Equatable {
     package static let defaultJobs = 200_000
     /// Jobs that have a container on this node at once.
     package var containers = 1000
+    /// Linux capabilities that jobs may add here, sorted.
+    package var capabilities: [String] = []
     /// Older ended jobs that this agent keeps on its disk.
     package var archivedJobs = 250_000
     /// Ended jobs that stay in the replicated state.

@@ -451,6 +451,17 @@ extension ConfigurationField {
             "jobs",
             "Jobs that have a container on this node at once; more wait."
         ),
+        Self(
+            section: .limits,
+            key: "capabilities",
+            unit: "list of names such as IPC_LOCK",
+            range: "",
+            effect: "Linux capabilities that any user's job may add on this node. Many make its root the node's root."
+        ) {
+            "[" + $0.limits.capabilities.joined(separator: ", ") + "]"
+        } read: { node, path, configuration, reader in
+            configuration.limits.capabilities = reader.capabilities(node, path: path)
+        },
         .integer(
             .limits,
             "endedJobs",

@@ -44,7 +44,8 @@ struct BundleBuilder {
                 remedy: "Write it from the container's root."
             )
         }
-        let bounding = account == nil ? Self.capabilities : []
+        let granted = account == nil ? request.setup.capabilities : []
+        let bounding = granted.map { "CAP_" + $0 }
         let capabilities = user.uid == 0 ? bounding : []
         let mounts = try standardMounts(request) + Self.nested(request.mounts.map(bind) + devices.mounts)
         let environment = environment(request, home: home, devices: devices.environment)
@@ -73,7 +74,8 @@ struct BundleBuilder {
                     inheritable: [],
                     ambient: []
                 ),
-                oomScoreAdj: request.killOrder.score
+                oomScoreAdj: request.killOrder.score,
+                rlimits: request.setup.ulimits?.map(RuntimeSpecification.Process.Rlimit.init)
             ),
             root: .init(path: folder.rootMount),
             hostname: String(request.hostname.prefix(63)),
@@ -87,7 +89,7 @@ struct BundleBuilder {
                 cgroupsPath: cgroupPath,
                 resources: resources(request, devices: devices, processLimit: processLimit),
                 devices: devices.nodes.isEmpty ? nil : devices.nodes,
-                seccomp: .standard,
+                seccomp: SeccompProfile.standard.opened(for: granted),
                 maskedPaths: Self.maskedPaths,
                 readonlyPaths: Self.readonlyPaths
             )
@@ -190,7 +192,7 @@ struct BundleBuilder {
     }
 
     private func standardMounts(_ request: StartRequest) throws -> [RuntimeSpecification.Mount] {
-        let shared = request.memoryLimit.map { ["size=\($0.rawValue)"] } ?? []
+        let shared = (request.setup.sharedMemory ?? request.memoryLimit).map { ["size=\($0.rawValue)"] } ?? []
         var mounts: [RuntimeSpecification.Mount] = [
             .init(destination: "/proc", type: "proc", source: "proc", options: ["nosuid", "noexec", "nodev"]),
             .init(
@@ -205,8 +207,8 @@ struct BundleBuilder {
                 source: "devpts",
                 options: ["nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620", "gid=5"]
             ),
-            // As large as the memory limit, which it counts against: frameworks that share memory between processes
-            // need it.
+            // Unless the job says otherwise as large as the memory limit, which it counts against: frameworks that
+            // share memory between processes need it.
             .init(
                 destination: "/dev/shm",
                 type: "tmpfs",
@@ -271,13 +273,6 @@ struct BundleBuilder {
             options: ["rbind", "rprivate", "nosuid", "nodev", mount.isReadOnly ? "ro" : "rw"]
         )
     }
-
-    /// What other engines grant by default, without raw sockets: on the node's network those could listen to
-    /// everything.
-    private static let capabilities = [
-        "CAP_AUDIT_WRITE", "CAP_CHOWN", "CAP_DAC_OVERRIDE", "CAP_FOWNER", "CAP_FSETID", "CAP_KILL", "CAP_MKNOD",
-        "CAP_NET_BIND_SERVICE", "CAP_SETFCAP", "CAP_SETGID", "CAP_SETPCAP", "CAP_SETUID", "CAP_SYS_CHROOT",
-    ]
 
     private static let maskedPaths = [
         "/proc/acpi", "/proc/asound", "/proc/interrupts", "/proc/kcore", "/proc/keys", "/proc/latency_stats",

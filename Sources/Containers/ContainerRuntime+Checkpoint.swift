@@ -327,6 +327,7 @@ extension ContainerRuntime {
             cgroupPath: cgroup.path,
             networkPath: networkPath
         )
+        try specification.process.requireRights(allowing: configuration.allowedCapabilities)
         try BundleBuilder.requireMountSources(specification, in: folder)
         // The others are those of its devices, which the node chose.
         let named = request.mounts.map(\.source)
@@ -350,7 +351,7 @@ extension ContainerRuntime {
             let record = ContainerFolder.Record(
                 image: request.image,
                 cgroupPath: cgroup.path,
-                stopSignal: request.image.stopSignal,
+                stopSignal: request.stopSignal ?? request.image.stopSignal,
                 network: request.network
             )
             try folder.write(record, specification, criuOptions: criuOptions)

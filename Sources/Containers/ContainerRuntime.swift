@@ -72,6 +72,7 @@ package final class ContainerRuntime: Sendable {
         let paths = try HeldPaths(image: request.image, mounts: request.mounts, by: pathGuard(request.confinement))
         bundle.account = paths.account
         let specification = try bundle.specification(for: request)
+        try specification.process.requireRights(allowing: configuration.allowedCapabilities)
         return try await undoing(request.id) {
             try folder.create(
                 image: request.image,
@@ -87,7 +88,7 @@ package final class ContainerRuntime: Sendable {
             let record = ContainerFolder.Record(
                 image: request.image,
                 cgroupPath: cgroup.path,
-                stopSignal: request.image.stopSignal,
+                stopSignal: request.setup.stopSignal ?? request.image.stopSignal,
                 devices: request.devices.isEmpty ? nil : request.devices.map { String($0.number) },
                 network: request.network
             )
@@ -253,7 +254,7 @@ package final class ContainerRuntime: Sendable {
     /// How the container ended, if it has and is not removed.
     package func recordedExit(of id: ContainerID) throws -> ContainerExit? { try folder(of: id).readExit() }
 
-    /// Asks the container to end with the signal that its image wants (SIGTERM), and kills it when `grace` is over.
+    /// Asks the container to end with the signal of its job or image (SIGTERM), and kills it when `grace` is over.
     package func stop(_ id: ContainerID, grace: Duration) async throws -> ContainerExit {
         let folder = try existingFolder(of: id)
         if let exit = folder.readExit() { return exit }

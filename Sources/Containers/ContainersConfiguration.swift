@@ -8,6 +8,8 @@ package struct ContainersConfiguration: Sendable, Equatable {
     package var runtimeFolder: String
     /// What no job may use besides these two folders, nor a folder above it.
     package var privatePaths: [String] = []
+    /// The capabilities that jobs may add to the usual ones, without `CAP_`.
+    package var allowedCapabilities: [String] = []
     /// An absolute path, or a name that is looked for in `PATH`.
     package var runc: String
     /// Unpacks OCI images; as `runc`.

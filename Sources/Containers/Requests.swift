@@ -48,6 +48,8 @@ package struct StartRequest: Sendable {
     /// The vCPUs that it is guaranteed under contention (cgroup weight).
     package var cpuAllocation: VCPUCount
     package var killOrder = MemoryKillOrder.withoutDeadline
+    /// Its capabilities, ulimits, shared memory and stop signal.
+    package var setup = ContainerSetup()
     package var devices: [ContainerDevice]
     /// The network of its own; nil means the node's.
     package var network: ContainerNetwork?
@@ -82,6 +84,7 @@ package struct StartRequest: Sendable {
         processLimit = specification.resources.processLimit
         cpuLimit = specification.resources.cpuLimit
         killOrder = MemoryKillOrder(specification)
+        setup = specification.container
         self.devices = devices
     }
 }
@@ -116,6 +119,8 @@ package struct RestoreRequest: Sendable {
     package var cpuAllocation: VCPUCount
     /// Holds also for what was dumped by an agent that gave its containers none.
     package var killOrder = MemoryKillOrder.withoutDeadline
+    /// The job's, which a checkpoint does not hold; nil means the image's.
+    package var stopSignal: Int32?
     /// Whether established TCP connections are restored; as in the options that the dump was taken with.
     package var tcpEstablished: Bool
     /// The network of its own: with the address that the dumped container had, or its connections are not restored.

@@ -13,6 +13,11 @@ struct RuntimeSpecification: Codable, Equatable {
             var inheritable: [String]
             var ambient: [String]
         }
+        struct Rlimit: Codable, Equatable {
+            var type: String
+            var soft: UInt64
+            var hard: UInt64
+        }
         var terminal = false
         var user: User
         var args: [String]
@@ -21,6 +26,7 @@ struct RuntimeSpecification: Codable, Equatable {
         var capabilities: Capabilities
         var noNewPrivileges = true
         var oomScoreAdj: Int?
+        var rlimits: [Rlimit]?
     }
 
     struct Root: Codable, Equatable {
@@ -149,6 +155,26 @@ struct SeccompProfile: Codable, Equatable {
             ]
         )
     }()
+
+    /// The same without what would keep capabilities from having an effect; as Docker has it.
+    func opened(for capabilities: [String]) -> SeccompProfile {
+        let opened = Set(capabilities.flatMap { Self.callsOfCapabilities[$0] ?? [] })
+        var profile = self
+        for index in syscalls.indices { profile.syscalls[index].names.removeAll(where: opened.contains) }
+        return profile
+    }
+
+    private static let callsOfCapabilities = [
+        "BPF": ["bpf"], "DAC_READ_SEARCH": ["name_to_handle_at", "open_by_handle_at"], "PERFMON": ["perf_event_open"],
+        "SYS_ADMIN": [
+            "bpf", "fanotify_init", "fsconfig", "fsmount", "fsopen", "fspick", "mount", "mount_setattr", "move_mount",
+            "open_tree", "perf_event_open", "quotactl", "quotactl_fd", "setns", "syslog", "umount", "umount2",
+            "unshare",
+        ],
+        "SYS_BOOT": ["reboot"], "SYS_MODULE": ["delete_module", "finit_module", "init_module"], "SYS_PACCT": ["acct"],
+        "SYS_RAWIO": ["ioperm", "iopl"], "SYS_TIME": ["clock_adjtime", "clock_settime", "settimeofday"],
+        "SYS_TTY_CONFIG": ["vhangup"], "SYSLOG": ["syslog"],
+    ]
 
     private static var architectures: [String] {
         #if arch(x86_64)

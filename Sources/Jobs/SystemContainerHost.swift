@@ -78,6 +78,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         containers.privatePaths = [
             identity.bundle, identity.issuer, configuration.checkpoints.tmpfs, "/root/.config/godwit",
         ].filter { !$0.isEmpty }
+        containers.allowedCapabilities = configuration.limits.capabilities
         containers.runc = configuration.programs.runc
         containers.umoci = configuration.programs.umoci
         containers.skopeo = configuration.programs.skopeo
@@ -192,6 +193,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.cpuLimit = plan.cpuLimit
         request.memoryLimit = plan.memoryLimit
         request.killOrder = MemoryKillOrder(plan.specification)
+        request.stopSignal = plan.specification.container.stopSignal
         request.tcpEstablished = plan.specification.checkpoint.tcpEstablished
         (request.network, request.staysLocked) = (plan.network, plan.staysLocked)
         request.isFenced = plan.isFenced

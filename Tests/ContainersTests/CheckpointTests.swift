@@ -24,6 +24,45 @@ struct CheckpointTests {
         }
     }
 
+    @Test func `What a job changes of its container holds after a restore too, as far as the node allows`() async throws
+    {
+        try await TestNode.run { node in
+            var job = JobSpecification(name: "a", kind: .batch, image: .rootFolder(path: "/"))
+            (job.command, job.container.hostname, job.container.sharedMemory) = (
+                ["/probe", "setup"], "crane", .mebibytes(3)
+            )
+            func start(_ id: String, files: Int64 = 200, adding name: String = "SYS_ADMIN") async throws -> ContainerID
+            {
+                job.container.ulimits = [Ulimit(.nofile, soft: 100, hard: files)]
+                (job.container.addedCapabilities, job.container.droppedCapabilities) = (["KILL", name], ["ALL"])
+                job.container.stopSignal = SIGUSR1
+                let request = StartRequest(id: ContainerID(rawValue: id), image: node.image, specification: job)
+                return try await node.runtime.start(request).id
+            }
+            func check(_ id: ContainerID, then dump: CheckpointOptions? = nil) async throws {
+                #expect(try await node.line(of: id) { $0.hasPrefix("crane") } == "crane 100:200 3145728 200020 open")
+                if let dump { _ = try await node.runtime.checkpoint(id, dump) }
+                #expect(try await node.runtime.stop(id, grace: patience).cause == .code(3))
+            }
+            let options = CheckpointOptions(folder: try node.memoryFolder())
+            try await check(start("a-1"), then: options)
+            var request = RestoreRequest(id: ContainerID(rawValue: "a-2"), image: node.image, folder: options.folder)
+            request.stopSignal = SIGUSR1
+            var configuration = node.configuration
+            configuration.allowedCapabilities = []
+            let strict = try ContainerRuntime(configuration, slice: node.slice, criu: node.runtime.criu)
+            let refusals = [
+                await #expect(throws: ContainerError.self) { try await strict.restore(request) },
+                await #expect(throws: ContainerError.self) { try await start("a-3", adding: "NET_RAW") },
+                await #expect(throws: ContainerError.self) { try await start("a-3", files: Ulimit.unlimited) },
+            ]
+            for (refusal, words) in zip(refusals, ["capability SYS_ADMIN", "capability NET_RAW", "LimitNOFILE"]) {
+                #expect(refusal?.description.contains(words) == true)
+            }
+            try await check(node.runtime.restore(request).id)
+        }
+    }
+
     @Test func `A restored container has its memory, its changed files and its deleted ones`() async throws {
         try await TestNode.run { node in
             let first = try await node.runtime.start(node.request("a-1", ["/probe", "count", "8"]))

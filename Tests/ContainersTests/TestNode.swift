@@ -39,6 +39,7 @@ struct TestNode {
         configuration.logFileLimit = logFileLimit
         configuration.logFileCount = 3
         configuration.bridge = bridge
+        configuration.allowedCapabilities = ["SYS_ADMIN"]
         let slice = try CgroupSlice(in: try CgroupHierarchy.detect(), path: "/\(name)")
         try slice.setUp()
         let images = try ImageCache(configuration)
@@ -171,8 +172,10 @@ enum ProbeProgram {
         #include <stdlib.h>
         #include <string.h>
         #include <sys/inotify.h>
+        #include <sys/resource.h>
         #include <sys/socket.h>
         #include <sys/stat.h>
+        #include <sys/statvfs.h>
         #include <sys/syscall.h>
         #include <sys/timerfd.h>
         #include <sys/un.h>
@@ -232,6 +235,19 @@ enum ProbeProgram {
                 signal(SIGTERM, onterm);
                 say("ready");
                 for (;;) pause();
+            }
+            if (!strcmp(what, "setup")) {
+                signal(SIGUSR1, onterm);
+                for (;; usleep(10000)) {
+                    struct rlimit files;
+                    struct statvfs shared;
+                    unsigned header[2] = {0x20080522, 0}, held[6];
+                    char name[128];
+                    getrlimit(RLIMIT_NOFILE, &files), statvfs("/dev/shm", &shared), gethostname(name, sizeof name);
+                    syscall(SYS_capget, header, held);
+                    printf("%s %lu:%lu %lu %x ", name, files.rlim_cur, files.rlim_max, shared.f_blocks * shared.f_frsize, *held);
+                    say(unshare(0) ? "filtered" : "open");
+                }
             }
             if (!strcmp(what, "answer")) {
                 while (access("/data/question", F_OK)) usleep(10000);

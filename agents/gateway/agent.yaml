@@ -225,6 +225,9 @@ limits:
   jobs: 200000
   # Jobs that have a container on this node at once; more wait. (jobs; 1...100000; default 1000)
   containers: 1000
+  # Linux capabilities that any user's job may add on this node. Many make its root the node's root.
+  # (list of names such as IPC_LOCK; default [])
+  capabilities: []
   # Ended jobs that stay in memory, with their environment; older ones are archived. (jobs;
   # 0...1000000; default 1000)
   endedJobs: 1000
