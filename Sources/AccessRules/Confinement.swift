@@ -26,6 +26,12 @@ package struct Confinement: Sendable, Hashable {
         }
         for mount in job.mounts { try check(mount.source, isWritten: !mount.isReadOnly) }
         for path in job.pathsOnNode { try check(path, isWritten: false) }
+        if job.seesNode, let wanted = job.container.furtherCapabilities.first {
+            throw AccessDenial(
+                "A job of \(user) with a mount or root file system of the node has no capabilities, so not \(wanted).",
+                remedy: "Leave `capabilities.add` out, or ask an administrator for the right admin."
+            )
+        }
         if job.seesNode, let wanted = job.user, !["\(account.uid)", "\(account)"].contains(wanted) {
             throw AccessDenial(
                 "A job of \(user) with a mount or root file system of the node runs as \(account), not as '\(wanted)'.",

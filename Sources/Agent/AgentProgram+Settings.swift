@@ -79,6 +79,8 @@ extension AgentProgram {
             isIssuer: !configuration.identity.issuer.isEmpty,
             mayVote: configuration.cluster.voter == .auto
         )
+        settings.allowedCapabilities = configuration.limits.capabilities
+        settings.labels += LinuxCapability.labels(allowing: settings.allowedCapabilities)
         let disk = StateDisk(folder: configuration.folders.state)
         settings.diskProblem = { disk.problem() }
         settings.processorTimes = { try? Machine.processors().all }

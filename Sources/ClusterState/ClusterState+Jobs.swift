@@ -78,6 +78,23 @@ extension ClusterState {
         job.account.map { access.confinement(of: job.submitter, boundTo: $0) }
     }
 
+    /// Says so when no node allows the capabilities of a job; `labels` are those of an agent that is alone.
+    package func refusal(ofCapabilitiesOf job: JobSpecification, alone labels: [JobSpecification.Label]) -> String? {
+        let wanted = job.container.furtherCapabilities
+        guard !wanted.isEmpty else { return nil }
+        let offers = nodes.isEmpty ? [labels] : nodes.map(\.labels)
+        guard offers.allSatisfy({ job.container.capability(refusedBy: $0) != nil }) else { return nil }
+        return "No node allows a job to add \(wanted.joined(separator: " and ")). Ask for less in `capabilities.add`, "
+            + "or ask an administrator to extend `limits.capabilities` of an agent."
+    }
+
+    /// The longest grace that a job or one of its children names; nil when none names any.
+    package func ownGrace(of job: JobRecord) -> Duration? {
+        // Tasks and turns are as their parent.
+        let steps = job.flow?.steps == nil ? [] : Array(jobs(in: .children(of: job.id)))
+        return ([job] + steps).compactMap(\.specification.container.stopGrace).max()
+    }
+
     /// The record of a job.
     package func job(_ id: JobID) -> JobRecord? { jobTable.job(id) }
 

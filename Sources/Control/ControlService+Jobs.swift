@@ -174,11 +174,30 @@ extension ControlService {
 
     func cancel(_ request: WireJobCancelRequest, _ call: RPCCall) async throws -> WireJobCancelReply {
         let record = try await ownJob(request.job, call)
-        let grace: Duration = request.graceSeconds > 0 ? .seconds(min(request.graceSeconds, 86400)) : .seconds(10)
-        _ = try await propose(.job(.requestCancel(job: record.id, grace: grace, by: user(call), time: now())))
-        let ended = try await wait(for: record.id) { $0.state.isFinal }
+        let given: Duration? = request.graceSeconds > 0 ? .seconds(min(request.graceSeconds, 86400)) : nil
+        let state = await replica.state
+        let own: Duration? = given == nil ? state.ownGrace(of: record) : nil
+        // Agents before version 9 need one, and where they are no job has its own.
+        let grace: Duration? = own == nil ? given ?? ContainerSetup.standardGrace : nil
+        let id = record.id
+        _ = try await propose(.job(.requestCancel(job: id, grace: grace, by: user(call), time: now())))
+        let patience = Duration.seconds(30)
+        let reached = try await withThrowingTaskGroup(of: String.self) { group -> String? in
+            defer { group.cancelAll() }
+            group.addTask(name: "job.cancel") {
+                try await self.wait(for: id, until: { $0.state.isFinal }).state.rawValue
+            }
+            // The caller does not know the job's own grace, and would give up before it is over.
+            if let own, own > patience {
+                group.addTask(name: "job.cancel.patience") {
+                    try await Task.sleep(for: patience)
+                    return JobState.stopping.rawValue
+                }
+            }
+            return try await group.next()
+        }
         var reply = WireJobCancelReply()
-        reply.state = ended.state.rawValue
+        reply.state = reached ?? ""
         return reply
     }
 

@@ -162,7 +162,7 @@ extension JobChange {
     }
 
     /// Asks for a stop and a new start elsewhere; whether the job may be started anew is its own rule.
-    mutating func requestMove(grace: Duration, by user: UserID) -> Bool {
+    mutating func requestMove(graceLimit: Duration = ContainerSetup.graces.upperBound, by user: UserID) -> Bool {
         guard record.specification.checkpoint.recovery != .fail else { return false }
         // It is about to end with a checkpoint, as its user asked.
         if case .checkpoint(stops: true, _, let moves, _) = record.request, moves != true { return false }
@@ -170,7 +170,7 @@ extension JobChange {
         case .starting, .restoring, .running, .checkpointing: break
         case .queued, .migrating, .suspended, .stopping, .completed, .failed, .cancelled: return false
         }
-        record.request = .move(grace: grace, requested: time, by: user)
+        record.request = .move(grace: min(record.specification.stopGrace, graceLimit), requested: time, by: user)
         let open = record.openCheckpoint
         record.openCheckpoint = nil
         enter(.stopping, "Is being stopped, to begin anew on another node: \(user) drains this one.")
@@ -203,7 +203,8 @@ extension JobChange {
         if checkpoints, record.mayMoveAway(at: time) {
             record.request = .checkpoint(stops: true, requested: time, moves: true, yieldsTo: record.id)
         } else if !checkpoints, record.state == .running, record.request == nil, record.migration == nil,
-            requestMove(grace: JobTable.moveGrace, by: UserID(rawValue: "A reservation"))
+            // The room is promised to another.
+            requestMove(graceLimit: ContainerSetup.standardGrace, by: UserID(rawValue: "A reservation"))
         {
             enter(.stopping, reason)
         } else {

@@ -188,8 +188,8 @@ extension JobChange {
         }
     }
 
-    mutating func requestCancel(grace: Duration, by user: UserID) throws(Refusal) {
-        let grace = max(.zero, grace)
+    mutating func requestCancel(grace: Duration?, by user: UserID) throws(Refusal) {
+        let grace = max(.zero, grace ?? record.specification.stopGrace)
         try requireUnended(else: "nothing is left to cancel.")
         switch record.state {
         case .completed, .failed, .cancelled: break

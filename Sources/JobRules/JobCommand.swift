@@ -8,7 +8,8 @@ package enum JobCommand: CapabilityCommand {
     case configure(StateLimits)
     case submit(Submission)
     case requestResize(Resize)
-    case requestCancel(job: JobID, grace: Duration, by: UserID, time: Timestamp)
+    /// Without a grace the job and each of its children have their own; version 9.
+    case requestCancel(job: JobID, grace: Duration?, by: UserID, time: Timestamp)
     /// Says why a queued job still waits.
     case waiting(job: JobID, reason: String, time: Timestamp)
     /// Chooses the node that a queued job is to be begun on.
@@ -56,6 +57,8 @@ package enum JobCommand: CapabilityCommand {
         switch self {
         case .submit(let submission) where submission.needsFlows: 9
         case .submit(let submission) where submission.specification.hasTerms: 9
+        case .submit(let submission) where submission.specification.hasContainerSetup: 9
+        case .requestCancel(_, nil, _, _): 9
         case .submit(let submission) where submission.account != nil: 8
         case .submit(let submission) where submission.sealedEnvironment != nil: 8
         case .submit(let submission) where !submission.specification.arguments.isEmpty: 7

@@ -4,9 +4,6 @@ package import StateCore
 
 // What follows for jobs when a node comes, goes or is drained.
 extension JobTable {
-    /// Grace for a container that a drain stops.
-    static let moveGrace: Duration = .seconds(10)
-
     /// Jobs with a container on a node, or about to have one, by rising submission time: what a drain waits for.
     package func jobsLeft(on node: NodeID) -> [JobRecord] {
         jobs(in: .on(node)).filter { job in
@@ -115,7 +112,7 @@ extension JobTable {
             if job.state == .queued, job.assignedNode == node {
                 try change.unassign(because: "Waits for another node, because \(user) drains \(node).")
             } else if restartsJobs, job.node == node {
-                _ = change.requestMove(grace: Self.moveGrace, by: user)
+                _ = change.requestMove(by: user)
             }
             take(change, into: &acceptance)
         }

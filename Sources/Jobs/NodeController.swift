@@ -36,6 +36,8 @@ package struct NodeControllerSettings: Sendable {
     var historyPeriod: Duration = .seconds(5)
     /// What the policy has learned outlasts the agent there.
     package var policyMemory = PolicyMemory(path: nil)
+    /// The Linux capabilities that jobs may add here.
+    package var allowedCapabilities: [String] = []
     /// Whether this node starts containers.
     package var startsContainers = true
     /// Why there is no room on the disk for another container; nil when there is.

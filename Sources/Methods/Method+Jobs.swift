@@ -126,6 +126,8 @@ extension Method<WireJobMigrateRequest, WireJobMigrateReply> {
 
 extension Method<WireJobCancelRequest, WireJobCancelReply> {
     /// Ends a job; answered when it has ended, which may take all of its grace.
+    ///
+    /// When that is the job's own and longer than 30 s, the answer after that time is `stopping`.
     package static let jobCancel = Self(
         .jobCancel,
         place: .leader,

@@ -277,6 +277,19 @@ struct RequestTests {
         #expect(bench.refusal(again)?.message == "Job 'job' has ended (cancelled): nothing is left to cancel.")
     }
 
+    @Test func aJobHasItsOwnGraceUnlessOneIsGiven() {
+        var job = JobSpecification(name: "job", kind: .batch, image: .rootFolder(path: "/i"))
+        (job.container.stopGrace, job.container.addedCapabilities) = (.seconds(90), ["BPF"])
+        let submission = Submission(id: Bench.id(1), specification: job, submitter: Bench.user, time: Bench.at(0))
+        let cancel = JobCommand.requestCancel(job: Bench.id(1), grace: nil, by: Bench.user, time: Bench.at(5))
+        #expect(JobCommand.submit(submission).requiredVersion == 9 && cancel.requiredVersion == 9)
+        var bench = Bench.running { $0.container = job.container }
+        #expect(bench.state.refusal(ofCapabilitiesOf: job, alone: [])?.contains("add BPF") == true)
+        #expect(bench.state.refusal(ofCapabilitiesOf: job, alone: LinuxCapability.labels(allowing: ["BPF"])) == nil)
+        bench.apply(.job(cancel))
+        #expect(bench.job.task == .stop(Incarnation(rawValue: 1), grace: .seconds(90)))
+    }
+
     @Test func cancellingARunningJobStopsItFirst() {
         var bench = Bench.running()
         bench.apply(.job(.requestCancel(job: Bench.id(1), grace: .seconds(10), by: Bench.user, time: Bench.at(5))))

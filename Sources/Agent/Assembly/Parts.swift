@@ -117,7 +117,9 @@ struct Parts: Sendable {
             hasRoom: { node.diskProblem() == nil && boundaries.hasCheckpointDisk() },
             mayVote: settings.mayVote,
             isIssuer: settings.issuerFolder != nil,
-            passingLabels: { keeper.labels + machineLabels }
+            passingLabels: {
+                keeper.labels + machineLabels + LinuxCapability.labels(allowing: node.allowedCapabilities)
+            }
         )
         offer.gpus = node.gpus
         return ClusterNode(

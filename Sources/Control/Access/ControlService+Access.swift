@@ -1,6 +1,7 @@
 import ClusterModel
 import ClusterState
 import ControlMessages
+import Jobs
 import Replication
 import TLS
 import Transport
@@ -9,6 +10,10 @@ import Transport
 extension ControlService {
     /// Refuses a job that the caller may not run; returns the account that it is bound to, if any.
     func admit(_ specification: JobSpecification, _ call: RPCCall) async throws -> Account? {
+        if let refusal = await replica.state.refusal(ofCapabilitiesOf: specification, alone: controller.settings.labels)
+        {
+            throw RPCFailure(.forbidden, refusal)
+        }
         if call.peer.right == .admin { return nil }
         do { return try await replica.state.access.admit(specification, of: user(call)) } catch {
             throw RPCFailure(.forbidden, "\(error)")

@@ -109,12 +109,14 @@ public struct GodwitClient: Sendable {
     }
 
     /// Tells a job to end, kills it after `grace`, and returns the state in which it has ended.
+    ///
+    /// Without a grace the job's own holds, of which this waits for 30 s at most and then returns `stopping`.
     @discardableResult
-    public func cancel(_ job: String, grace: Duration = .seconds(10)) async throws -> JobStatus.State {
+    public func cancel(_ job: String, grace: Duration? = nil) async throws -> JobStatus.State {
         var request = WireJobCancelRequest()
         request.job.nameOrID = job
-        // On the wire zero means ten seconds.
-        request.graceSeconds = max(grace / .seconds(1), 0.001)
+        // On the wire zero means the job's own.
+        if let grace { request.graceSeconds = max(grace / .seconds(1), 0.001) }
         let reply = try await withPublicErrors { try await control.call(.jobCancel, request) }
         return JobStatus.State(rawValue: reply.state) ?? .unknown
     }

@@ -72,10 +72,10 @@ extension JobTable {
         take(change, into: &acceptance)
     }
 
-    /// Cancels the children of a parent, and theirs.
+    /// Cancels the children of a parent, and theirs; without a grace each has its own.
     mutating func cancelChildren(
         of parent: JobID,
-        grace: Duration,
+        grace: Duration?,
         by user: UserID,
         at time: Timestamp,
         in cluster: JobSurroundings,
@@ -92,7 +92,7 @@ extension JobTable {
 
     mutating func cancel(
         _ job: JobID,
-        grace: Duration,
+        grace: Duration?,
         by user: UserID,
         at time: Timestamp,
         in cluster: JobSurroundings

@@ -70,7 +70,7 @@ extension JobTable {
             if schedule.overlap == .replace, !isBehind {
                 cancelChildren(
                     of: id,
-                    grace: Self.moveGrace,
+                    grace: nil,
                     by: job.submitter,
                     at: time,
                     in: cluster,

@@ -8,7 +8,7 @@ import SwiftProtobuf
 struct JobCancel: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "cancel",
-        abstract: "End jobs: SIGTERM, and SIGKILL after the grace.",
+        abstract: "End jobs: their stop signal, and SIGKILL after the grace.",
         discussion: """
             Its logs are kept as long as the job is remembered; its checkpoints are deleted. To go on with it later, take \
             'job checkpoint --stop' instead. A job that cannot be cancelled is named, and the others are cancelled.
@@ -37,7 +37,7 @@ struct JobCancel: GodwitCommand {
     var yes = false
 
     @Option(
-        help: ArgumentHelp("The time between SIGTERM and SIGKILL. Default: 10s.", valueName: "duration"),
+        help: ArgumentHelp("The time until SIGKILL. Default: the job's stop.grace, or 10s.", valueName: "duration"),
         transform: parseDuration
     )
     var grace: Duration?
