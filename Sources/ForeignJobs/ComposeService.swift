@@ -9,22 +9,20 @@ struct ComposeService {
         Omission(".volumes .networks .secrets .configs", nil, "it is left out; what uses it is named by itself"),
         Omission("pull_policy", nil, Reason.pull),
         Omission("logging", nil, Reason.logs),
-        Omission("stop_signal stop_grace_period", nil, Reason.stop),
-        Omission("shm_size", nil, "/dev/shm is as large as the job's memory"),
         Omission("mem_reservation reservations.memory", nil, "memory is set aside only as far as it is limited"),
         Omission("healthcheck", nil, Reason.health),
         Omission("networks network_mode", nil, Reason.network),
-        Omission("hostname domainname extra_hosts dns dns_search links external_links", .network, Reason.network),
+        Omission("domainname extra_hosts dns dns_search links external_links", .network, Reason.network),
         Omission("ports", .ports, Reason.ports),
-        Omission("env_file extends include", .files, "other files are not read; write what they say into this one"),
+        Omission("extends include", .files, "other files are not read; write what they say into this one"),
         Omission("secrets configs", .secrets, Reason.secrets),
         Omission("tmpfs volumes_from", .volumes, Reason.volumes),
         Omission("depends_on", .dependency, "the job waits for nothing, and no other service is started"),
         Omission("build", .files, "nothing is built; the image must exist"),
         Omission("tty stdin_open", .unknown, "the program has no terminal and no input"),
-        Omission("cap_drop read_only", nil, Reason.privileges),
-        Omission("privileged cap_add devices security_opt group_add pid ipc runtime", .privileges, Reason.privileges),
-        Omission("ulimits sysctls", .limits, Reason.limits),
+        Omission("read_only", nil, Reason.privileges),
+        Omission("privileged devices security_opt group_add pid ipc runtime", .privileges, Reason.privileges),
+        Omission("sysctls", .limits, Reason.limits),
         Omission("placement platform", .placement, Reason.placement),
         Omission("restart_policy", .service, Reason.service),
     ]
@@ -45,6 +43,9 @@ struct ComposeService {
             swap(&draft.command, &draft.arguments)
             if draft.command.isEmpty { entry.remark(.unknown, "the image's entry point runs all the same") }
         }
+        for (index, file) in (service["env_file"]?.elements ?? []).enumerated() {
+            if index < 16 { read(environmentFile: file) } else { file.remark(.files, "16 files are read at most") }
+        }
         if let environment = service["environment"] { read(environment: environment) }
         for volume in service["volumes"]?.elements ?? [] { read(volume: volume) }
         service["labels"]?.copyAsLabels()
@@ -60,6 +61,7 @@ struct ComposeService {
             if count == 0 { replicas.remark(.start, "one container runs all the same") }
         }
         readResources(service)
+        readContainer(service)
         root.remarkOnRest(Self.omissions)
     }
 
@@ -69,6 +71,63 @@ struct ComposeService {
             let (name, value) = environment.isList ? text.cut(at: "=") : (entry.key, entry.node.isNull ? nil : text)
             if let value = value ?? variable(name, of: entry) { draft.setVariable(name, value) }
         }
+    }
+
+    private func read(environmentFile field: Field) {
+        let isShort = field.node.scalar != nil
+        guard let path = (isShort ? field : field["path"]).flatMap(text) ?? field.wrong("a path") else { return }
+        let isRequired = isShort || field["required"]?.flag != false
+        let isRaw = !isShort && field["format"]?.text == "raw"
+        guard let bytes = draft.submitter.file(absolute(path, from: draft.submitter.fileFolder)) else {
+            return field.remark(isRequired ? .files : nil, "the file cannot be read, so its variables are not set")
+        }
+        let lines: [String]
+        do { lines = try EnvironmentFile.lines(bytes) } catch {
+            return draft.refuse(field.place, field.path, "line \(error.place.line) of the file: \(error.message)")
+        }
+        for line in lines {
+            let (name, written) = line.cut(at: "=")
+            let value = written.map { isRaw ? $0 : unquoted($0, named: name, in: field) } ?? variable(name, of: field)
+            var text = ""
+            guard let value else { continue }
+            guard draft.append(value, to: &text) else { return }
+            draft.setVariable(name, text)
+        }
+    }
+
+    /// A value of an environment file without its quotes and comment.
+    private func unquoted(_ written: String, named name: String, in field: Field) -> String {
+        var value = written.drop(while: \.isWhitespace)
+        var isPlain = true
+        if let quote = value.first, "'\"".contains(quote) {
+            isPlain = value.dropFirst().contains(quote)
+            value = value.dropFirst().prefix { $0 != quote }
+            isPlain = isPlain && (quote == "'" ? value.last != "\\" : !value.contains(where: "$\\".contains))
+        } else {
+            value = value[..<(value.firstRange(of: " #")?.lowerBound ?? value.endIndex)]
+            while value.last?.isWhitespace == true { value.removeLast() }
+            isPlain = !value.contains("$")
+        }
+        if !isPlain {
+            field.remark(.variables, "in \(name.prefix(60)) nothing is expanded; write its text in single quotes")
+        }
+        return String(value)
+    }
+
+    private func readContainer(_ service: Field) {
+        if let field = service["hostname"], let name = text(field) { draft.setHostname(name, from: field) }
+        if let field = service["shm_size"] { draft.setSharedMemory(text(field), from: field) }
+        if let field = service["stop_signal"], let name = text(field), !name.isEmpty {
+            draft.set("stop.signal", .text(name, at: field.place))
+        }
+        if let field = service["stop_grace_period"] {
+            draft.setStopGrace(text(field).flatMap { try? Duration(text: $0) }, from: field)
+        }
+        for limit in service["ulimits"]?.entries ?? [] {
+            let parts = limit.node.scalar == nil ? [limit["soft"], limit["hard"]] : [limit]
+            draft.setUlimit(limit.key, parts.compactMap { $0.flatMap(text) }.joined(separator: ":"), from: limit)
+        }
+        draft.readCapabilities(of: service)
     }
 
     private func read(volume: Field) {

@@ -15,13 +15,15 @@ final class Draft {
     private(set) var problems: [DocumentProblem] = []
     /// Why a line is as it is, by the path of its key.
     var reasons: [String: String] = [:]
+    /// Those that are added and those that are dropped.
+    var capabilities: [String: Set<String>] = [:]
     private var values: [(path: String, node: DocumentNode)] = []
     private var expansionBytes = 0
     private var variablePositions: [String: Int] = [:]
 
     private static let order = """
-        name image user workingDirectory mounts resources longestRun retries checkpoint array schedule constraints \
-        labels env command arguments
+        name image user workingDirectory hostname capabilities mounts resources ulimits longestRun stop retries \
+        checkpoint array schedule constraints labels env command arguments
         """.fields
 
     init(_ submitter: Submitter) { self.submitter = submitter }

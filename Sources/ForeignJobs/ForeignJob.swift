@@ -95,6 +95,8 @@ package struct Submitter {
     package var hasEnvironmentFile = false
     /// The user's variables.
     package var environment: (String) -> String? = { _ in nil }
+    /// The content of a file of the user's by its absolute path; nil when it cannot be read.
+    package var file: (String) -> [UInt8]? = { _ in nil }
 
     package init() {}
 }

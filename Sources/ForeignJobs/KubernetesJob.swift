@@ -19,11 +19,10 @@ struct KubernetesJob {
         Omission("priorityClassName priority preemptionPolicy", nil, Reason.order),
         Omission("ephemeral-storage", nil, Reason.disk),
         Omission("requests.memory", nil, "memory is set aside only as far as it is limited"),
-        Omission("terminationGracePeriodSeconds", nil, Reason.stop),
         Omission("imagePullPolicy", nil, Reason.pull),
         Omission("imagePullSecrets", nil, "the image is pulled with the node's login"),
         Omission("dnsPolicy hostNetwork enableServiceLinks", nil, Reason.network),
-        Omission("hostAliases dnsConfig hostname subdomain", .network, Reason.network),
+        Omission("hostAliases dnsConfig subdomain", .network, Reason.network),
         Omission("ports", .ports, Reason.ports),
         Omission("envFrom", .secrets, Reason.secrets),
         Omission(
@@ -37,14 +36,14 @@ struct KubernetesJob {
         Omission("readinessProbe", nil, Reason.health),
         Omission("suspend", .start, "the job is not held; hold it with 'godwit job hold'"),
         Omission("podFailurePolicy successPolicy maxFailedIndexes", .retries, "every failure counts alike"),
-        Omission("lifecycle", .containers, "nothing runs after the start or before the end"),
+        Omission("postStart preStop", .containers, "nothing runs after the start or before the end"),
         Omission(
-            "capabilities.drop runAsNonRoot allowPrivilegeEscalation readOnlyRootFilesystem seccompProfile",
+            "runAsNonRoot allowPrivilegeEscalation readOnlyRootFilesystem seccompProfile",
             nil,
             Reason.privileges
         ),
         Omission(
-            "privileged capabilities.add fsGroup supplementalGroups hostPID hostIPC runtimeClassName",
+            "privileged fsGroup supplementalGroups hostPID hostIPC runtimeClassName",
             .privileges,
             Reason.privileges
         ),
@@ -143,8 +142,12 @@ struct KubernetesJob {
         container["name"]?.settle()
         container["image"]?.copy(to: "image")
         container["workingDir"]?.copy(to: "workingDirectory")
-        // What is added and what is dropped weigh differently.
-        _ = container["securityContext"]?["capabilities"]?.entries
+        container["lifecycle"]?["stopSignal"]?.copy(to: "stop.signal")
+        for key in ["add", "drop"] {
+            for field in container["securityContext"]?["capabilities"]?[key]?.elements ?? [] {
+                draft.listCapability(field, under: key)
+            }
+        }
         for entry in container["env"]?.elements ?? [] {
             guard let name = entry["name"]?.text ?? entry.wrong("a name and a value") else { continue }
             guard let source = entry["valueFrom"] else {
@@ -176,6 +179,10 @@ struct KubernetesJob {
 
     private func read(pod: Field, container: Field) {
         if let policy = pod["restartPolicy"], policy.text == "Always" { policy.remark(.service, Reason.service) }
+        if let field = pod["hostname"], let name = field.text { draft.setHostname(name, from: field) }
+        if let field = pod["terminationGracePeriodSeconds"], let seconds = field.count {
+            draft.setStopGrace(.seconds(seconds), from: field)
+        }
         func identity(_ key: String) -> Int? {
             let ofPod = pod["securityContext"]?[key]?.count
             return container["securityContext"]?[key]?.count ?? ofPod
@@ -194,12 +201,23 @@ struct KubernetesJob {
         }
         if !labels.isEmpty { draft.set("constraints.labels", .mapping(labels)) }
         var folders: [String: String] = [:]
+        let mounts = container["volumeMounts"]?.elements ?? []
+        let shared = mounts.first { $0["mountPath"]?.text.map { absolute($0, from: "/") } == "/dev/shm" }
+        var isSharedRead = false
         for volume in pod["volumes"]?.elements ?? [] {
             let name = volume["name"]?.text ?? ""
+            // The way in which pods enlarge /dev/shm; without a limit it is as large as their memory, as here.
+            if name == shared?["name"]?.text, let empty = volume["emptyDir"], empty["medium"]?.text == "Memory" {
+                if let field = empty["sizeLimit"], let bytes = quantity(field) {
+                    draft.set("resources.sharedMemory", .memory(bytes, at: field.place))
+                }
+                isSharedRead = true
+                continue
+            }
             folders[name] = volume["hostPath"]?["path"]?.text
             if folders[name] == nil { volume.remark(nil, "it is no folder of the node, and is left out") }
         }
-        for mount in container["volumeMounts"]?.elements ?? [] {
+        for mount in mounts where !isSharedRead || mount !== shared {
             guard let folder = folders[mount["name"]?.text ?? ""], let target = mount["mountPath"]?.text else {
                 mount.remark(.volumes, "this folder is the image's or is missing: " + Reason.volumes)
                 continue

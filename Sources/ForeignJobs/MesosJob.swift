@@ -18,7 +18,6 @@ struct MesosJob {
         Omission("owner ownerName", nil, Reason.mail),
         Omission("disk", nil, Reason.disk),
         Omission("highPriority", nil, Reason.order),
-        Omission("taskKillGracePeriodSeconds", nil, Reason.stop),
         Omission("network networks", nil, Reason.network),
         Omission("ipAddress networkName networkInfos", .network, Reason.network),
         Omission("ports portDefinitions portMappings requirePorts", .ports, Reason.ports),
@@ -28,7 +27,6 @@ struct MesosJob {
         Omission("constraints", .placement, Reason.placement),
         Omission("forcePullImage", nil, Reason.pull),
         Omission("privileged", .privileges, Reason.privileges),
-        Omission("parameters", .unknown, "options of Docker are left out"),
         Omission("dependencies parents", .dependency, "the job does not wait for them; convert the file and add after"),
         Omission("disabled", .start, "the job is not held; hold it with 'godwit job hold'"),
         Omission("executor executorFlags async", .scheduler, "there is no executor; the command runs by itself"),
@@ -88,6 +86,22 @@ struct MesosJob {
         readTask(root)
     }
 
+    /// An option of `docker run`.
+    private func read(parameter: Field) {
+        guard let key = parameter["key"]?.text, let field = parameter["value"], let text = field.text else {
+            return parameter.remark(.unknown, Reason.unknown)
+        }
+        switch key {
+        case "hostname": draft.setHostname(text, from: field)
+        case "shm-size": draft.setSharedMemory(text, from: field)
+        case "ulimit": draft.setUlimit(text.cut(at: "=").head, text.cut(at: "=").tail ?? "", from: field)
+        case "cap-add", "cap-drop": draft.listCapability(field, under: String(key.dropFirst(4)))
+        case "stop-signal": field.copy(to: "stop.signal")
+        case "stop-timeout": draft.setStopGrace(wholeNumber(text).map { .seconds($0) }, from: field)
+        default: parameter.remark(.unknown, "this option of Docker is left out")
+        }
+    }
+
     private func readTask(_ root: Field) {
         if let field = root["cpus"], let count = field.number {
             draft.set("resources.cpus", .cpus(count, at: field.place))
@@ -100,6 +114,12 @@ struct MesosJob {
         }
         let container = root["container"]
         (container?["docker"]?["image"] ?? container?["image"])?.copy(to: "image")
+        for parameter in (container?["docker"]?["parameters"] ?? container?["parameters"])?.elements ?? [] {
+            read(parameter: parameter)
+        }
+        if let field = root["taskKillGracePeriodSeconds"], let seconds = field.count {
+            draft.setStopGrace(.seconds(seconds), from: field)
+        }
         if !draft.has("image") {
             // Without an image there is no entry point that the arguments could follow.
             if draft.command.isEmpty { swap(&draft.command, &draft.arguments) }

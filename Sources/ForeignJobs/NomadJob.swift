@@ -19,19 +19,18 @@ struct NomadJob {
         Omission("priority affinity affinities spread spreads", nil, Reason.order),
         Omission("ephemeral_disk disk disk_mb", nil, Reason.disk),
         Omission("logs log_config logging", nil, Reason.logs),
-        Omission("kill_timeout kill_signal shutdown_delay", nil, Reason.stop),
-        Omission("shm_size", nil, "/dev/shm is as large as the job's memory"),
+        Omission("shutdown_delay", nil, "a job that is to stop gets its signal at once"),
         Omission("auth auth_soft_fail", nil, "the image is pulled with the node's login"),
         Omission("network_mode", nil, Reason.network),
-        Omission("hostname dns_servers extra_hosts", .network, Reason.network),
+        Omission("dns_servers extra_hosts", .network, Reason.network),
         Omission("network networks ports port_map service services", .ports, Reason.ports),
         Omission("artifact artifacts template templates dispatch_payload", .files, Reason.files),
         Omission("vault identity consul", .secrets, Reason.secrets),
         Omission("volume volumes volume_mount volume_mounts mount mounts", .volumes, Reason.volumes),
         Omission("constraint constraints", .placement, Reason.placement),
         Omission("force_pull", nil, Reason.pull),
-        Omission("privileged cap_add devices device", .privileges, Reason.privileges),
-        Omission("ulimit sysctl", .limits, Reason.limits),
+        Omission("privileged devices device", .privileges, Reason.privileges),
+        Omission("sysctl", .limits, Reason.limits),
         Omission("parameterized parameterized_job", .start, "the job is not dispatched; it runs at once, and once"),
         Omission("stop", .start, Reason.start),
     ]
@@ -134,6 +133,7 @@ struct NomadJob {
         for entry in task["env"]?.elements.flatMap(\.entries) ?? [] { draft.setVariable(entry.key, text(entry)) }
         task["user"]?.copy(to: "user")
         let config = task["config"]
+        readContainer(task: task, config: config)
         func words(_ key: String) -> [String] { config?[key]?.elements.map(text) ?? [] }
         if let folder = words("work_dir").first { draft.set("workingDirectory", .text(folder, at: task.place)) }
         guard ["docker", "podman"].contains(task["driver"]?.text) else {
@@ -157,6 +157,20 @@ struct NomadJob {
                 volume.remark(.volumes, Reason.volumes)
             }
         }
+    }
+
+    private func readContainer(task: Field, config: Field?) {
+        task["kill_signal"]?.copy(to: "stop.signal")
+        if let field = task["kill_timeout"], let text = field.text {
+            // JSON has nanoseconds.
+            draft.setStopGrace(Int64(text).map { .nanoseconds($0) } ?? (try? Duration(text: text)), from: field)
+        }
+        if let field = config?["hostname"] { draft.setHostname(text(field), from: field) }
+        if let field = config?["shm_size"] { draft.setSharedMemory(field.text, from: field) }
+        for limit in config?["ulimit"]?.elements.flatMap(\.entries) ?? [] {
+            draft.setUlimit(limit.key, text(limit), from: limit)
+        }
+        draft.readCapabilities(of: config)
     }
 
     /// The text with `${NAME}` replaced where the variable is set; as in Nomad, others stay for a shell.

@@ -178,6 +178,47 @@ struct ForeignJobTests {
             "(service)",
             "(containers)"
         ),
+        Case(
+            compose(
+                "hostname: db, shm_size: 1g, stop_signal: INT, stop_grace_period: 1m30s, cap_add: [IPC_LOCK], "
+                    + "cap_drop: [ALL], ulimits: {memlock: -1, nofile: {soft: 1, hard: 2}}"
+            ),
+            "hostname: db",
+            "sharedMemory: 1GiB",
+            "signal: INT",
+            "grace: 1m30s",
+            "add: [IPC_LOCK]",
+            "drop: [ALL]",
+            "nofile: \"1:2\"",
+            "!differs"
+        ),
+        Case(compose("env_file: /none, cap_add: [ALL], ulimits: {as: 1}"), "(files)", "(privileges)", "(limits)"),
+        Case(
+            kubernetes(
+                pod:
+                    "terminationGracePeriodSeconds: 5, volumes: [{name: s, emptyDir: {medium: Memory, sizeLimit: 2Gi}}],",
+                "volumeMounts: [{name: s, mountPath: /dev/shm}], securityContext: {capabilities: {drop: [ALL]}}"
+            ),
+            "sharedMemory: 2GiB",
+            "grace: 5s",
+            "drop: [ALL]",
+            "!differs"
+        ),
+        Case(
+            nomad("shm_size = 2097152\ncap_add = [\"net_raw\"]\nulimit {\nnofile = \"1:2\"\n}"),
+            "sharedMemory: 2MiB",
+            "add: [NET_RAW]",
+            "nofile: \"1:2\"",
+            "!differs"
+        ),
+        Case(
+            #"{"id": "a", "cmd": "a", "taskKillGracePeriodSeconds": 9999, "container": {"docker": {"parameters": "#
+                + #"[{"key": "ulimit", "value": "core=0"}, {"key": "dns", "value": "a"}]}}}"#,
+            "core: \"0\"",
+            "grace: 1h",
+            "(signal)",
+            "(unknown): container.docker.parameters[1]"
+        ),
     ]
 
     private static func convert(_ file: String, _ more: [String] = []) async -> Run {

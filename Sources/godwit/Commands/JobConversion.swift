@@ -112,6 +112,7 @@ extension DocumentArgument {
         // Scripts reckon with it, some in 32 bits.
         submitter.number = .random(in: 100_000_000..<1_000_000_000)
         submitter.hasEnvironmentFile = File.exists(source.workingDirectory + "/.env")
+        submitter.file = { try? File.read($0) }
         submitter.image = image.map { text in
             guard text == "." || ["/", "./", "../"].contains(where: { text.hasPrefix($0) }) else { return .named(text) }
             let path = text.hasPrefix("/") ? text : submitter.folder + "/" + text
