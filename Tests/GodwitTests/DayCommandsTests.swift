@@ -103,16 +103,19 @@ struct DayCommandsTests {
 
     @Test func optionsOfRunBecomeADocument() async {
         let agent = agent()
-        let options = "-d --rm --name n -v ./in:/in:ro -e A=b=c -e MINE -e UNSET -m 1g --cpus 2 --gpus 1 -w /in -u 7"
+        let options =
+            "-d --rm --name n -v ./in:/in:ro -e A=b=c -e MINE -e UNSET -m 1g --cpus 2 --gpus 1 -w /in -u 7"
+            + " --shm-size 1m --ulimit nofile=1:2 --cap-drop ALL --stop-signal INT --hostname h"
         await check(
             ("--timeout 5s run \(options) --deadline 1h --cpu-time 5m alpine ls -d --help", 0, "bad\n", ""),
             agent
         )
         let expected = """
-            {"arguments":["ls","-d","--help"],"checkpoint":{"recovery":"fail"},"env":{"A":"b=c","MINE":"m"},\
+            {"arguments":["ls","-d","--help"],"capabilities":{"add":[],"drop":["ALL"]},\
+            "checkpoint":{"recovery":"fail"},"env":{"A":"b=c","MINE":"m"},"hostname":"h",\
             "image":"alpine","mounts":[{"readOnly":true,"source":"./in","target":"/in"}],"name":"n",\
-            "objective":{"cpuTime":"5m","deadline":"1h"},"resources":{"cpuLimit":2,"cpus":2,"gpus":1,"memory":1073741824},\
-            "user":"7","workingDirectory":"/in"}
+            "objective":{"cpuTime":"5m","deadline":"1h"},"resources":{"cpuLimit":2,"cpus":2,"gpus":1,"memory":1073741824,\
+            "sharedMemory":1048576},"stop":{"signal":"INT"},"ulimits":{"nofile":"1:2"},"user":"7","workingDirectory":"/in"}
             """
         let sent = agent.requests(WireJobSubmitRequest.self).map {
             String(decoding: $0.document.content, as: UTF8.self)

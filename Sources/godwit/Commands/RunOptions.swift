@@ -1,6 +1,7 @@
 import ArgumentParser
 import ClusterModel
 import ControlMessages
+import ForeignJobs
 import FoundationEssentials
 import SwiftProtobuf
 
@@ -22,13 +23,15 @@ struct RunOptions: ParsableArguments {
     var env: [String] = []
 
     @Option(
+        help: ArgumentHelp("A file of yours with one such variable on each line; may be repeated.", valueName: "file"),
+        completion: .file()
+    )
+    var envFile: [String] = []
+
+    @Option(
         name: .shortAndLong,
         help: ArgumentHelp("The memory limit: 512m, 2g (powers of 1024), 2GiB.", valueName: "amount"),
-        transform: { text in
-            let unit = ["b": "B", "k": "KiB", "m": "MiB", "g": "GiB"][text.suffix(1).lowercased()]
-            guard let unit, text.dropLast().last?.isNumber == true else { return try parseMemory(text) }
-            return try parseMemory(text.dropLast() + unit)
-        }
+        transform: parseDockerMemory
     )
     var memory: ByteCount?
 
@@ -43,6 +46,27 @@ struct RunOptions: ParsableArguments {
 
     @Option(name: .shortAndLong, help: ArgumentHelp("Who the command runs as.", valueName: "uid[:gid]"))
     var user: String?
+
+    @Option(help: ArgumentHelp("What the container calls itself.", valueName: "name"))
+    var hostname: String?
+
+    @Option(help: ArgumentHelp("The size of /dev/shm.", valueName: "amount"), transform: parseDockerMemory)
+    var shmSize: ByteCount?
+
+    @Option(help: ArgumentHelp("A limit of each process; may be repeated.", valueName: "name=soft[:hard]"))
+    var ulimit: [String] = []
+
+    @Option(help: ArgumentHelp("Add a Linux capability that the node allows; may be repeated.", valueName: "name"))
+    var capAdd: [String] = []
+
+    @Option(help: ArgumentHelp("Drop a Linux capability, or ALL; may be repeated.", valueName: "name"))
+    var capDrop: [String] = []
+
+    @Option(help: ArgumentHelp("The signal that asks it to end.", valueName: "signal"))
+    var stopSignal: String?
+
+    @Option(help: ArgumentHelp("How long after that it is killed.", valueName: "duration"))
+    var stopTimeout: String?
 
     @Option(help: ArgumentHelp("When it must be done: 1h, '2027-12-19 18:00'. Needs --cpu-time.", valueName: "when"))
     var deadline: String?
@@ -64,17 +88,44 @@ struct RunOptions: ParsableArguments {
         let isRoot = isPath && File.exists(image + "/") && !File.exists(image + "/oci-layout")
         job.image = isRoot ? .rootFolder(image) : .named(image)
         job.mounts = try volume.map(Job.Mount.init)
-        for text in env {
+        for text in try envFile.flatMap({ try Self.variables(in: $0) }) + env {
             let key = String(text.prefix { $0 != "=" })
             job.env[key] = key == text ? surroundings.environment(key) : String(text.dropFirst(key.count + 1))
         }
         job.resources = .init(cpus: cpus, cpuLimit: cpus, memory: memory?.rawValue, gpus: gpus)
+        job.resources.sharedMemory = shmSize?.rawValue
+        job.hostname = hostname
+        if !capAdd.isEmpty || !capDrop.isEmpty { job.capabilities = ["add": capAdd, "drop": capDrop] }
+        var stop: [String: String] = [:]
+        stop["signal"] = stopSignal
+        stop["grace"] = stopTimeout
+        job.stop = stop.isEmpty ? nil : stop
+        var limits: [String: String] = [:]
+        for text in ulimit {
+            let key = String(text.prefix { $0 != "=" })
+            limits[key] = String(text.dropFirst(key.count + 1))
+        }
+        job.ulimits = limits.isEmpty ? nil : limits
         if let deadline, let cpuTime { job.objective = ["deadline": deadline, "cpuTime": cpuTime] }
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         let (content, folder) = (try encoder.encode(job), try File.workingDirectory())
         return .with { ($0.name, $0.content, $0.workingDirectory) = ("<run>", content, folder) }
     }
+
+    private static func variables(in path: String) throws -> [String] {
+        let bytes = try File.read(path)
+        do { return try EnvironmentFile.lines(bytes) } catch {
+            throw CommandFailure(.usage, "--env-file \(path), line \(error.place.line): \(error.message)")
+        }
+    }
+}
+
+/// Docker's `512m` and `2g` are powers of 1024.
+private func parseDockerMemory(_ text: String) throws -> ByteCount {
+    let unit = ["b": "B", "k": "KiB", "m": "MiB", "g": "GiB"][text.suffix(1).lowercased()]
+    guard let unit, text.dropLast().last?.isNumber == true else { return try parseMemory(text) }
+    return try parseMemory(text.dropLast() + unit)
 }
 
 /// The keys of a job document that these options set.
@@ -112,6 +163,7 @@ private struct Job: Encodable {
         var cpuLimit: Double?
         var memory: Int64?
         var gpus: UInt8?
+        var sharedMemory: Int64?
     }
 
     var name: String
@@ -123,6 +175,10 @@ private struct Job: Encodable {
     var env: [String: String] = [:]
     var resources = Resources()
     var objective: [String: String]?
+    var hostname: String?
+    var capabilities: [String: [String]]?
+    var stop: [String: String]?
+    var ulimits: [String: String]?
     /// Who watches a command does not expect it to run twice.
     var checkpoint = ["recovery": "fail"]
 }
