@@ -124,6 +124,16 @@ struct OpenStackProviderTests {
         }
     }
 
+    @Test(arguments: [true, false])
+    func aListThatChangesUnderItsMarkerIsReadAnew(isGone: Bool) async throws {
+        let first = listed(server("a", "BUILD"), hasNext: true)
+        let steps = [first, isGone ? failed("marker=a", 400) : first, listed(server("a", "ACTIVE"))]
+        try await play(steps) { provider in
+            let found = try await provider.list(of: machine.owner)
+            #expect(found == [FoundMachine(machine, .running)])
+        }
+    }
+
     @Test func aNearlyFullPageIsNotTakenForTheLast() async throws {
         let page = (1...199).map { #"{"id":"s\#($0)","status":"ACTIVE"}"# }.joined(separator: ",")
         try await play([listed(page), listed(server("a", "ACTIVE"), wanting: "marker=s199")]) { provider in

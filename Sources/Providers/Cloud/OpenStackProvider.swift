@@ -185,21 +185,34 @@ package struct OpenStackProvider: Provider {
         return found.filter { !$0.isGone }
     }
 
-    /// By markers, not by the links: those may name another host, which must not get the token.
+    /// All pages of a list; one that changes under its markers is read anew after a pause.
     private func pages<Item: Decodable>(_ path: String, id: (Item) -> String) async throws(ProviderError) -> [Item] {
-        var (items, marker): ([Item], String) = ([], "")
+        var attempt = 0
+        repeat {
+            if let items = try await pagesOnce(path, id: id) { return items }
+            attempt += 1
+        } while try await nova.configuration.patience.pause(after: attempt - 1)
+        throw ProviderError(.uncertain, "Nova: a list keeps changing while its pages are read")
+    }
+
+    /// By markers, not by the links: those may name another host, which must not get the token.
+    private func pagesOnce<Item: Decodable>(
+        _ path: String,
+        id: (Item) -> String
+    ) async throws(ProviderError) -> [Item]? {
+        var (items, seen, marker): ([Item], Set<String>, String) = ([], [], "")
         for _ in 0..<500 {
             let reply = try await nova.call("GET", "\(path)limit=\(nova.configuration.pageSize)\(marker)")
             // The marker's server has gone since the last page.
-            if reply.answer.status == 400, !marker.isEmpty { throw reply.error.doubted }
+            if reply.answer.status == 400, !marker.isEmpty { return nil }
             let page = try reply.value(Page<Item>.self)
+            // After a marker whose server is being placed, Nova begins again with the first.
+            guard page.items.allSatisfy({ seen.insert(id($0)).inserted }) else { return nil }
             items += page.items
             // Nova counts a server twice while it is placed, shows it once, and takes the short page for the last.
             let mayGoOn = page.hasNext || page.items.count * 2 >= nova.configuration.pageSize
             guard mayGoOn, let last = page.items.last else { return items }
-            let next = "&marker=\(percentEncoded(id(last)))"
-            guard next != marker else { break }
-            marker = next
+            marker = "&marker=\(percentEncoded(id(last)))"
         }
         throw ProviderError(.uncertain, "Nova: the pages of a list do not end")
     }
