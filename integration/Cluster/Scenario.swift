@@ -12,11 +12,14 @@ protocol Scenario: Sendable {
     static var promise: String { get }
     /// Whether it measures what the machine gives, so that nothing else may run meanwhile.
     static var needsWholeMachine: Bool { get }
+    /// Whether its agents must answer within tenths of a second, so that they get a processor before those of others.
+    static var isUrgent: Bool { get }
     func run(_ run: ScenarioRun) async throws
 }
 
 extension Scenario {
     static var needsWholeMachine: Bool { false }
+    static var isUrgent: Bool { false }
 }
 
 /// What a run of scenarios is told.
