@@ -26,7 +26,7 @@ extension ControlService {
         let admission = await controller.admission(of: job, on: place, beside: prospect.rivals, at: moment)
         var forecast = SubmissionForecast(admission, prospect)
         guard state.nodes.isEmpty else {
-            forecast.complete(for: job, in: state, suspects: suspects, now: moment)
+            forecast.complete(for: job, by: user, in: state, suspects: suspects, now: moment)
             return forecast
         }
         if let obstacle = controller.constraintObstacle(job, state) {

@@ -306,7 +306,9 @@ extension ControlService {
         let memory = resize.memory == .zero ? record.specification.resources.memory : resize.memory
         try await requireRoom(for: resize, of: record)
         try await requireQuota(for: resize, of: record)
-        let acceptance = try await propose(.job(.requestResize(resize)))
+        let refusal = "'\(record.specification.name)' was not resized"
+        let acceptance =
+            try await propose(keepingPromises: [.job(.requestResize(resize))], else: refusal, "Ask for less")[0]
         let (took, problem) = await controller.applyNow(record.id, memory: memory)
         let after = await replica.state.job(record.id) ?? record
         if let problem {

@@ -63,7 +63,8 @@ extension ControlService {
             let record = try await wait(for: job) { $0.state != .checkpointing }
             let (command, move) = try await plan(record, to: wish, by: user)
             do {
-                _ = try await propose(command)
+                let refusal = "'\(record.specification.name)' was not moved to \(move.to)"
+                _ = try await propose(keepingPromises: [command], else: refusal, "Choose another node with --to")
                 return move
             } catch let refusal as Refusal {
                 checkpointCount += 1

@@ -12,6 +12,8 @@ package enum JobGroup: Sendable, Comparable {
     case waiting
     /// Those that only wait and have an objective.
     case waitingDeadline
+    /// Live arrays whose deadlines were admitted.
+    case promisedArray
     /// Active ones that wait for a node again.
     case interrupted
     /// Live ones that a node runs, ran last, is to begin, or takes part in the move of.
@@ -61,6 +63,7 @@ extension JobRecord {
         groups += [.live, onlyWaits ? .waiting : .active]
         groups += flowGroups
         if onlyWaits, !isGated, specification.objective != nil { groups.append(.waitingDeadline) }
+        if tasks != nil, hasPromise { groups.append(.promisedArray) }
         if !onlyWaits, state == .queued, assignment == nil { groups.append(.interrupted) }
         if address != nil || specification.network?.address != nil { groups.append(.addressed) }
         for case let node? in [node, assignedNode, migration?.source, migration?.destination]

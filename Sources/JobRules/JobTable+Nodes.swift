@@ -178,7 +178,9 @@ extension JobTable {
 
 extension JobRecord {
     /// Whether its deadline was admitted with a machine that was still to come, and it has no node yet.
+    ///
+    /// Tasks wait for no machine in particular.
     package var awaitsMachine: Bool {
-        state == .queued && assignment == nil && admission?.verdict == .feasibleAfterScaling
+        state == .queued && assignment == nil && admission?.verdict == .feasibleAfterScaling && !isOfPromisedArray
     }
 }

@@ -118,7 +118,8 @@ extension NodeController {
     func view(_ record: JobRecord) -> JobView {
         var view = JobView(id: record.id, specification: record.specification, submitted: record.submitted)
         view.cpuLimit = record.cpuLimit
-        view.pinnedAllocation = record.pinnedAllocation
+        view.pinnedAllocation = record.heldAllocation
+        if record.heldAllocation != record.pinnedAllocation { view.isHeldForArray = true }
         view.hasNoPromise = record.admission.map {
             record.specification.objective != nil && [.infeasible, .bestEffort].contains($0.verdict)
         }

@@ -88,24 +88,26 @@ package actor Outlook: Service {
         return prospect
     }
 
-    /// What the machines that would be started for an array do for its deadline; see `Placement.machines`.
-    package func machines(forArray submission: Submission) async -> String? {
+    /// What the machines that would be started for an array do for its deadline; see `Placement.admission(ofArray:)`.
+    package func admission(ofArray submission: Submission, mayPromise: Bool) async -> AdmissionSummary? {
         guard submission.specification.array != nil, submission.specification.objective != nil else { return nil }
         let (state, suspects, now) = (await replica.state, suspects, now())
-        return await Self.aside { Placement.machines(forArray: submission, in: state, suspects: suspects, now: now) }
+        return await Self.aside {
+            Placement.admission(ofArray: submission, mayPromise: mayPromise, in: state, suspects: suspects, now: now)
+        }
     }
 
-    /// Refuses to let jobs stand still when an admitted deadline counts on the end of one.
-    package func checkPause(of jobs: [JobID]) async throws {
+    /// Refuses commands that take what the admitted deadline of another job counts on.
+    ///
+    /// Ask in turn with admissions, and propose in the same turn. `outcome` and `remedy` begin and end the refusal.
+    package func requirePromisesKept(by commands: [Command], outcome: String, remedy: String) async throws {
         await look()
-        let broken = await Self.aside { [scheduler] in scheduler.promise(brokenByPausing: jobs) }
-        guard let promise = broken?.promise.specification.name, let paused = broken?.paused.specification.name else {
-            return
-        }
+        guard let broken = await Self.aside({ [scheduler] in scheduler.promise(brokenBy: commands) }) else { return }
+        let (promise, cause) = (broken.promise.specification.name, broken.cause.specification.name)
         throw Refusal(
             .conflict,
-            "Nothing was paused: the admitted deadline of '\(promise)' counts on the end of '\(paused)', which cannot "
-                + "make way. Let it end or cancel it, or have `godwit job hold \(promise)` said first."
+            "\(outcome): the admitted deadline of '\(promise)' counts on what '\(cause)' would take or keep. "
+                + "\(remedy), or wait until '\(promise)' has ended or is cancelled."
         )
     }
 

@@ -15,7 +15,11 @@ package struct NodeView: Sendable {
     package private(set) var jobCount = 0
     /// The work promised, by deadline.
     private(set) var demands: [FluidDemand] = []
+    /// That part of it whose deadlines were admitted.
+    private var promises: [FluidDemand] = []
     private(set) var pinned = 0.0
+    /// Whether an admitted deadline counts on vCPUs that are held for it, or on its memory limit.
+    private var isPromised = (vcpus: false, memory: false)
     /// Jobs by their labels.
     private(set) var likenesses: [String: Int] = [:]
 
@@ -81,10 +85,14 @@ package struct NodeView: Sendable {
         if let demand = job.demand {
             let place = demands.firstIndex { $0.deadline > demand.deadline } ?? demands.endIndex
             demands.insert(demand, at: place)
+            if job.hasPromise { promises.append(demand) }
         } else if let vcpus = job.pinned {
             pinned += vcpus.rawValue
         } else {
             bestEffortCount += 1
+        }
+        if job.hasPromise, job.work != nil {
+            isPromised = (isPromised.vcpus || job.pinned != nil, isPromised.memory || job.memory > .zero)
         }
         // It gets one when it begins.
         if let wanted = job.specification.network, wanted.address == nil, job.address == nil { freeAddresses -= 1 }
@@ -107,6 +115,33 @@ package struct NodeView: Sendable {
         all.insert(demand, at: all.firstIndex { $0.deadline > demand.deadline } ?? all.endIndex)
         for index in all.indices { all[index].limit = min(all[index].limit, capacity) }
         return FluidSchedule.latest(all, capacity: free).isFeasible
+    }
+
+    /// Whether the admitted deadlines here lack more than they did on the same node before something changed.
+    func breaksPromises(since before: NodeView) -> Bool {
+        if isPromised.vcpus, pinned > max(before.pinned, means.vcpus) + 1e-9 { return true }
+        if isPromised.memory, means.memory > max(before.means.memory, means.memoryLimit) { return true }
+        return excess(of: promises, beside: pinned) > before.excess(of: before.promises, beside: before.pinned) + 1e-6
+    }
+
+    /// Whether a job would take vCPUs that admitted deadlines need; only those that are held for it go before them.
+    func isInTheWayOfPromises(_ job: PlacementCandidate) -> Bool {
+        guard job.pinned != nil else { return false }
+        var with = self
+        with.add(job)
+        return with.breaksPromises(since: self)
+    }
+
+    /// CPU seconds of this work for which the node has no room beside so many pinned vCPUs.
+    ///
+    /// What is out of reach even alone counts for nothing, since no change of others helps it.
+    func excess(of work: [FluidDemand], beside pinned: Double) -> Double {
+        let capacity = record.vcpus.rawValue
+        var demands = work.map { FluidDemand(work: $0.work, deadline: $0.deadline, limit: min($0.limit, capacity)) }
+        demands.removeAll { $0.work > $0.limit * $0.deadline }
+        guard !demands.isEmpty, capacity > 0 else { return 0 }
+        demands.sort { $0.deadline < $1.deadline }
+        return FluidSchedule.latest(demands, capacity: max(capacity - pinned, 0.05 * capacity)).excess
     }
 }
 

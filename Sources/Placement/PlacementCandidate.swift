@@ -9,12 +9,16 @@ package struct PlacementCandidate: Sendable {
     package let submitted: Timestamp
     /// The memory limit that holds now.
     package let memory: ByteCount
-    /// vCPUs that are held for it by hand.
+    /// vCPUs that are held for it, before all deadlines.
     package let pinned: VCPUCount?
     /// When the objective must be reached; nil for best effort.
     package let deadline: Timestamp?
     /// The work still to do, seen from now; nil for best effort, for pinned jobs, and when the deadline has passed.
     package private(set) var demand: FluidDemand?
+    /// The same, of a pinned job as well.
+    let work: FluidDemand?
+    /// Whether its deadline was admitted.
+    private(set) var hasPromise = false
     /// Where the checkpoint is that it goes on from; nil when it starts from the beginning.
     package let checkpoint: CheckpointWay?
     /// Where its memory is from, when it goes on with that.
@@ -43,7 +47,7 @@ package struct PlacementCandidate: Sendable {
     package init(_ record: JobRecord, now: Timestamp) {
         var view = JobView(id: record.id, specification: record.specification, submitted: record.submitted)
         view.cpuLimit = record.cpuLimit
-        view.pinnedAllocation = record.pinnedAllocation
+        view.pinnedAllocation = record.heldAllocation
         view.started = record.firstStarted
         view.consumed = record.ledger.total
         view.completedIterations = record.completedIterations
@@ -64,7 +68,7 @@ package struct PlacementCandidate: Sendable {
             address: record.address,
             now: now
         )
-        holdsCPU = record.holdsCPU
+        (holdsCPU, hasPromise) = (record.holdsCPU, record.hasPromise)
     }
 
     /// A job that is not submitted yet, as `job plan` asks about it.
@@ -88,7 +92,8 @@ package struct PlacementCandidate: Sendable {
         pinned = view.pinnedAllocation
         deadline = view.deadline
         let largest = VCPUCount(65_536)
-        demand = pinned == nil ? QoSController().demand(of: view, capacity: largest, now: now) : nil
+        work = QoSController().demand(of: view, capacity: largest, now: now)
+        demand = pinned == nil ? work : nil
         self.checkpoint = checkpoint
         platform = checkpoint?.platform
         self.address = address

@@ -187,18 +187,9 @@ package struct RescuePlan: Sendable {
         }
     }
 
-    /// CPU seconds of deadlines for which a node has no room; what is out of reach even alone counts for nothing, since
-    /// no move of others helps it.
+    /// CPU seconds of these jobs' deadlines for which a node has no room.
     static func excess(_ jobs: [PlacementCandidate], on view: NodeView) -> Double {
-        let capacity = view.record.vcpus.rawValue
-        let free = capacity - jobs.reduce(0) { $0 + ($1.pinned?.rawValue ?? 0) }
-        var demands = jobs.compactMap(\.demand).map { demand in
-            FluidDemand(work: demand.work, deadline: demand.deadline, limit: min(demand.limit, capacity))
-        }
-        demands.removeAll { $0.work > $0.limit * $0.deadline }
-        guard !demands.isEmpty, capacity > 0 else { return 0 }
-        demands.sort { $0.deadline < $1.deadline }
-        return FluidSchedule.latest(demands, capacity: max(free, 0.05 * capacity)).excess
+        view.excess(of: jobs.compactMap(\.demand), beside: jobs.reduce(0) { $0 + ($1.pinned?.rawValue ?? 0) })
     }
 
     // MARK: A node with too many deadlines
@@ -313,7 +304,7 @@ package struct RescuePlan: Sendable {
         func standsBehind(_ other: JobRecord) -> Bool {
             let shares = situation.state.shares
             let lead = shares.priority(of: record.specification) - shares.priority(of: other.specification)
-            return record.admission?.verdict.isPromise == true || lead > 0
+            return record.hasPromise || lead > 0
                 || lead == 0 && other.shareAccount == record.shareAccount
         }
         // The least weight first, then who frees most, so that few are disturbed.

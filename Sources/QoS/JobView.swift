@@ -16,8 +16,10 @@ package struct JobView: Sendable, Codable, Equatable {
     package var parallelism: VCPUCount
     /// Its cgroup quota; nil means none.
     package var cpuLimit: VCPUCount?
-    /// An allocation set by hand; the policy carries it out and decides nothing for this job.
+    /// An allocation set from outside; the policy carries it out and decides nothing for this job.
     package var pinnedAllocation: VCPUCount?
+    /// Whether that allocation is held for the deadline of its array, and not by hand.
+    package var isHeldForArray: Bool?
     package var submitted: Timestamp
     /// When its first container ran; nil before that.
     package var started: Timestamp?

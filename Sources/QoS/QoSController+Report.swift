@@ -284,6 +284,7 @@ extension QoSController {
     private func reason(_ job: JobView, _ outcome: Outcome, _ situation: Situation) -> String {
         switch outcome.cause {
         case .paper: return "the published rule says so"
+        case .pinned where job.isHeldForArray == true: return "the admitted deadline of its array counts on them"
         case .pinned: return "it was set by hand"
         case .bestEffort(let held):
             return

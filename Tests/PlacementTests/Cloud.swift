@@ -87,7 +87,9 @@ struct Cloud {
         submission.flow = Flow()
         if job.array != nil {
             submission.admission = nil
-            offer = Placement.machines(forArray: submission, in: state, suspects: [], now: time)
+            submission.admission =
+                Placement.admission(ofArray: submission, mayPromise: true, in: state, suspects: [], now: time)
+            offer = submission.admission?.reason
         }
         if job.schedule != nil { submission.flow?.turns = Turns(due: time + .seconds(300), zone: nil) }
         bench.apply(.flow(.submitTogether(first: submission, others: [])))

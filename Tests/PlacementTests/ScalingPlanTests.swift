@@ -331,11 +331,64 @@ struct ScalingPlanTests {
         cloud.set { ($0.maximum, $0.price, $0.currency) = (maximum, 36, "EUR") }
         let array = sweep(within: frame)
         #expect(cloud.offer == sentence)
+        #expect(cloud.state.job(array)?.hasPromise == (sentence?.hasPrefix("On time") == true))
         cloud.run(20)
         #expect(cloud.state.machines.all.count { $0.power == .booting } == maximum)
         cloud.run(380)
         #expect((cloud.state.job(array)?.state == .completed) == (maximum == 2))
         #expect(cloud.notes.isEmpty)
+    }
+
+    @Test mutating func anAdmittedArrayIsKeptAgainstWhatComesLater() throws {
+        cloud = Cloud(vcpus: 4)
+        cloud.set { $0.maximum = 2 }
+        let array = sweep(within: 400)
+        for _ in 1...6 { cloud.submit(runs: 300) { $0.terms.priority = 100 } }
+        cloud.run(10)
+        let task = try #require(cloud.state.activeJobs.first { $0.parent == array && $0.assignedNode != nil })
+        #expect(task.heldAllocation == 4)
+
+        func verdict(work: Double) -> AdmissionSummary {
+            var (job, scheduler) = (task.specification, Scheduler())
+            (job.name, job.objective) = ("later", .cpuTime(amount: .seconds(work), frame: .seconds(300)))
+            scheduler.look(at: cloud.state, now: cloud.time)
+            let prospect = scheduler.prospect(of: job, by: Bench.user, limit: 0)
+            // Its node has nothing to spare.
+            var forecast = SubmissionForecast(AdmissionSummary(verdict: .infeasible, reason: ""), prospect)
+            forecast.complete(for: job, by: Bench.user, in: cloud.state, suspects: [], now: cloud.time)
+            return forecast.admission
+        }
+        check(verdict(work: 800).reason, has: "The admitted deadline of 'job-1' needs")
+        cloud.set { $0.maximum = 3 }
+        #expect(verdict(work: 800).verdict == .feasibleAfterScaling)
+        cloud.set { $0.maximum = 2 }
+        let second = sweep(within: 350)
+        #expect(cloud.state.job(second)?.hasPromise == false)
+        cloud.run(380)
+        #expect(cloud.state.job(array)?.state == .completed)
+    }
+
+    @Test mutating func anArrayLeavesAnOlderDeadlineItsVCPUs() {
+        cloud = Cloud(vcpus: 4)
+        cloud.set { $0.maximum = 3 }
+        var job = JobSpecification(name: "older", kind: .batch, image: .rootFolder(path: "/r"))
+        (job.resources.cpus, job.objective) = (4, .cpuTime(amount: .seconds(1500), frame: .seconds(500)))
+        let admission = AdmissionSummary(verdict: .feasible, reason: "")
+        let older = Submission(
+            id: Bench.id(99),
+            specification: job,
+            submitter: Bench.user,
+            time: cloud.time,
+            admission: admission
+        )
+        cloud.bench.apply(.job(.submit(older)))
+        cloud.run(10)
+        let array = sweep(within: 400)
+        check(cloud.offer, has: "On time with three more `a`")
+        cloud.run(60)
+        #expect(cloud.state.jobsLeft(on: Bench.node(1)).map(\.id) == [older.id])
+        cloud.run(340)
+        #expect(cloud.state.job(array)?.state == .completed)
     }
 
     @Test(arguments: [(Cloud.Fault.refuses, "The provider refuses a-1: quota."), (.hangs, "takes longer")])

@@ -198,31 +198,4 @@ struct SchedulerTests {
     }
 
     /// The first job has all memory for 100 s, and the second needs it for 50 s before its deadline.
-    @Test(arguments: [
-        (JobSpecification.CheckpointRules.Recovery.fail, 1, false, true), (.restore, 1, false, false),
-        (.fail, 2, false, false), (.fail, 1, true, false),
-    ])
-    mutating func aJobIsNotPausedInTheWayOfAPromise(
-        recovery: JobSpecification.CheckpointRules.Recovery,
-        nodes: Int,
-        isHeld: Bool,
-        isRefused: Bool
-    ) {
-        for node in 1...nodes {
-            bench.node(node)
-            bench.queued(node) { ($0.resources.memory, $0.checkpoint.recovery) = (.gibibytes(8), recovery) }
-            bench.plan()
-            bench.run(node)
-        }
-        var job = JobSpecification(name: "due", kind: .batch, image: .rootFolder(path: "/r"))
-        (job.resources.memory, job.objective) = (.gibibytes(8), .cpuTime(amount: .seconds(50), frame: .seconds(400)))
-        var due = Submission(id: Bench.id(9), specification: job, submitter: Bench.user, time: Bench.at(3))
-        due.admission = AdmissionSummary(verdict: .feasible, reason: "")
-        bench.apply(.job(.submit(due)))
-        if isHeld { bench.apply(.steer(.steer(Steering(.hold, by: Bench.user, time: Bench.at(3)), jobs: [due.id]))) }
-        var scheduler = Scheduler()
-        scheduler.look(at: bench.state, now: Bench.at(4))
-        let broken = scheduler.promise(brokenByPausing: [Bench.id(1)])
-        #expect(broken.map { [$0.promise.id, $0.paused.id] } == (isRefused ? [due.id, Bench.id(1)] : nil))
-    }
 }

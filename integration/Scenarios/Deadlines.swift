@@ -3,11 +3,12 @@ import ControlAPI
 import ControlMessages
 import LinuxSystem
 import Methods
+import Transport
 
 /// A deadline is kept although neighbours want every cycle.
 struct DeadlineBesideNeighbours: Scenario {
     static let name = "DeadlineBesideNeighbours"
-    static let promise = "a job meets its deadline beside two neighbours that take all they can get"
+    static let promise = "a job meets its deadline beside two neighbours that take all they can get, or ask for it"
     static let needsWholeMachine = true
 
     func run(_ run: ScenarioRun) async throws {
@@ -40,6 +41,17 @@ struct DeadlineBesideNeighbours: Scenario {
             """,
             folder: "/"
         )
+        var resize = WireJobResizeRequest()
+        (resize.job.nameOrID, resize.vcpus) = ("greedy-1", try await client.call(.nodeShow).node.capacityVcpus)
+        do {
+            _ = try await client.call(.jobResize, resize)
+            throw Broken("a neighbour was given all vCPUs by hand")
+        } catch let error as RPCFailure {
+            try expect(error.message.contains("admitted deadline of 'solver'"), "refused with: \(error.message)")
+            run.note(error.message)
+        }
+        resize.vcpus = 0.1
+        _ = try await client.call(.jobResize, resize)
         let ended = try await run.eventually("the end of the job", within: .seconds(90)) {
             let shown = try await client.job(job).job
             return shown.endedUnixSeconds > 0 ? shown : nil

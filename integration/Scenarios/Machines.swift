@@ -168,7 +168,10 @@ private struct Story {
         let sweep = try await submit(
             "name: sweep, command: [/ends], array: 2, resources: {cpus: 1}, objective: {cpuTime: 1m, frame: 100s}"
         )
-        try expectInTime(sweep.contains("On time with two more `burst`, about"), "the user was told: \(sweep)")
+        try expectInTime(
+            sweep.contains("waits for a machine: on time with two more `burst`, about"),
+            "the user was told: \(sweep)"
+        )
         run.note(sweep)
         try await cluster.expectWords("2 done", from: "job show sweep", asking: desk)
         try await cluster.expectMachines([], of: "burst", asking: desk)

@@ -207,7 +207,7 @@ package struct LeaderReplay {
             now: now
         )
         var forecast = SubmissionForecast(AdmissionSummary(answer), prospect)
-        forecast.complete(for: job, in: state, suspects: [], now: now)
+        forecast.complete(for: job, by: user, in: state, suspects: [], now: now)
         return forecast.admission
     }
 

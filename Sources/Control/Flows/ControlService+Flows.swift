@@ -38,17 +38,11 @@ extension ControlService {
             }
             if work.workflow == nil { try await requireSameValues(work.jobs[0], as: record.id) }
         } else {
-            var all = try await submissions(of: work, call)
-            if !request.allowInfeasible, let reason = await obstacle(to: all, searches: request.refuseMissing) {
-                throw RPCFailure(
-                    .conflict,
-                    "nothing was submitted. \(reason) Submit it with --allow-infeasible to have it tried all the same"
-                )
-            }
-            all[0].idempotencyKey = key.isEmpty ? nil : key
-            estimate = await self.estimate(ofArray: all[0])
-            record = try await submit(all)
-            if let estimate { await controller.outlook.note(estimate, for: all[0].id) }
+            // An array's deadline may be admitted, so it takes its turn with the others.
+            (record, estimate) =
+                work.jobs[0].array == nil || work.jobs[0].objective == nil
+                ? try await submit(new: work, request, call)
+                : try await controller.submissions.run { try await submit(new: work, request, call) }
         }
         guard let record else { throw Refusal(.conflict, "Not accepted.") }
         // An array's message only counts its tasks.
@@ -57,8 +51,27 @@ extension ControlService {
             ($0.id, $0.name) = (record.id.rawValue, record.specification.name)
             if let admission = record.admission { $0.admission = admission.wire }
             if let estimate { $0.estimate = estimate.wire }
-            $0.waitsFor = "Was submitted. \(ofDeadline ?? record.message)"
+            $0.waitsFor = (record.hasPromise ? "" : "Was submitted. ") + (ofDeadline ?? record.message)
         }
+    }
+
+    private func submit(
+        new work: Work,
+        _ request: WireJobSubmitRequest,
+        _ call: RPCCall
+    ) async throws -> (JobRecord?, Estimate?) {
+        var all = try await submissions(of: work, call)
+        if !request.allowInfeasible, let reason = await obstacle(to: all, searches: request.refuseMissing) {
+            throw RPCFailure(
+                .conflict,
+                "nothing was submitted. \(reason) Submit it with --allow-infeasible to have it tried all the same"
+            )
+        }
+        all[0].idempotencyKey = request.idempotencyKey.isEmpty ? nil : request.idempotencyKey
+        let estimate = await estimate(ofArray: all[0])
+        let record = try await submit(all)
+        if let estimate { await controller.outlook.note(estimate, for: all[0].id) }
+        return (record, estimate)
     }
 
     func plan(_ work: Work, _ call: RPCCall) async throws -> WireJobPlanReply {
@@ -90,7 +103,7 @@ extension ControlService {
         for job in work.jobs {
             var submission = submission(of: try await settled(job, call), by: user(call))
             if admits { submission.account = try await admit(job, call) }
-            all.append(try await tied(submission, after: all))
+            all.append(try await tied(submission, after: all, mayPromise: work.workflow == nil))
         }
         guard let name = work.workflow else { return all }
         return workflow(name, of: all, steps: all.map { WorkflowStep(job: $0.id, name: $0.specification.name) })
@@ -128,7 +141,8 @@ extension ControlService {
     func tied(
         _ submission: Submission,
         after earlier: [Submission],
-        before: [Awaited]? = nil
+        before: [Awaited]? = nil,
+        mayPromise: Bool = false
     ) async throws -> Submission {
         let job = submission.specification
         var (result, awaited, sentences) = (submission, [Awaited](), [String]())
@@ -159,7 +173,14 @@ extension ControlService {
             let tasks = array.indices.count == 1 ? "one task" : "\(array.indices.count) tasks"
             sentences.append("It has \(tasks)\(array.atOnce.map { ", \($0) at once" } ?? "").")
         }
-        if earlier.isEmpty, let plan = await controller.outlook.machines(forArray: result) { sentences.append(plan) }
+        if earlier.isEmpty, var plan = await controller.outlook.admission(ofArray: result, mayPromise: mayPromise) {
+            guard !plan.verdict.isPromise else {
+                plan.reason = ([plan.reason] + sentences).joined(separator: " ")
+                result.admission = plan
+                return result
+            }
+            sentences.append(plan.reason)
+        }
         if job.objective != nil { sentences.append("Its deadline is aimed at, not promised.") }
         if !sentences.isEmpty {
             result.admission = AdmissionSummary(verdict: .bestEffort, reason: sentences.joined(separator: " "))

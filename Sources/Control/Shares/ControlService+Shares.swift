@@ -128,7 +128,7 @@ extension ControlService {
 
     private func requireNoDeadline(in new: Reservation, _ state: ClusterState) throws {
         for job in state.activeJobs + state.waitingDeadlineJobs
-        where job.admission?.verdict.isPromise == true && job.metDeadline == nil {
+        where job.hasPromise && job.metDeadline == nil {
             // One that waits may need any node that it is allowed on.
             let places =
                 job.state != .queued || job.assignment != nil

@@ -47,20 +47,35 @@ extension ControlService {
 
     /// Returns the jobs that have changed.
     private func carryOut(_ steering: Steering, for jobs: [JobID]) async throws -> Set<JobID> {
-        func proposeAll() async throws -> Set<JobID> {
-            var changed: Set<JobID> = []
-            for start in stride(from: 0, to: jobs.count, by: Self.batchLimit) {
-                let batch = Array(jobs[start...].prefix(Self.batchLimit))
-                changed.formUnion(try await propose(.steer(.steer(steering, jobs: batch))).changed)
+        let commands = stride(from: 0, to: jobs.count, by: Self.batchLimit).map {
+            Command.steer(.steer(steering, jobs: Array(jobs[$0...].prefix(Self.batchLimit))))
+        }
+        let acceptances =
+            switch steering.verb {
+            case .pause: try await propose(keepingPromises: commands, else: "Nothing was paused", "Let it run")
+            case .update: try await propose(keepingPromises: commands, else: "Nothing was updated", "Ask for less")
+            default: try await propose(each: commands)
             }
-            return changed
+        return Set(acceptances.flatMap(\.changed))
+    }
+
+    /// Proposes commands unless they would make the admitted deadline of another job late.
+    func propose(
+        keepingPromises commands: [Command],
+        else outcome: String,
+        _ remedy: String
+    ) async throws -> [Acceptance] {
+        // In turn with admissions, so that none counts on what is about to be taken.
+        try await controller.submissions.run {
+            try await controller.outlook.requirePromisesKept(by: commands, outcome: outcome, remedy: remedy)
+            return try await propose(each: commands)
         }
-        guard steering.verb == .pause else { return try await proposeAll() }
-        // In turn with admissions, so that none counts on the end of a job that is about to stand still.
-        return try await controller.submissions.run {
-            try await controller.outlook.checkPause(of: jobs)
-            return try await proposeAll()
-        }
+    }
+
+    private func propose(each commands: [Command]) async throws -> [Acceptance] {
+        var acceptances: [Acceptance] = []
+        for command in commands { acceptances.append(try await propose(command)) }
+        return acceptances
     }
 
     private func steering(_ request: WireJobSteerRequest, _ call: RPCCall) throws -> Steering {

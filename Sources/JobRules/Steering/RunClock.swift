@@ -22,6 +22,20 @@ extension JobRecord {
         return demand
     }
 
+    /// Whether its deadline was admitted.
+    package var hasPromise: Bool { admission?.verdict.isPromise == true }
+
+    /// Whether it is an array whose deadline was admitted, or a task of one.
+    package var isOfPromisedArray: Bool { hasPromise && (isTask || tasks != nil) }
+
+    /// vCPUs that go before all deadlines of its node: those held by hand, or all that a task with a promise can use.
+    ///
+    /// A task that was paced to the deadline would leave no time to those after it.
+    package var heldAllocation: VCPUCount? {
+        guard pinnedAllocation == nil, isOfPromisedArray else { return pinnedAllocation }
+        return min(specification.resources.cpus, cpuLimit ?? specification.resources.cpus)
+    }
+
     /// How long it has run, without waits, pauses, and what it has lost.
     package func runTime(at time: Timestamp) -> Duration { clock?.reading(at: time) ?? .zero }
 

@@ -1,5 +1,5 @@
-package import ClusterModel
-package import ClusterState
+import ClusterModel
+import ClusterState
 import Elasticity
 
 /// Tells the owners of arrays when the machines that their deadlines count on do not come.
@@ -53,40 +53,12 @@ struct ArrayDeadlines: Sendable {
     }
 }
 
-extension Placement {
-    /// What the machines that would be started for an array do for its deadline, as a sentence.
-    ///
-    /// Nil when it is on time without them, when none would come, and when it is too large to rehearse.
-    package static func machines(
-        forArray submission: Submission,
-        in state: ClusterState,
-        suspects: Set<NodeID>,
-        now: Timestamp
-    ) -> String? {
-        var state = state
-        guard !state.machines.classes.isEmpty, submission.specification.objective != nil,
-            state.apply(.flow(.submitTogether(first: submission, others: []))).refusal == nil,
-            let array = state.job(submission.id), let deadline = array.deadlineOfTasks
-        else { return nil }
-        var (stock, scheduler) = (Stock(state, now: now), Scheduler())
-        let demand = scheduler.demand(on: stock, supposed: stock.supposedState(), suspects: suspects)
-        guard let without = stock.course(of: array, demand), without.end > deadline.seconds else { return nil }
-        let orders = stock.fleet.look(at: demand, now: now.seconds).orders
-        guard let with = stock.course(of: array, demand), with.end < without.end else { return nil }
-        let new = orders.filter { $0.action == .start || $0.action == .wake }.compactMap { order in
-            with.lastUse[order.machine].map { (machine: order.machine, seconds: $0 - now.seconds) }
-        }
-        guard !new.isEmpty else { return nil }
-        func lateness(_ end: Double) -> String { "\((Timestamp(seconds: min(end, 9e9)) - deadline).text) late" }
-        let verdict = with.end <= deadline.seconds ? "On time" : "It is \(lateness(with.end)) even"
-        let otherwise = without.end < .infinity ? lateness(without.end) : "no node can run it"
-        return "\(verdict) with \(stock.offer(new)); without \(new.count == 1 ? "it" : "them") \(otherwise)."
-    }
-}
-
 extension Stock {
+    /// How long a wait may really take: boots differ, and the leader has to look and the provider to answer first.
+    static func stretched(_ seconds: Double) -> Double { 1.1 * seconds + 3 }
+
     /// How the tasks of an array fare that lack only room; nil when the whole array waits for something else.
-    fileprivate func course(of array: JobRecord, _ demand: Demand) -> Fleet.Course? {
+    func course(of array: JobRecord, _ demand: Demand) -> Fleet.Course? {
         let waiting = state.jobs(in: .children(of: array.id)).filter {
             $0.state == .queued && $0.assignment == nil && !$0.isOnHold && $0.notBefore ?? now <= now
         }

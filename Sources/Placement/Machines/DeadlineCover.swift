@@ -164,9 +164,8 @@ extension Placement {
         guard waiting.count < DeadlineCover.limit else { return nil }
         for record in waiting { _ = cover.cover(PlacementCandidate(record, now: now)) }
         let job = PlacementCandidate(id: JobID(rawValue: "candidate"), specification: specification, now: now)
-        // Boots differ, and the leader has to look and the provider to answer first.
         guard let deadline = job.deadline,
-            case .machine(let number, _, let isNew) = cover.cover(job, stretch: { 1.1 * $0 + 3 })
+            case .machine(let number, _, let isNew) = cover.cover(job, stretch: Stock.stretched)
         else { return nil }
         let (settings, time) = (stock.settings(of: number), cover.time(of: job, on: number))
         let plan = isNew ? stock.offer([(number, time)]) : "\(stock.records[number].name), which comes anyway"

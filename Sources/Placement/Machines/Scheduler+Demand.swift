@@ -25,7 +25,7 @@ extension Scheduler {
                 upcoming.append((ticket, due.seconds))
             }
         }
-        var demand = Demand(line: line, pools: [], upcoming: upcoming)
+        var demand = Demand(line: promisedArrays.isEmpty ? line : lineWithoutGuesses(), pools: [], upcoming: upcoming)
         (demand.line.packs, demand.rests) = (true, rests)
         var groups: [[Int]: Int] = [:]
         demand.seats = machines.map { name in
@@ -36,5 +36,21 @@ extension Scheduler {
         }
         demand.pools = groups.sorted { $0.value < $1.value }.map(\.key)
         return demand
+    }
+
+    /// The line on which a promise can rest: jobs of unknown length stay, and waiting deadlines take their vCPUs.
+    private func lineWithoutGuesses() -> Line {
+        var copy = self
+        for record in state.activeJobs + state.jobs(in: .waitingDeadline) {
+            if let ticket = line.waiting(record.id) {
+                let held = besidePromisedArrays(ticket, of: record)
+                guard held.holdsCPU != ticket.holdsCPU else { continue }
+                copy.line.remove(record.id)
+                copy.line.add(held, like: ticket)
+            } else if line.isRunning(record.id), copy.isEndless(record) {
+                copy.standStill(record)
+            }
+        }
+        return copy.line
     }
 }

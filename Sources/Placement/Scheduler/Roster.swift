@@ -122,7 +122,7 @@ struct Roster: Sendable {
             reservation: terms.reservation.flatMap { shares.reservation($0)?.name },
             gpuKind: resources.gpuKind,
             gpus: resources.gpuKind == nil ? min(1, resources.gpus) : resources.gpus,
-            pinned: waits ? record.pinnedAllocation : nil,
+            pinned: waits ? record.heldAllocation : nil,
             network: waits ? record.specification.network.map { [$0.text, record.address?.description] } : nil,
             checkpoint: entry.map { ["\(record.id) \($0.generation)"] + $0.holders.map(\.rawValue) }
         )

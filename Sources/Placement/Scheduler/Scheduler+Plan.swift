@@ -90,9 +90,12 @@ extension Scheduler {
     func record(_ id: JobID) -> JobRecord? { id == probe?.id ? probe : state.job(id) ?? state.unborn(id) }
 
     private mutating func choose(for record: JobRecord, _ offer: Pass.Offer, budget: inout Int) -> Start? {
-        if let lone { return Start(job: record.id, node: lone.registration.node, reason: "") }
-        let (job, views) = (PlacementCandidate(record, now: now), offer.nodes.map { roster.parts[$0].view })
-        roster.refresh(job.spread == .sites ? roster.present : views, for: job, state, now: now)
+        let alone = lone.map { Start(job: record.id, node: $0.registration.node, reason: "") }
+        if let alone, record.heldAllocation == nil { return alone }
+        let (job, offered) = (PlacementCandidate(record, now: now), offer.nodes.map { roster.parts[$0].view })
+        roster.refresh(job.spread == .sites ? roster.present : offered, for: job, state, now: now)
+        let views = job.pinned == nil ? offered : offered.filter { !roster.views[$0].isInTheWayOfPromises(job) }
+        if let alone { return views.isEmpty ? nil : alone }
         let selection = Placement.select(job, among: roster.views, only: views, exactBudget: &budget)
         if record.awaitsMachine, selection?.keepsDeadline == false { return nil }
         return selection.map {
@@ -180,6 +183,9 @@ extension Scheduler {
         guard views.contains(where: { Obstacle.first(to: job, on: $0) == nil }) else {
             return Placement.unfitNodes(for: job, of: record, among: views)
                 ?? Placement.obstacles(to: job, among: views)
+        }
+        if views.allSatisfy({ Obstacle.first(to: job, on: $0) != nil || $0.isInTheWayOfPromises(job) }) {
+            return "Waits for vCPUs: admitted deadlines need those that are to be held for it."
         }
         guard case .turn(let nodes) = hindrance else { return "Waits for room in its reservation." }
         guard let first = booked.first(where: { nodes.contains($0.node) }), let other = self.record(first.job) else {

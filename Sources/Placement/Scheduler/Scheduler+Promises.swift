@@ -1,29 +1,66 @@
-package import ClusterModel
+import ClusterModel
 package import ClusterState
+import QoS
 import Queueing
 
+// What a change of jobs does to the admitted deadlines of others.
 extension Scheduler {
-    /// An admitted deadline that counts on the end of one of these jobs, or of their tasks, with that job.
+    /// An admitted deadline that would be late after these commands, with the changed job that is most to blame.
     ///
-    /// Nil when all of them may stand still for as long as anybody likes.
-    package func promise(brokenByPausing jobs: [JobID]) -> (promise: JobRecord, paused: JobRecord)? {
-        let promises = (state.activeJobs + state.jobs(in: .waitingDeadline)).filter {
-            line.waiting($0.id)?.isPromised == true
+    /// Nil when all are as well off as before. What the commands do to the deadlines of the jobs that they change is the
+    /// owners' business.
+    package func promise(brokenBy commands: [Command]) -> (promise: JobRecord, cause: JobRecord)? {
+        var promises = (state.activeJobs + state.jobs(in: .waitingDeadline)).filter {
+            $0.hasPromise && $0.deadline.map { $0 > now } == true
         }
-        guard let weight = promises.map(\.specification.weight).min() else { return nil }
-        let staying = running(among: jobs.compactMap(state.job)).filter { !$0.isPaused && !makesWay($0, for: weight) }
-        guard !staying.isEmpty else { return nil }
-        var (before, after) = (self, self)
-        for record in staying { after.standStill(record) }
-        let (kept, stillKept) = (before.places(keeping: promises), after.places(keeping: promises))
-        guard let promise = promises.first(where: { kept[$0.id] != nil && stillKept[$0.id] == nil }) else { return nil }
-        return (promise, staying.first { $0.node == kept[promise.id] } ?? staying[0])
+        guard !promises.isEmpty || !promisedArrays.isEmpty else { return nil }
+        var new = state
+        for command in commands { _ = new.apply(command) }
+        let changed = new.changedJobs(since: state).compactMap(new.job)
+        guard let first = changed.first else { return nil }
+        let own = Set(changed.map(\.id) + changed.compactMap(\.parent))
+        promises.removeAll { own.contains($0.id) || $0.isTask && $0.parent.map(own.contains) == true }
+        if let (promise, node) = running(promises, lateIn: new) ?? waiting(promises, lateIn: new, by: changed) {
+            return (promise, changed.first { $0.occupiedNodes.contains(node) } ?? first)
+        }
+        let array = Placement.array(lateIn: new, since: state, except: own, suspects: roster.suspects, now: now)
+        return array.map { ($0, first) }
     }
 
-    private func running(among records: [JobRecord]) -> [JobRecord] {
-        records.flatMap { record in
-            record.state.mayHaveContainer ? [record] : running(among: Array(state.jobs(in: .children(of: record.id))))
+    /// The earliest of these deadlines on a node that has less for them than before.
+    private func running(_ promises: [JobRecord], lateIn new: ClusterState) -> (JobRecord, NodeID)? {
+        func views(of state: ClusterState) -> [NodeView] {
+            NodeView.all(of: lone.map { state.including($0.registration) } ?? state, suspects: [], now: now)
         }
+        for (before, after) in zip(views(of: state), views(of: new)) where after.breaksPromises(since: before) {
+            let there = promises.filter { occupiedNodes($0).contains(after.record.node) }
+            if let promise = there.min(by: { $0.deadline ?? now < $1.deadline ?? now }) {
+                return (promise, after.record.node)
+            }
+        }
+        return nil
+    }
+
+    /// One of these that waits and would have been in time, with the node that it would have had.
+    private func waiting(
+        _ promises: [JobRecord],
+        lateIn new: ClusterState,
+        by changed: [JobRecord]
+    ) -> (JobRecord, NodeID)? {
+        let waiting = promises.filter { !$0.isTask && line.waiting($0.id)?.isPromised == true }
+        guard let weight = waiting.map(\.specification.weight).min() else { return nil }
+        var (before, after) = (self, self)
+        after.look(at: new, suspects: roster.suspects, lone: lone, now: now)
+        for record in changed where line.isRunning(record.id) {
+            guard let old = state.job(record.id) else { continue }
+            if makesWay(record, for: weight) {
+                after.read(old.id, old)
+            } else if after.isEndless(record), record.isPaused != old.isPaused || !before.isEndless(old) {
+                after.standStill(record)
+            }
+        }
+        let (kept, stillKept) = (before.places(keeping: waiting), after.places(keeping: waiting))
+        return waiting.lazy.compactMap { job in stillKept[job.id] == nil ? kept[job.id].map { (job, $0) } : nil }.first
     }
 
     /// Whether `RescuePlan` takes a job out of the way of a deadline of this weight; it frees no quota.
@@ -34,23 +71,35 @@ extension Scheduler {
             && Room(state.shares.rules(of: record.shareAccount).quota) == .unlimited
     }
 
-    private mutating func standStill(_ record: JobRecord) {
-        var ticket = ticket(for: record)
+    /// Whether nothing says when a job ends, so that a rehearsal guesses.
+    mutating func isEndless(_ record: JobRecord) -> Bool { ticket(for: record).length == Ticket.unknownLength }
+
+    /// Lets a job that has room keep it for longer than anybody looks ahead.
+    mutating func standStill(_ record: JobRecord) {
+        var ticket = besidePromisedArrays(ticket(for: record), of: record)
         // Long, and yet no length that a rehearsal would replace by a guess.
         (ticket.length, ticket.expected) = (Ticket.unknownLength / 2, Ticket.unknownLength / 2)
         line.remove(record.id)
         roster.remove(record.id)
-        line.run(ticket, on: roster.add(record, to: record.occupiedNodes, now: now), since: now.seconds)
+        line.run(ticket, on: roster.add(record, to: occupiedNodes(record), now: now), since: now.seconds)
     }
 
-    /// The nodes of those waiting jobs that start in time for their deadlines.
+    /// The nodes of those waiting jobs that end in time, on the vCPUs that are not pinned when they start.
     private mutating func places(keeping promises: [JobRecord]) -> [JobID: NodeID] {
-        var (rehearsal, open, places, count) = (rehearsal(), Set(promises.map(\.id)), [JobID: NodeID](), 0)
+        var open = Dictionary(promises.map { ($0.id, PlacementCandidate($0, now: now)) }) { first, _ in first }
+        let pinned = state.activeJobs.filter { $0.pinnedAllocation != nil }
+        var (rehearsal, places, count) = (rehearsal(), [JobID: NodeID](), 0)
         while !open.isEmpty, count < Forecast.rehearsalLimit, let starts = rehearsal.step() {
             count += starts.count
-            for start in starts where open.remove(start.ticket.id) != nil {
-                guard start.time + start.ticket.expected <= start.ticket.deadline else { continue }
-                places[start.ticket.id] = roster.node(start.node)
+            for start in starts {
+                guard let job = open.removeValue(forKey: start.ticket.id), let work = job.work else { continue }
+                let node = roster.views[roster.parts[start.node].view].record
+                let held = pinned.filter {
+                    $0.id != job.id && rehearsal.line.isRunning($0.id) && occupiedNodes($0).contains(node.node)
+                }
+                let free = held.reduce(node.vcpus.rawValue) { $0 - ($1.pinnedAllocation?.rawValue ?? 0) }
+                let time = max(start.ticket.expected, held.isEmpty ? 0 : work.work / max(free, 1e-6))
+                if start.time + time <= start.ticket.deadline { places[job.id] = node.node }
             }
         }
         return places

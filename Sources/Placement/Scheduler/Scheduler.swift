@@ -37,6 +37,8 @@ package struct Scheduler: Sendable {
     private var nextAlarm = Timestamp(rawValue: .max)
     /// The live arrays, with the seconds that their tasks have taken.
     private(set) var arrays: [JobID: Double?] = [:]
+    /// Those of them whose deadlines were admitted.
+    private(set) var promisedArrays: Set<JobID> = []
     private(set) var explained: Set<JobID> = []
     /// Those of them whose reason may be news.
     var untold: Set<JobID> = []
@@ -87,6 +89,7 @@ package struct Scheduler: Sendable {
             nextAlarm = alarms.values.filter { $0 > now }.min() ?? Timestamp(rawValue: .max)
         }
         if !changed.isEmpty, now - lastTold > .seconds(10) { (untold, lastTold) = (explained, now) }
+        let hadPromisedArray = !promisedArrays.isEmpty
         var promises: [JobRecord] = []
         for id in changed {
             let record = new.job(id)
@@ -95,6 +98,9 @@ package struct Scheduler: Sendable {
         }
         // Their order depends on who was there first.
         for record in promises.sorted(by: { $0.mark < $1.mark }) { read(record.id, record) }
+        if hadPromisedArray == promisedArrays.isEmpty {
+            for record in new.activeJobs where line.isRunning(record.id) { read(record.id, record) }
+        }
         line.halfLife = new.usage.halfLife.inSeconds
         if accounts.count > 1 { for (account, number) in accounts { readUsage(of: account, number) } }
     }
@@ -113,9 +119,11 @@ package struct Scheduler: Sendable {
         alarms[id] = nil
         guard let record, !record.state.isFinal else {
             arrays.removeValue(forKey: id)
+            promisedArrays.remove(id)
             return
         }
         if record.tasks != nil, arrays[id] == nil { arrays[id] = .some(nil) }
+        if record.tasks != nil, record.hasPromise { promisedArrays.insert(id) }
         if let deadline = record.deadline, deadline > now { wake(id, at: deadline) }
         guard nodes.isEmpty else { return run(record, on: nodes) }
         guard isReady(record) else { return }
@@ -129,7 +137,7 @@ package struct Scheduler: Sendable {
 
     /// Gives a job room.
     mutating func run(_ record: JobRecord, on nodes: [NodeID]) {
-        let ticket = ticket(for: record)
+        let ticket = besidePromisedArrays(ticket(for: record), of: record)
         let since = ticket.length != Ticket.unknownLength ? now : record.incarnationStarted ?? now
         line.run(ticket, on: roster.add(record, to: nodes, now: now), since: since.seconds)
     }
@@ -152,7 +160,7 @@ package struct Scheduler: Sendable {
     }
 
     /// What a job holds where it has not begun and cannot stay counts against nobody.
-    private func occupiedNodes(_ job: JobRecord) -> [NodeID] {
+    func occupiedNodes(_ job: JobRecord) -> [NodeID] {
         if let lone { return job.state.mayHaveContainer ? [lone.registration.node] : [] }
         guard job.state == .queued else { return job.state.mayHaveContainer ? job.occupiedNodes : [] }
         guard let node = job.assignedNode, !roster.suspects.contains(node), let record = state.node(node),
@@ -183,12 +191,26 @@ package struct Scheduler: Sendable {
         if let array = ticket.array, case let usual?? = arrays[array] { ticket.expected = min(ticket.length, usual) }
         guard let deadline = record.deadline ?? record.deadlineOfTasks else { return ticket }
         ticket.deadline = deadline.seconds
-        guard !record.isPaused, let demand = PlacementCandidate(record, now: now).demand else { return ticket }
-        ticket.expected = min(ticket.length, demand.work / min(demand.limit, roster.mostVCPUs))
-        ticket.isPromised = record.admission?.verdict.isPromise == true
+        guard !record.isPaused, let demand = PlacementCandidate(record, now: now).work else { return ticket }
+        let width = min(demand.limit, record.heldAllocation?.rawValue ?? .infinity, roster.mostVCPUs)
+        ticket.expected = min(ticket.length, demand.work / width)
+        ticket.isPromised = record.hasPromise
         ticket.makesWay = ticket.makesWay && ticket.expected < ReservationPlan.horizon.inSeconds / 2
         if ticket.expected <= demand.deadline { ticket.length = min(ticket.length, (deadline - now).inSeconds) }
         return ticket
+    }
+
+    /// Lets a job hold the vCPUs that it must have while the deadline of an array counts on the rest.
+    func besidePromisedArrays(_ ticket: Ticket, of record: JobRecord) -> Ticket {
+        guard !promisedArrays.isEmpty, !ticket.holdsCPU, ticket.isPromised || record.pinnedAllocation != nil else {
+            return ticket
+        }
+        var held = ticket
+        let millis = Room(Amounts(vcpus: PlacementCandidate(record, now: now).rate)).millis
+        // A quota counts all that it asks for.
+        held.size.millis = isCounted(record) ? max(ticket.size.millis, millis) : millis
+        (held.holdsCPU, held.expected) = (true, ticket.length)
+        return held
     }
 
     private mutating func number(of account: AccountID) -> Int {

@@ -21,15 +21,34 @@ package struct SubmissionForecast: Sendable {
         (isLate, node) = (admission.verdict == .infeasible, prospect.start?.node)
     }
 
-    /// Adds what a cluster knows beyond that node: the job's wait, and machines that could come for it.
+    /// Adds what a cluster knows beyond that node: the job's wait, machines that could come for it, and arrays that
+    /// count on what it would take.
     package mutating func complete(
         for job: JobSpecification,
+        by user: UserID,
         in state: ClusterState,
         suspects: Set<NodeID>,
         now: Timestamp
     ) {
         if isWaiting { wait(because: prospect.reason, mayPass: prospect.later != nil) }
-        guard admission.verdict == .infeasible, prospect.start != nil || prospect.lacksOnlyNodes,
+        if admission.verdict == .infeasible { addMachine(for: job, in: state, suspects: suspects, now: now) }
+        guard admission.verdict.isPromise, !state.promisedArrays(at: now).isEmpty else { return }
+        var after = state
+        let id = JobID(rawValue: "candidate")
+        let submission = Submission(id: id, specification: job, submitter: user, time: now, admission: admission)
+        _ = after.apply(.job(.submit(submission)))
+        guard let array = Placement.array(lateIn: after, since: state, suspects: suspects, now: now) else { return }
+        (admission.verdict, admission.predictedEnd, isLate) = (.infeasible, nil, true)
+        admission.reason = "The admitted deadline of '\(array.specification.name)' needs the vCPUs that it would take."
+    }
+
+    private mutating func addMachine(
+        for job: JobSpecification,
+        in state: ClusterState,
+        suspects: Set<NodeID>,
+        now: Timestamp
+    ) {
+        guard prospect.start != nil || prospect.lacksOnlyNodes,
             let better = Placement.admission(
                 withMachineFor: job,
                 without: admission.predictedEnd,

@@ -1,0 +1,123 @@
+import ClusterModel
+import ClusterState
+import Placement
+import Testing
+
+/// Job 9 has an admitted deadline; nodes have 4 vCPUs and 8 GiB.
+struct PromiseTests {
+    typealias Recovery = JobSpecification.CheckpointRules.Recovery
+
+    var bench = Bench()
+    let due = Bench.id(9)
+
+    private mutating func start(_ number: Int, _ change: (inout JobSpecification) -> Void = { _ in }) {
+        bench.job(number, change)
+        bench.plan()
+        bench.run(number)
+    }
+
+    /// Three vCPUs on average, for 400 s.
+    private mutating func promise(memory: Int64, as verdict: AdmissionSummary.Verdict = .feasible) {
+        var job = JobSpecification(name: "due", kind: .batch, image: .rootFolder(path: "/r"))
+        (job.resources.cpus, job.resources.memory) = (4, .gibibytes(memory))
+        job.objective = .cpuTime(amount: .seconds(1200), frame: .seconds(400))
+        let admission = AdmissionSummary(verdict: verdict, reason: "")
+        let submission =
+            Submission(id: due, specification: job, submitter: Bench.user, time: Bench.at(3), admission: admission)
+        bench.apply(.job(.submit(submission)))
+        bench.plan(at: 3)
+        bench.run(9, at: 3)
+    }
+
+    private func resize(_ number: Int, pin: Double? = nil, memory: Int64? = nil) -> Command {
+        var resize = Resize(job: Bench.id(number), by: Bench.user, time: Bench.at(4))
+        (resize.allocation, resize.memory) = (pin.map { .pin(VCPUCount($0)) }, memory.map { .gibibytes($0) })
+        return .job(.requestResize(resize))
+    }
+
+    private func steer(_ verb: Steering.Verb, _ number: Int, longestRun: Double? = nil) -> Command {
+        var steering = Steering(verb, by: Bench.user, isAdministrator: true, time: Bench.at(4))
+        steering.longestRun = longestRun.map { .seconds($0) }
+        return .steer(.steer(steering, jobs: [Bench.id(number)]))
+    }
+
+    /// The job that is blamed for making job 9 late.
+    private func cause(_ command: Command) -> JobID? {
+        var (scheduler, tried) = (Scheduler(), bench)
+        tried.apply(command)
+        scheduler.look(at: bench.state, now: Bench.at(4))
+        guard let broken = scheduler.promise(brokenBy: [command]) else { return nil }
+        #expect(broken.promise.id == due)
+        return broken.cause.id
+    }
+
+    @Test mutating func nothingIsTakenFromADeadlineThatRuns() {
+        bench.node(1)
+        start(1) { $0.resources.memory = .gibibytes(1) }
+        promise(memory: 4)
+        #expect(cause(resize(1, pin: 0.5)) == nil)
+        #expect(cause(resize(1, pin: 2)) == Bench.id(1))
+        #expect(cause(resize(1, memory: 4)) == nil)
+        #expect(cause(resize(1, memory: 5)) == Bench.id(1))
+        #expect(cause(resize(9, pin: 0.1)) == nil)
+    }
+
+    @Test mutating func aDeadlineThatWasNotAdmittedHoldsNothingUp() {
+        bench.node(1)
+        start(1)
+        promise(memory: 4, as: .infeasible)
+        #expect(cause(resize(1, pin: 4, memory: 8)) == nil)
+    }
+
+    @Test mutating func nothingIsTakenFromADeadlineThatWaits() {
+        bench.node(1)
+        start(1) {
+            ($0.resources.memory, $0.terms.longestRun, $0.checkpoint.recovery) = (.gibibytes(4), .seconds(60), .fail)
+        }
+        start(2) { ($0.resources.memory, $0.checkpoint.recovery) = (.gibibytes(1), .fail) }
+        promise(memory: 6)
+        #expect(bench.state.job(due)?.state == .queued)
+        #expect(cause(steer(.update, 1, longestRun: 80)) == nil)
+        #expect(cause(steer(.update, 1, longestRun: 200)) == Bench.id(1))
+        #expect(cause(steer(.update, 1, longestRun: 0)) == Bench.id(1))
+        #expect(cause(resize(2, memory: 2)) == nil)
+        #expect(cause(resize(2, memory: 3)) == Bench.id(2))
+        // The first has ended by then.
+        #expect(cause(resize(1, pin: 3)) == nil)
+        #expect(cause(resize(2, pin: 2)) == Bench.id(2))
+    }
+
+    @Test(arguments: [
+        (Recovery.fail, 1, false, true), (.restore, 1, false, false), (.fail, 2, false, false), (.fail, 1, true, false),
+    ])
+    mutating func aJobIsNotPausedInTheWay(recovery: Recovery, nodes: Int, isHeld: Bool, isRefused: Bool) {
+        for node in 1...nodes {
+            bench.node(node)
+            start(node) {
+                ($0.resources.memory, $0.terms.longestRun, $0.checkpoint.recovery) = (
+                    .gibibytes(8), .seconds(60), recovery
+                )
+            }
+        }
+        promise(memory: 8)
+        if isHeld { bench.apply(steer(.hold, 9)) }
+        #expect(cause(steer(.pause, 1)) == (isRefused ? Bench.id(1) : nil))
+    }
+
+    @Test(arguments: [(0.5, true), (2, false)])
+    mutating func aPinnedJobNeitherStartsNorMovesIntoTheWay(pin: Double, fits: Bool) {
+        bench.node(1)
+        promise(memory: 1)
+        bench.job(1)
+        bench.apply(resize(1, pin: pin))
+        bench.plan(at: 4)
+        #expect(bench.place(of: 1) == (fits ? Bench.node(1) : nil))
+        guard !fits else { return }
+        #expect(bench.state.job(Bench.id(1))?.message.contains("admitted deadlines need") == true)
+        bench.node(2)
+        bench.plan(at: 4)
+        bench.run(1, at: 4)
+        let order = MigrationOrder(job: Bench.id(1), to: Bench.node(1), by: Bench.user, reason: "", time: Bench.at(4))
+        #expect(cause(.migration(.beginMigration(order))) == Bench.id(1))
+    }
+}
