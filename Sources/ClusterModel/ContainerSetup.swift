@@ -99,9 +99,10 @@ package enum LinuxCapability {
         "SETGID", "SETPCAP", "SETUID", "SYS_CHROOT",
     ]
 
-    fileprivate static let labelKey = "godwit-capabilities"
+    /// Of the label by which a node says what it allows.
+    package static let labelKey = "godwit-capabilities"
 
-    /// The label by which a node says what it allows; none when that is nothing.
+    /// That label; none when the node allows nothing.
     package static func labels(allowing names: [String]) -> [JobSpecification.Label] {
         names.isEmpty ? [] : [.init(key: labelKey, value: names.joined(separator: ","))]
     }

@@ -25,10 +25,7 @@ extension ControlService {
         let place = (prospect.start?.node ?? prospect.later).flatMap(state.node)
         let admission = await controller.admission(of: job, on: place, beside: prospect.rivals, at: moment)
         var forecast = SubmissionForecast(admission, prospect)
-        guard state.nodes.isEmpty else {
-            forecast.complete(for: job, by: user, in: state, suspects: suspects, now: moment)
-            return forecast
-        }
+        guard state.nodes.isEmpty else { return await controller.outlook.completed(forecast, for: job, by: user) }
         if let obstacle = controller.constraintObstacle(job, state) {
             forecast.wait(because: obstacle, mayPass: false)
             return forecast

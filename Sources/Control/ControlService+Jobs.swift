@@ -243,6 +243,7 @@ extension ControlService {
         _ = try await propose(
             .checkpoint(.requestRestore(job: record.id, generation: generation, by: user(call), time: asked))
         )
+        await withdrawPromises(of: [record.id])
         // A restore that was under way already is the one that was asked for.
         let next = record.state == .restoring ? record.incarnation : record.nextIncarnation
         let after = try await wait(for: record.id) { Self.isRestoreDecided($0, from: next) }

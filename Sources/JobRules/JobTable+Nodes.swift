@@ -118,7 +118,9 @@ extension JobTable {
         }
     }
 
-    /// Lets a job that waits for a machine begin wherever it can, late.
+    /// Makes an admitted deadline one that is only aimed at, of an array with those of its tasks.
+    ///
+    /// A job that waits for a machine then begins wherever it can, late.
     package mutating func withdrawPromise(
         to id: JobID,
         _ sentence: String,
@@ -126,16 +128,20 @@ extension JobTable {
         at time: Timestamp,
         in cluster: JobSurroundings
     ) throws(Refusal) -> Acceptance {
-        guard let job = records[id], job.awaitsMachine else {
-            throw Refusal(.stale, "Job \(id) does not wait for a machine.")
+        guard let job = records[id], job.hasPromise, !job.state.isFinal else {
+            throw Refusal(.stale, "Job \(id) has no admitted deadline.")
         }
-        var (change, acceptance) = (JobChange(job, at: time, in: cluster), Acceptance())
-        change.record.admission?.verdict = .infeasible
-        change.record.admission?.predictedEnd = end
-        change.record.admission?.reason = sentence
-        change.decide(.deadlineAtRisk, sentence)
-        change.record.message = sentence
-        take(change, into: &acceptance)
+        var acceptance = Acceptance()
+        for member in [id] + children(of: id) {
+            guard let record = records[member] else { continue }
+            var change = JobChange(record, at: time, in: cluster)
+            change.record.admission?.verdict = .infeasible
+            change.record.admission?.predictedEnd = end
+            change.record.admission?.reason = sentence
+            if member == id { change.decide(record.awaitsMachine ? .deadlineAtRisk : .warned, sentence) }
+            if record.awaitsMachine { change.record.message = sentence }
+            take(change, into: &acceptance)
+        }
         return acceptance
     }
 

@@ -97,6 +97,21 @@ package actor Outlook: Service {
         }
     }
 
+    /// Completes a forecast for a cluster; that of a deadline may rehearse machines and arrays.
+    package func completed(
+        _ forecast: SubmissionForecast,
+        for job: JobSpecification,
+        by user: UserID
+    ) async -> SubmissionForecast {
+        let (state, suspects, now) = (await replica.state, suspects, now())
+        @Sendable func complete() -> SubmissionForecast {
+            var forecast = forecast
+            forecast.complete(for: job, by: user, in: state, suspects: suspects, now: now)
+            return forecast
+        }
+        return job.objective == nil ? complete() : await Self.aside(complete)
+    }
+
     /// Refuses commands that take what the admitted deadline of another job counts on.
     ///
     /// Ask in turn with admissions, and propose in the same turn. `outcome` and `remedy` begin and end the refusal.

@@ -13,7 +13,7 @@ package enum MachineCommand: CapabilityCommand {
     case enrol(NodeID, token: String, key: String, time: Timestamp)
     /// A machine says that its provider takes it back.
     case reclaim(NodeID, time: Timestamp)
-    /// No machine can keep the deadline of a job that waits for one.
+    /// An admitted deadline is promised no longer, such as when no machine can keep it.
     case withdrawPromise(job: JobID, sentence: String, end: Timestamp?, time: Timestamp)
 
     /// The names in the stored form.

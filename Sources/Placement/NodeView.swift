@@ -124,14 +124,6 @@ package struct NodeView: Sendable {
         return excess(of: promises, beside: pinned) > before.excess(of: before.promises, beside: before.pinned) + 1e-6
     }
 
-    /// Whether a job would take vCPUs that admitted deadlines need; only those that are held for it go before them.
-    func isInTheWayOfPromises(_ job: PlacementCandidate) -> Bool {
-        guard job.pinned != nil else { return false }
-        var with = self
-        with.add(job)
-        return with.breaksPromises(since: self)
-    }
-
     /// CPU seconds of this work for which the node has no room beside so many pinned vCPUs.
     ///
     /// What is out of reach even alone counts for nothing, since no change of others helps it.

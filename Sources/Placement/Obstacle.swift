@@ -15,6 +15,8 @@ package enum Obstacle: Sendable, Equatable {
     case queue(QueueID)
     /// It has too few devices of the kind that the job wants.
     case gpuKind(GPUKind)
+    /// Its administrators do not allow a capability that the job adds.
+    case capability(String)
     /// The node takes only jobs that name it or its role.
     case takesNoJobs
     /// Its disk has no room for another container.
@@ -42,7 +44,7 @@ package enum Obstacle: Sendable, Equatable {
         case .memory(_, let total, let wanted): wanted <= total
         case .devices(_, let total, let wanted): wanted <= total
         case .cordoned, .draining, .site, .role, .name, .label, .takesNoJobs, .checkpoint, .platform, .vcpus, .pinned,
-            .bridge, .subnet, .queue, .gpuKind:
+            .bridge, .subnet, .queue, .gpuKind, .capability:
             false
         }
     }
@@ -64,6 +66,7 @@ package enum Obstacle: Sendable, Equatable {
             "has \(found.map { "\(key): \($0)" } ?? "no label \(key)"), the job wants \(key): \(wanted)"
         case .queue(let queue): "lacks the labels of queue \(queue)"
         case .gpuKind(let kind): "has too few GPUs \(kind)"
+        case .capability(let name): "does not allow the capability \(name)"
         case .takesNoJobs: "takes only jobs that name it or its role"
         case .fullDisk: "has a full or missing disk"
         case .checkpoint(let holders):
@@ -93,6 +96,7 @@ package enum Obstacle: Sendable, Equatable {
         case .label(let key, let wanted, _): "without label \(key): \(wanted)"
         case .queue(let queue): "without the labels of queue \(queue)"
         case .gpuKind(let kind): "with too few GPUs \(kind)"
+        case .capability(let name): "not allowing the capability \(name)"
         case .takesNoJobs: "taking only jobs that name them"
         case .fullDisk: "with a full or missing disk"
         case .checkpoint: "without its checkpoint"
@@ -155,6 +159,7 @@ package enum Obstacle: Sendable, Equatable {
         if let kind = specification.resources.gpuKind, record.gpuCount(of: kind) < specification.resources.gpus {
             return .gpuKind(kind)
         }
+        if let name = specification.container.capability(refusedBy: record.labels) { return .capability(name) }
         return constraint(
             of: specification.constraints,
             on: record.node,

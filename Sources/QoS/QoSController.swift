@@ -79,7 +79,8 @@ package struct QoSController: Sendable, Codable, Equatable {
     ///   - outside: vCPUs that programs take which are no jobs.
     ///   - now: the present moment; never before that of the call before.
     /// - Returns: one allocation per job. Those of running jobs add up to the capacity whenever jobs could use it all
-    ///   (jobs under the `paper` policy and pinned jobs get what their rules say, whatever the sum).
+    ///   (pinned jobs get what they were given whatever the sum, and so do those under the `paper` policy while no job of
+    ///   another policy has an admitted deadline there).
     package mutating func decide(
         jobs: [JobView],
         capacity: VCPUCount,
@@ -89,7 +90,6 @@ package struct QoSController: Sendable, Codable, Equatable {
         let situation = prepare(jobs, capacity: max(0.01, capacity.rawValue), outside: outside.rawValue, now: now)
         var outcomes = jobs.map { Outcome(allocation: $0.allocation?.rawValue ?? 0, job: $0.id) }
         let isGoverned = jobs.map { $0.pinnedAllocation != nil || ($0.policy == .paper && $0.objective != nil) }
-        var reserved = 0.0
         for (index, job) in jobs.enumerated() where isGoverned[index] {
             if let pinned = job.pinnedAllocation {
                 outcomes[index].allocation = pinned.rawValue
@@ -97,6 +97,10 @@ package struct QoSController: Sendable, Codable, Equatable {
             } else {
                 paper(job, situation, &outcomes[index])
             }
+        }
+        confinePaperShares(situation, &outcomes, isGoverned: isGoverned)
+        var reserved = 0.0
+        for (index, job) in jobs.enumerated() where isGoverned[index] {
             let limit = job.limit(capacity: situation.capacity)
             // What was asked for by hand is kept for the job, whether or not it says that it can use so much.
             let share = outcomes[index].allocation
@@ -231,6 +235,35 @@ package struct QoSController: Sendable, Codable, Equatable {
         }
         memory.width = fallen(memory.width, halfLife: halfLife)
     }
+
+    /// Cuts the shares of the published rule, which knows nothing of other jobs, to what admitted deadlines leave.
+    private func confinePaperShares(_ situation: Situation, _ outcomes: inout [Outcome], isGoverned: [Bool]) {
+        let jobs = situation.jobs
+        let running = jobs.indices.filter { jobs[$0].isRunning }
+        let paper = running.filter { isGoverned[$0] && jobs[$0].pinnedAllocation == nil }
+        guard !paper.isEmpty else { return }
+        func need(_ index: Int) -> Double {
+            guard jobs[index].hasNoPromise != true,
+                let demand = demand(of: jobs[index], capacity: VCPUCount(situation.capacity), now: situation.now)
+            else { return 0 }
+            return min(demand.limit, Self.paperReserve * demand.work / demand.deadline)
+        }
+        let promised = running.filter { !isGoverned[$0] }.map(need).reduce(0, +)
+        guard promised > 0 || running.contains(where: { jobs[$0].isHeldForArray == true }) else { return }
+        let pinned = running.reduce(0) { $0 + (jobs[$1].pinnedAllocation?.rawValue ?? 0) }
+        let floors = paper.map { min(outcomes[$0].allocation, max(need($0), configuration.minimumAllocation)) }
+        let extras = zip(paper, floors).map { outcomes[$0].allocation - $1 }
+        let (left, wanted) = (max(0, floors.reduce(situation.capacity - pinned - promised, -)), extras.reduce(0, +))
+        guard wanted > left else { return }
+        for (place, index) in paper.enumerated() {
+            outcomes[index].allocation = floors[place] + extras[place] * left / wanted
+            // They tell of a share that it does not get.
+            outcomes[index].decisions = []
+        }
+    }
+
+    /// What a deadline keeps beside shares of the published rule, as a multiple of its mean rate.
+    private static let paperReserve = 1.1
 
     private mutating func paper(_ job: JobView, _ situation: Situation, _ outcome: inout Outcome) {
         guard let objective = job.objective, var memory = memories[job.id] else { return }

@@ -17,16 +17,22 @@ struct PromiseTests {
     }
 
     /// Three vCPUs on average, for 400 s.
-    private mutating func promise(memory: Int64, as verdict: AdmissionSummary.Verdict = .feasible) {
-        var job = JobSpecification(name: "due", kind: .batch, image: .rootFolder(path: "/r"))
+    private mutating func promise(_ number: Int = 9, memory: Int64, as verdict: AdmissionSummary.Verdict = .feasible) {
+        var job = JobSpecification(name: "due-\(number)", kind: .batch, image: .rootFolder(path: "/r"))
         (job.resources.cpus, job.resources.memory) = (4, .gibibytes(memory))
         job.objective = .cpuTime(amount: .seconds(1200), frame: .seconds(400))
         let admission = AdmissionSummary(verdict: verdict, reason: "")
         let submission =
-            Submission(id: due, specification: job, submitter: Bench.user, time: Bench.at(3), admission: admission)
+            Submission(
+                id: Bench.id(number),
+                specification: job,
+                submitter: Bench.user,
+                time: Bench.at(3),
+                admission: admission
+            )
         bench.apply(.job(.submit(submission)))
         bench.plan(at: 3)
-        bench.run(9, at: 3)
+        bench.run(number, at: 3)
     }
 
     private func resize(_ number: Int, pin: Double? = nil, memory: Int64? = nil) -> Command {
@@ -119,5 +125,24 @@ struct PromiseTests {
         bench.run(1, at: 4)
         let order = MigrationOrder(job: Bench.id(1), to: Bench.node(1), by: Bench.user, reason: "", time: Bench.at(4))
         #expect(cause(.migration(.beginMigration(order))) == Bench.id(1))
+    }
+
+    @Test mutating func aPinnedJobLeavesAWaitingDeadlineItsVCPUs() {
+        bench.node(1)
+        start(1) { ($0.resources.memory, $0.terms.longestRun) = (.gibibytes(8), .seconds(60)) }
+        promise(memory: 6)
+        bench.job(2)
+        bench.apply(resize(2, pin: 2))
+        bench.plan(at: 4)
+        #expect(bench.place(of: 2) == nil)
+    }
+
+    @Test mutating func aJobThatComesBackKeepsItsPromiseOnlyAlone() {
+        bench.node(1)
+        promise(memory: 1)
+        #expect(bench.state.withdrawals(ofReturning: [due], now: Bench.at(4)).isEmpty)
+        promise(8, memory: 1)
+        for command in bench.state.withdrawals(ofReturning: [due], now: Bench.at(4)) { bench.apply(command) }
+        #expect([due, Bench.id(8)].map { bench.state.job($0)?.hasPromise } == [false, true])
     }
 }

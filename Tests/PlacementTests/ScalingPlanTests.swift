@@ -368,6 +368,16 @@ struct ScalingPlanTests {
         #expect(cloud.state.job(array)?.state == .completed)
     }
 
+    @Test mutating func tasksForWhichNoNodeIsLargeEnoughLoseTheirPromiseAndRun() {
+        cloud.set { $0.maximum = 3 }
+        cloud.build = { $0.vcpus = 3.9 }
+        let array = sweep(within: 400)
+        #expect(cloud.state.job(array)?.hasPromise == true)
+        cloud.run(400)
+        #expect(cloud.state.job(array)?.hasPromise == false)
+        #expect(cloud.state.job(array)?.state == .completed)
+    }
+
     @Test mutating func anArrayLeavesAnOlderDeadlineItsVCPUs() {
         cloud = Cloud(vcpus: 4)
         cloud.set { $0.maximum = 3 }

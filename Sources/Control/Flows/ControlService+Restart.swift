@@ -35,6 +35,7 @@ extension ControlService {
                     )
                 )
             )
+            await withdrawPromises(of: [record.id])
         } else {
             throw RPCFailure(.conflict, "'\(name)' has not ended; end it first with `godwit job cancel '\(name)'`")
         }

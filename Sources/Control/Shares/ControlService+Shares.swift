@@ -36,7 +36,14 @@ extension ControlService {
         plain.terms = JobTerms()
         (plain.terms.longestRun, plain.terms.warning) = (job.terms.longestRun, job.terms.warning)
         let specification = try await settled(plain, call)
-        return try await sealed(Submission(id: id, specification: specification, submitter: user(call), time: time))
+        var submission = Submission(id: id, specification: specification, submitter: user(call), time: time)
+        if job.objective != nil {
+            submission.admission = AdmissionSummary(
+                verdict: .bestEffort,
+                reason: "Its deadline is aimed at, not promised."
+            )
+        }
+        return try await sealed(submission)
     }
 
     /// Refuses to let a job grow beyond the quota of its account.

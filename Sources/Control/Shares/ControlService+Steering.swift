@@ -3,6 +3,7 @@ import ClusterState
 import ControlMessages
 import Jobs
 import Peers
+import Placement
 import Replication
 import SwiftProtobuf
 import TLS
@@ -50,6 +51,10 @@ extension ControlService {
         let commands = stride(from: 0, to: jobs.count, by: Self.batchLimit).map {
             Command.steer(.steer(steering, jobs: Array(jobs[$0...].prefix(Self.batchLimit))))
         }
+        if steering.verb == .release || steering.verb == .resume {
+            let state = await replica.state
+            await withdrawPromises(of: jobs.filter { state.job($0)?.haltWord != nil })
+        }
         let acceptances =
             switch steering.verb {
             case .pause: try await propose(keepingPromises: commands, else: "Nothing was paused", "Let it run")
@@ -69,6 +74,14 @@ extension ControlService {
         try await controller.submissions.run {
             try await controller.outlook.requirePromisesKept(by: commands, outcome: outcome, remedy: remedy)
             return try await propose(each: commands)
+        }
+    }
+
+    /// Keeps jobs that come back from taking what other deadlines were promised.
+    func withdrawPromises(of returning: [JobID]) async {
+        // One may have ended meanwhile, and a cluster that is being upgraded does not know the command yet.
+        for command in await replica.state.withdrawals(ofReturning: returning, now: now()) {
+            _ = try? await propose(command)
         }
     }
 

@@ -11,7 +11,7 @@ struct ArrayDeadlines: Sendable {
     /// How often they are rehearsed while a machine is overdue.
     private static let period = Duration.seconds(10)
 
-    private var nextLook = Timestamp.epoch
+    private var (nextLook, nextReview) = (Timestamp.epoch, Timestamp.epoch)
     /// What has happened last, and the arrays that were not rehearsed since; the earliest deadline is the last.
     private var (cause, unchecked) = ("", [JobID]())
     /// Those that know that they are late.
@@ -30,7 +30,21 @@ struct ArrayDeadlines: Sendable {
         }
         let turn = unchecked.suffix(Self.limit).compactMap(state.job)
         unchecked = unchecked.dropLast(Self.limit)
-        return turn.compactMap { warning(for: $0, demand, look.stock) }
+        return turn.compactMap { warning(for: $0, demand, look.stock) } + withdrawals(demand, look.stock)
+    }
+
+    /// Ends the promises that are past, or for whose held vCPUs no node comes: their tasks would wait for ever.
+    private mutating func withdrawals(_ demand: Demand, _ stock: Stock) -> [Command] {
+        guard stock.now >= nextReview else { return [] }
+        nextReview = stock.now + Self.period
+        return stock.state.jobs(in: .promisedArray).compactMap { array in
+            let isPast = array.deadlineOfTasks ?? stock.now <= stock.now
+            let runs = stock.state.jobs(in: .children(of: array.id)).contains { !$0.occupiedNodes.isEmpty }
+            guard isPast || !runs && stock.course(of: array, demand)?.end == .infinity else { return nil }
+            let cause = isPast ? "Its deadline has passed" : "No node with the vCPUs for a task is there or on its way"
+            let sentence = "\(cause); its tasks wait for their turns like any others."
+            return .machine(.withdrawPromise(job: array.id, sentence: sentence, end: nil, time: stock.now))
+        }
     }
 
     private mutating func warning(for array: JobRecord, _ demand: Demand, _ stock: Stock) -> Command? {
@@ -62,8 +76,10 @@ extension Stock {
         let waiting = state.jobs(in: .children(of: array.id)).filter {
             $0.state == .queued && $0.assignment == nil && !$0.isOnHold && $0.notBefore ?? now <= now
         }
-        guard waiting.contains(where: { RescuePlan.lacksOnlyRoom($0, state, now: now) }) else { return nil }
         let count = waiting.count + (array.tasks?.unbornCount ?? 0)
+        // A promise holds also while its own tasks fill all places of the array, or its quota.
+        let isDue = array.hasPromise && array.mayBeget && count > 0
+        guard isDue || waiting.contains(where: { RescuePlan.lacksOnlyRoom($0, state, now: now) }) else { return nil }
         return fleet.course(of: array.id, tasks: count, demand, now: now.seconds)
     }
 

@@ -108,7 +108,7 @@ struct Stock {
                 takesJobs: like?.takesJobs ?? true,
                 network: known?.network ?? networks[kind],
                 platform: like?.platform,
-                labels: known?.labels ?? [],
+                labels: known?.labels ?? like?.labels.filter { $0.key == LinuxCapability.labelKey } ?? [],
                 time: .epoch
             )
             node.gpus = like?.gpus ?? (room.gpus > 0 ? Array(repeating: settings.gpuKind, count: Int(room.gpus)) : nil)

@@ -17,6 +17,7 @@ struct Roster: Sendable {
         var reservation: ReservationID?
         var gpuKind: GPUKind?
         var gpus: Int
+        var capabilities: [String]?
         var pinned: VCPUCount?
         var network: [String?]?
         /// Where a checkpoint can go is a matter of its own for each.
@@ -122,6 +123,7 @@ struct Roster: Sendable {
             reservation: terms.reservation.flatMap { shares.reservation($0)?.name },
             gpuKind: resources.gpuKind,
             gpus: resources.gpuKind == nil ? min(1, resources.gpus) : resources.gpus,
+            capabilities: record.specification.container.addedCapabilities,
             pinned: waits ? record.heldAllocation : nil,
             network: waits ? record.specification.network.map { [$0.text, record.address?.description] } : nil,
             checkpoint: entry.map { ["\(record.id) \($0.generation)"] + $0.holders.map(\.rawValue) }

@@ -59,7 +59,8 @@ extension Scheduler {
         var (pass, starts, budget) = (line.beginPass(now: now.seconds), [Start](), Self.exactBudget)
         var upcoming: [JobID: ArraySlice<JobID>] = [:]
         while starts.count < limit, let offer = line.next(in: &pass) {
-            guard let record = record(offer.ticket.id), let start = choose(for: record, offer, budget: &budget),
+            guard let record = record(offer.ticket.id),
+                let start = choose(for: record, offer, beside: pass.booked, budget: &budget),
                 accepts(record)
             else {
                 line.decline(in: &pass)
@@ -89,12 +90,17 @@ extension Scheduler {
 
     func record(_ id: JobID) -> JobRecord? { id == probe?.id ? probe : state.job(id) ?? state.unborn(id) }
 
-    private mutating func choose(for record: JobRecord, _ offer: Pass.Offer, budget: inout Int) -> Start? {
+    private mutating func choose(
+        for record: JobRecord,
+        _ offer: Pass.Offer,
+        beside booked: [Pass.Booked],
+        budget: inout Int
+    ) -> Start? {
         let alone = lone.map { Start(job: record.id, node: $0.registration.node, reason: "") }
         if let alone, record.heldAllocation == nil { return alone }
         let (job, offered) = (PlacementCandidate(record, now: now), offer.nodes.map { roster.parts[$0].view })
         roster.refresh(job.spread == .sites ? roster.present : offered, for: job, state, now: now)
-        let views = job.pinned == nil ? offered : offered.filter { !roster.views[$0].isInTheWayOfPromises(job) }
+        let views = job.pinned == nil ? offered : offered.filter { !isInTheWayOfPromises(job, on: $0, booked) }
         if let alone { return views.isEmpty ? nil : alone }
         let selection = Placement.select(job, among: roster.views, only: views, exactBudget: &budget)
         if record.awaitsMachine, selection?.keepsDeadline == false { return nil }
@@ -105,6 +111,20 @@ extension Scheduler {
                 reason: Placement.sentence(job, $0, among: roster.views)
             )
         }
+    }
+
+    /// Whether vCPUs that are held for a job are needed by the admitted deadlines that a node has, or has room booked for.
+    private func isInTheWayOfPromises(_ job: PlacementCandidate, on number: Int, _ booked: [Pass.Booked]) -> Bool {
+        guard job.pinned != nil else { return false }
+        var before = roster.views[number]
+        for booking in booked where roster.parts[booking.node].view == number && booking.job != job.id {
+            guard let other = record(booking.job), other.hasPromise, !other.isTask else { continue }
+            let waiting = PlacementCandidate(other, now: now)
+            before.add(waiting.paused(for: .seconds(min(1e9, max(0, booking.start - now.seconds)))) ?? waiting)
+        }
+        var after = before
+        after.add(job)
+        return after.breaksPromises(since: before)
     }
 
     // MARK: Why a job waits
@@ -184,7 +204,8 @@ extension Scheduler {
             return Placement.unfitNodes(for: job, of: record, among: views)
                 ?? Placement.obstacles(to: job, among: views)
         }
-        if views.allSatisfy({ Obstacle.first(to: job, on: $0) != nil || $0.isInTheWayOfPromises(job) }) {
+        let fit = roster.present.filter { Obstacle.first(to: job, on: roster.views[$0]) == nil }
+        if fit.allSatisfy({ isInTheWayOfPromises(job, on: $0, booked) }) {
             return "Waits for vCPUs: admitted deadlines need those that are to be held for it."
         }
         guard case .turn(let nodes) = hindrance else { return "Waits for room in its reservation." }

@@ -1,9 +1,29 @@
-import ClusterModel
+package import ClusterModel
 package import ClusterState
 import QoS
 import Queueing
 
 // What a change of jobs does to the admitted deadlines of others.
+extension ClusterState {
+    /// What ends the promises of jobs that come back after they were halted, or do work again.
+    ///
+    /// They need more than they were admitted with, and others may have been admitted on their room. A promise that has
+    /// no other beside it stays.
+    package func withdrawals(ofReturning returning: [JobID], now: Timestamp) -> [Command] {
+        let own = returning.compactMap(job).filter { $0.hasPromise && !$0.isTask && !$0.state.isFinal }
+        guard !own.isEmpty else { return [] }
+        let all = (activeJobs + jobs(in: .waitingDeadline)).filter {
+            $0.hasPromise && !$0.isTask && $0.deadline ?? now > now
+        }
+        let promises = Set((all + promisedArrays(at: now)).map(\.id))
+        let sentence =
+            "Its deadline is promised no longer: it has lost time by request, and other deadlines were admitted."
+        return own.filter { promises.contains($0.id) && promises.count > 1 }.map {
+            .machine(.withdrawPromise(job: $0.id, sentence: sentence, end: nil, time: now))
+        }
+    }
+}
+
 extension Scheduler {
     /// An admitted deadline that would be late after these commands, with the changed job that is most to blame.
     ///

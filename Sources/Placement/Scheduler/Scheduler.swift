@@ -116,10 +116,10 @@ package struct Scheduler: Sendable {
         line.remove(id)
         roster.remove(id)
         explained.remove(id)
+        promisedArrays.remove(id)
         alarms[id] = nil
         guard let record, !record.state.isFinal else {
             arrays.removeValue(forKey: id)
-            promisedArrays.remove(id)
             return
         }
         if record.tasks != nil, arrays[id] == nil { arrays[id] = .some(nil) }
