@@ -207,6 +207,12 @@ let package = Package(
             ]
         ),
         .target(
+            name: "Notifications",
+            dependencies: [
+                "ClusterModel", "ClusterState", "LinuxSystem", "Providers", "Replication", "Capabilities", lifecycle,
+            ]
+        ),
+        .target(
             name: "Control",
             dependencies: [
                 "ClusterModel", "Checkpointing", "ClusterState", "Placement", "Queueing", "SWIM", "Raft",
@@ -225,7 +231,7 @@ let package = Package(
                 "LinuxSystem", "TLS", "Transport", "Storage", "Containers", "ImageStore", "GPU", "Telemetry",
                 "Replication", "Capabilities", "Peers", "Gossip", "Secrets", "Copies", "Jobs", "Cluster",
                 "Certificates", "Sites", "Tunnels", "Network", "Providers", "Scaling",
-                "Ports", "Control", "YAML", lifecycle, logging, metrics, nio, unixSignals,
+                "Ports", "Notifications", "Control", "YAML", lifecycle, logging, metrics, nio, unixSignals,
             ]
         ),
         .target(
@@ -360,7 +366,7 @@ let package = Package(
                 "ImageStore", "GPU", "Methods", "Telemetry", "Replication", "Capabilities", "Peers", "Gossip",
                 "Secrets", "Copies",
                 "Jobs", "Cluster", "Certificates", "Ports", "Tunnels", "Network", "Providers", "Scaling", "Control",
-                "Agent", "ControlAPI", "YAML", "COpenSSL",
+                "Notifications", "Agent", "ControlAPI", "YAML", "COpenSSL",
                 lifecycle,
                 logging,
                 metrics, nio,
@@ -429,8 +435,7 @@ let generated: Set = ["ControlMessages"]
 // These mostly wait for others. Optimised for size, they are compiled sooner.
 let waiting: Set = [
     "godwit", "Agent", "AgentConfiguration", "Certificates", "Cluster", "Containers", "ForeignJobs", "Network",
-    "Providers", "Scaling",
-    "Secrets", "Tunnels",
+    "Notifications", "Providers", "Scaling", "Secrets", "Tunnels",
 ]
 
 // Tests simulate whole clusters with these, for longer than it takes to optimise them; their assertions stay.

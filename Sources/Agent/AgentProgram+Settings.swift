@@ -44,6 +44,7 @@ extension AgentProgram {
         settings.copies = copySettings(configuration)
         settings.rates = (configuration.checkpoints.copyRate, configuration.checkpoints.migrationRate)
         settings.gossip = configuration.gossip.profile
+        (settings.notify, settings.sendmail) = (configuration.notify, configuration.programs.sendmail)
         settings.platform = platform
         settings.issuerFolder = configuration.identity.issuer.isEmpty ? nil : configuration.identity.issuer
         return settings

@@ -22,6 +22,7 @@ package struct AgentConfiguration: Sendable, Equatable {
     package var containerLogs = ContainerLogConfiguration()
     package var log = LogConfiguration()
     package var machines = MachineConfiguration()
+    package var notify = NotifyRules()
     package var shutdown = ShutdownConfiguration()
     package var limits = LimitConfiguration()
 
@@ -123,6 +124,8 @@ package struct ProgramConfiguration: Sendable, Equatable {
     package var umoci = "umoci"
     /// Fetches images from registries.
     package var skopeo = "skopeo"
+    /// Takes the mails about the ends of jobs.
+    package var sendmail = "/usr/sbin/sendmail"
 }
 
 /// Prometheus metrics.

@@ -7,7 +7,24 @@ extension ConfigurationField {
 
     /// Every field, in the order of the file.
     package static let all: [ConfigurationField] =
-        identity + cluster + folders + system + decisions + keeping + ending
+        identity + cluster + folders + system + decisions + keeping + ending + notify
+
+    private static let notify: [ConfigurationField] = [
+        .texts(
+            .notify,
+            "urls",
+            \.notify.urls,
+            like: "https://chat.example.org/hooks/",
+            "Any user's job may have its end posted to these URLs and to those below them."
+        ) { JobSpecification.Notify.isURL($0) ? $0 : nil },
+        .texts(
+            .notify,
+            "mailDomains",
+            \.notify.mailDomains,
+            like: "example.org",
+            "Any user's job may have its end mailed to addresses of these domains; \"*\" allows all."
+        ) { $0 == "*" || JobSpecification.Notify.isAddress("a@" + $0) ? $0.lowercased() : nil },
+    ]
 
     private static let identity: [ConfigurationField] = [
         .path(
@@ -241,6 +258,7 @@ extension ConfigurationField {
         },
         .path(.programs, "umoci", \.programs.umoci, "Unpacks OCI images.", isAbsolute: false),
         .path(.programs, "skopeo", \.programs.skopeo, "Fetches images from registries.", isAbsolute: false),
+        .path(.programs, "sendmail", \.programs.sendmail, "Takes the mails about the ends of jobs.", isAbsolute: false),
         .flag(.metrics, "enabled", \.metrics.isEnabled, "Whether metrics are served at http://ADDRESS:PORT/metrics."),
         .address(.metrics, "address", \.metrics.address, "The address to serve metrics on."),
         .integer(

@@ -46,6 +46,35 @@ extension ConfigurationField {
         }
     }
 
+    /// A list; a flag or a variable holds it as one text with commas.
+    static func texts(
+        _ section: ConfigurationSection,
+        _ key: String,
+        _ property: any Path<[String]>,
+        like example: String,
+        _ effect: String,
+        _ parse: @escaping @Sendable (String) -> String?
+    ) -> Self {
+        let unit = "list such as [\(example)]"
+        return Self(section: section, key: key, unit: unit, range: "", effect: effect) {
+            "[" + $0[keyPath: property].map { yamlScalar($0, isQuoted: true) }.joined(separator: ", ") + "]"
+        } read: { node, path, configuration, reader in
+            var (elements, values) = ([node], [String]())
+            if case .sequence(let nodes) = node.content { elements = nodes }
+            for element in elements {
+                var text = Substring(reader.text(element, path: path, expected: "a \(unit)") ?? "")
+                if text.hasPrefix("["), text.hasSuffix("]") { text = text.dropFirst().dropLast() }
+                for word in text.split(whereSeparator: ", \"".contains).map(String.init) {
+                    guard let value = parse(word) else {
+                        return reader.report(element.place, path, "expected a \(unit), found '\(word.prefix(80))'")
+                    }
+                    values.append(value)
+                }
+            }
+            configuration[keyPath: property] = values
+        }
+    }
+
     static func address(
         _ section: ConfigurationSection,
         _ key: String,

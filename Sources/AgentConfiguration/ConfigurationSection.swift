@@ -3,7 +3,7 @@ package enum ConfigurationSection: String, Sendable, CaseIterable {
     case identity, listen, cluster, gossip, folders, cgroup, network, programs, metrics, sampling, qos, checkpoints,
         images,
         containerLogs, log
-    case machines, shutdown, limits
+    case machines, notify, shutdown, limits
 
     /// How variables of the environment for this section begin: `GODWIT_CONTAINER_LOGS_`.
     var variablePrefix: String { "GODWIT_\(screaming(rawValue))_" }
@@ -27,6 +27,8 @@ package enum ConfigurationSection: String, Sendable, CaseIterable {
         case .containerLogs: "Standard output and error of containers."
         case .log: "The agent's own log, on standard error."
         case .machines: "Machines that come and go (`godwit scale`)."
+        case .notify:
+            "Where the ends of jobs may be told. The leader sends, so set the same on all agents that may vote."
         case .shutdown: "How the agent ends. Containers outlive it; its next start takes them over."
         case .limits: "Bounds of what the agent takes on."
         }

@@ -14,6 +14,8 @@ package struct Decision: Sendable, Codable, Equatable {
         case migrated
         /// The job was asked to end with a checkpoint, because another one needs its place more.
         case preempted
+        /// Its end was told to whom the job names.
+        case notified
     }
 
     /// A named number that the decision rests on, for programs.

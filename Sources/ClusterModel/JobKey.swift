@@ -13,12 +13,14 @@ package struct JobKey: Sendable {
         case place = "Where it may run"
         case failure = "When something goes wrong"
         case flow = "In numbers, in turns, after others"
+        case notify = "Who is told of its end"
 
         /// What holds for the whole topic; may be empty.
         package var summary: String {
             switch self {
             case .program, .resources, .failure: ""
             case .flow: "A file with `workflow: NAME` and a list of `jobs` submits them all or none, as `NAME.JOB`."
+            case .notify: "Administrators say where that may go. An array tells once, a schedule of each turn."
             case .terms: "`godwit account list` and `godwit queue list` show what administrators have set."
             case .network: "Without `network` a container uses the network of its node, as any process there does."
             case .objective: "Without an `objective` a job has no deadline: it gets what the jobs with deadlines leave."
@@ -71,7 +73,9 @@ package struct JobKey: Sendable {
         """
 
     /// Every key, in the order of the document.
-    package static let all = program + container + resources + network + objective + terms + place + failure + flow
+    package static let all = [
+        program, container, resources, network, objective, terms, place, failure, flow, notify,
+    ].flatMap(\.self)
 
     /// What other systems call some of them.
     package static let otherWords = [

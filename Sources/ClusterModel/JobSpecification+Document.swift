@@ -26,6 +26,7 @@ extension JobSpecification {
             ("after", after.map { .list($0.map(\.document)) }), ("ifNever", ifNever.map { .text($0.rawValue) }),
         ]
         pairs += terms.documentPairs
+        pairs.append(("notify", notify?.document))
         pairs += [
             ("policy", policy == defaults.policy ? nil : .text(policy.rawValue)),
             ("maxOverprogress", maxOverprogress == defaults.maxOverprogress ? nil : .number(maxOverprogress)),

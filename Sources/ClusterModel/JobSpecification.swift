@@ -50,6 +50,8 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     var givenTerms: JobTerms?
     var givenArguments: [String]?
     var givenContainer: ContainerSetup?
+    /// Nil tells nobody of its end.
+    package var notify: Notify?
     /// The address of the container's own; nil means that it uses the node's network, as any process of the node does.
     package var network: Network?
 
@@ -61,7 +63,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
         case givenConstraints = "constraints"
         case givenSpread = "spread"
         case givenTerms = "terms"
-        case array, schedule, after, ifNever
+        case array, schedule, after, ifNever, notify
         case givenArguments = "arguments"
         case givenContainer = "container"
     }

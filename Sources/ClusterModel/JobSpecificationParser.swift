@@ -72,6 +72,7 @@ package struct JobSpecificationParser {
         result.terms = terms(root)
         if let node = root["retries"] { result.retries = retries(node) }
         flow(root, into: &result)
+        if let node = root["notify"] { result.notify = notify(node) }
         if let node = root["checkpoint"] { result.checkpoint = checkpoint(node) }
         if let node = root["labels"] { result.labels = labels(node, "labels", example: "labels: {project: climate}") }
         if let node = root["constraints"] { result.constraints = constraints(node) }

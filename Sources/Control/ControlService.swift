@@ -42,6 +42,7 @@ package struct ControlService: Sendable {
     let secrets: SecretKeeper?
     /// The other agents; nil for one that has none to ask.
     let others: OtherNodes?
+    let notifyRules: NotifyRules
     let logger: Logger
     let now: @Sendable () -> Timestamp
 
@@ -66,6 +67,7 @@ package struct ControlService: Sendable {
         checkpoints: CheckpointAccess? = nil,
         secrets: SecretKeeper? = nil,
         others: OtherNodes? = nil,
+        notifyRules: NotifyRules = NotifyRules(),
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
@@ -82,7 +84,7 @@ package struct ControlService: Sendable {
         self.gossip = gossip
         self.reported = reported
         (self.trust, self.departure, self.checkpoints) = (trust, departure, checkpoints)
-        (self.secrets, self.others) = (secrets, others)
+        (self.secrets, self.others, self.notifyRules) = (secrets, others, notifyRules)
         self.logger = logger
         self.now = now
     }

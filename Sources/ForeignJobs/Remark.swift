@@ -51,7 +51,7 @@ enum Reason {
     static let network = "the container uses the network and the names of its node"
     static let placement = "the job may run on any node; convert the file and add constraints"
     static let limits = "such limits and settings of the kernel are the node's"
-    static let mail = "no mail is sent"
+    static let mail = "no mail is sent; Godwit's own form has `notify` for that"
     static let disk = "disk space is neither reserved nor limited"
     static let logs = "the agent keeps the output for 'godwit job logs'"
     static let order = "the order of jobs is that of this cluster's queue"

@@ -36,6 +36,8 @@ package enum JobGroup: Sendable, Comparable {
     case begunParents
     /// Those with an environment that is sealed under this key; 0: that is not sealed.
     case environment(key: UInt64)
+    /// Ended ones whose end is still to be told.
+    case owingNotifications
     /// Ended ones that nothing keeps in the state; these alone are in the order of their ends.
     case leaving
     /// The tasks among such, which are not in that group: they leave at once, since their array has their end.
@@ -49,7 +51,7 @@ extension JobRecord {
     /// Whether it has ended and nothing needs its record.
     ///
     /// A job whose checkpoint files are still on a disk is kept, so that nobody forgets to delete them.
-    var mayLeaveState: Bool { ended != nil && catalog.isEmpty }
+    var mayLeaveState: Bool { ended != nil && catalog.isEmpty && owedNotifications.isEmpty }
 
     /// The groups that it belongs to; they follow from the record alone.
     var groups: [JobGroup] {
@@ -58,6 +60,7 @@ extension JobRecord {
         if sealedEnvironment != nil || !specification.environment.isEmpty {
             groups.append(.environment(key: sealedEnvironment?.key ?? 0))
         }
+        if !owedNotifications.isEmpty { groups.append(.owingNotifications) }
         if mayLeaveState { groups.append(isTask ? .leavingTasks : .leaving) }
         guard !state.isFinal else { return groups + [.ended] }
         groups += [.live, onlyWaits ? .waiting : .active]

@@ -113,6 +113,8 @@ package struct JobRecord: Sendable, Codable, Equatable {
     package internal(set) var lastGeneration = CheckpointGeneration(rawValue: 0)
     /// The address of the containers' own, from the first begin to the end of the job; nil for jobs that have none.
     package internal(set) var address: IPv4Prefix?
+    /// Those of its last end that were sent or given up.
+    var settledNotifications: [JobNotification]?
 
     package init(_ submission: Submission) {
         id = submission.id

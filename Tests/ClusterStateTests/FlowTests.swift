@@ -225,4 +225,27 @@ struct FlowTests {
         bench.apply(.steer(.steer(Steering(.release, by: Bench.user, time: time), jobs: [Bench.id(1)])))
         try expect(ready: "a[0] a[1]", "a", says: "2 left")
     }
+
+    @Test(arguments: [(JobSpecification.Dependency.Condition.end, true), (.failure, true), (.success, false)])
+    mutating func anArrayOwesOneNotificationAndStaysForIt(
+        on: JobSpecification.Dependency.Condition,
+        isOwed: Bool
+    ) throws {
+        let job = try submission("sweep") {
+            ($0.array, $0.notify) = (.init(indices: .init(count: 2)), .init(mail: "ada@example.org"))
+            $0.notify?.on = on
+        }
+        submit(job)
+        try run("sweep[0]")
+        try run("sweep[1]", code: 1)
+        let owed = bench.state.jobs(in: .owingNotifications).flatMap(\.owedNotifications)
+        #expect(owed.map(\.job) == (isOwed ? [job.id] : []))
+        #expect(bench.state.count(of: .leaving) == (isOwed ? 0 : 1))
+        for notification in owed {
+            let settle = Command.flow(.settleNotification(notification, isSent: true, sentence: "Sent.", time: time))
+            bench.apply(settle)
+            #expect(bench.state.apply(settle).refusal?.code == .stale)
+        }
+        #expect(bench.state.count(of: .leaving) == 1)
+    }
 }

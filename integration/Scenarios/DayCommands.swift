@@ -1,3 +1,4 @@
+import Glibc
 import LinuxSystem
 
 /// `godwit run`, and the commands that take several jobs or files, as a user types them.
@@ -5,7 +6,8 @@ struct DayCommands: Scenario {
     static let name = "DayCommands"
     static let promise =
         "`run` ends with its container's exit code and cancels it when interrupted; several files, names and labels "
-        + "are submitted, listed, read, cancelled and waited for, and what fails is named"
+        + "are submitted, listed, read, cancelled and waited for, and what fails is named; an end is mailed, and posted "
+        + "again after a failure"
 
     /// Stops at the first step that goes wrong, and says which.
     private static let script = #"""
@@ -18,6 +20,7 @@ struct DayCommands: Scenario {
             exit 1
         }
         job() { echo "{name: $1, image: {rootfs: $PWD/root}, resources: {cpus: 0.1}, labels: {set: $2}, command: [sh, -c, '$3']}"; }
+        hooks=$(cat url)
         mkdir -p root/bin jobs
         for name in sh sleep; do
             cp /bin/$name root/bin/
@@ -48,11 +51,31 @@ struct DayCommands: Scenario {
         ends 2 "add --yes" job cancel --all
         ends 0 "three is cancelled" job cancel --label set=long --yes
         ends 3 "nobody" job cancel three nobody
+
+        told() { job told short 'exit 4' | sed "s|}\$|, notify: {$1}}|" >told.yaml; }
+        told "url: '$hooks-of-others'"
+        ends 6 "notify.urls" job submit told.yaml
+        told "url: '$hooks/T0K3N', mail: ada@example.org"
+        ends 0 "told" job submit told.yaml
+        until "$godwit" job explain --all told | grep -q 'call about its end was sent'; do sleep 0.3; done
+        ends 0 "status 503" job explain --all told
+        [ "$(grep -c '^/hooks/T0K3N .*"exitCode":4' calls) $(sort -u keys | wc -l)" = "2 1" ] || { cat calls keys >&2; exit 1; }
+        [ "$(grep -c '^Subject: Job told has failed' mails)" = 1 ] || { cat mails >&2; exit 1; }
+        if grep -r T0K3N ../n1/agent.log >&2; then exit 1; fi
         """#
 
     func run(_ run: ScenarioRun) async throws {
-        let cluster = try AgentCluster(run, count: 1, partitionTimeout: .seconds(120))
-        do { try await tell(cluster, in: run.folder + "/work") } catch {
+        let folder = run.folder + "/work"
+        try FileSystem.createFolder(folder, mode: 0o777)
+        try FileSystem.writeAtomically("#!/bin/sh\ncat >>\(folder)/mails\n", to: folder + "/sendmail", mode: 0o755)
+        let server = try ProcessRunner.spawn(ProgramCommand("python3", ["integration/workloads/hooks.py", folder]))
+        defer { kill(server, SIGKILL) }
+        let hooks = try await run.eventually("the server for calls") { try FileSystem.readLine(folder + "/url") }
+        let settings = [
+            "notify.urls=\(hooks)", "notify.mailDomains=example.org", "programs.sendmail=\(folder)/sendmail",
+        ]
+        let cluster = try AgentCluster(run, count: 1, partitionTimeout: .seconds(120), settings: settings)
+        do { try await tell(cluster, in: folder) } catch {
             cluster.showLogs()
             throw error
         }
@@ -60,7 +83,6 @@ struct DayCommands: Scenario {
 
     private func tell(_ cluster: AgentCluster, in folder: String) async throws {
         let (run, agent) = (cluster.run, cluster.agents[0])
-        try FileSystem.createFolder(folder, mode: 0o777)
         try await cluster.start()
         try await cluster.expectVoters(1, within: .seconds(60))
         let programs = run.programs.hasPrefix("/") ? run.programs : "/proc/$PPID/cwd/" + run.programs

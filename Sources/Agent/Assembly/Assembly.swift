@@ -7,6 +7,7 @@ import Copies
 import Gossip
 import Jobs
 import Network
+import Notifications
 import Peers
 import Ports
 import Secrets
@@ -65,6 +66,13 @@ struct Assembly: Sendable {
             .archive(
                 ArchiveService(replica: base.replica, store: base.store, link: boundaries.link, logger: base.logger),
                 limits: settings.limits
+            ),
+            .notifications(
+                NotificationService(
+                    replica: base.replica,
+                    courier: Courier(settings.notify, sendmail: settings.sendmail),
+                    now: base.now
+                )
             ),
             parts.upkeep(),
             trust.map(parts.certificates),

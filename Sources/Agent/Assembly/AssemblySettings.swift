@@ -33,6 +33,8 @@ struct AssemblySettings: Sendable {
     /// What copies and moves may send in a second; zero is no bound.
     var rates = (copies: ByteCount.zero, migrations: ByteCount.zero)
     var gossip = GossipConfiguration.Profile.lan
+    var notify = NotifyRules()
+    var sendmail = AgentConfiguration(role: .worker).programs.sendmail
     var platform: NodePlatform?
     /// The folder of the authority with which this agent renews certificates; nil on most agents.
     var issuerFolder: String?

@@ -259,6 +259,7 @@ struct Parts: Sendable {
             checkpoints: CheckpointAccess(images: boundaries.images, link: boundaries.link, keeper: keeper),
             secrets: secrets,
             others: OtherNodes(settings.facts, link: boundaries.link),
+            notifyRules: settings.notify,
             logger: base.logger,
             now: base.now
         )

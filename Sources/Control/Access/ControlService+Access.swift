@@ -14,6 +14,11 @@ extension ControlService {
         {
             throw RPCFailure(.forbidden, refusal)
         }
+        if let notify = specification.notify {
+            for case let refusal? in notify.ways.map({ notifyRules.refusal(of: notify, by: $0) }) {
+                throw RPCFailure(.forbidden, "job '\(specification.name)': \(refusal)")
+            }
+        }
         if call.peer.right == .admin { return nil }
         do { return try await replica.state.access.admit(specification, of: user(call)) } catch {
             throw RPCFailure(.forbidden, "\(error)")

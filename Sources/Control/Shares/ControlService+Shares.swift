@@ -33,7 +33,7 @@ extension ControlService {
     func imported(_ job: JobSpecification, as id: JobID, at time: Timestamp, _ call: RPCCall) async throws -> Submission
     {
         var plain = job
-        plain.terms = JobTerms()
+        (plain.terms, plain.notify) = (JobTerms(), nil)
         (plain.terms.longestRun, plain.terms.warning) = (job.terms.longestRun, job.terms.warning)
         let specification = try await settled(plain, call)
         var submission = Submission(id: id, specification: specification, submitter: user(call), time: time)

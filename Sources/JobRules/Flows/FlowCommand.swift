@@ -1,7 +1,7 @@
 package import ClusterModel
 package import StateCore
 
-/// What workflows, restarts and schedules need beyond the commands of single jobs.
+/// What workflows, restarts, schedules and notifications need beyond the commands of single jobs.
 package enum FlowCommand: CapabilityCommand {
     /// Submits all or none; `first` is the workflow, where there is a new one, and has the idempotency key.
     case submitTogether(first: Submission, others: [Submission])
@@ -9,10 +9,12 @@ package enum FlowCommand: CapabilityCommand {
     case restartTasks(job: JobID, index: Int?, onlyFailed: Bool, by: UserID, time: Timestamp)
     /// Takes the turn that is `due`, unless another leader has; only the leader reads calendars, so it says the `next`.
     case takeTurn(job: JobID, due: Timestamp, next: Timestamp?, time: Timestamp)
+    /// The end of a job was told, or that is given up.
+    case settleNotification(JobNotification, isSent: Bool, sentence: String, time: Timestamp)
 
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case submitTogether, restartTasks, takeTurn
+        case submitTogether, restartTasks, takeTurn, settleNotification
     }
 
     package var requiredVersion: Int { 9 }
@@ -20,7 +22,8 @@ package enum FlowCommand: CapabilityCommand {
     package var time: Timestamp? {
         switch self {
         case .submitTogether(let first, _): first.time
-        case .restartTasks(_, _, _, _, let time), .takeTurn(_, _, _, let time): time
+        case .restartTasks(_, _, _, _, let time), .takeTurn(_, _, _, let time), .settleNotification(_, _, _, let time):
+            time
         }
     }
 }
@@ -53,6 +56,10 @@ extension JobTable {
             return acceptance
         case .takeTurn(let job, let due, let next, let time):
             return try takeTurn(of: job, due: due, next: next, at: time, in: cluster)
+        case .settleNotification(let notification, let isSent, let sentence, let time):
+            return try change(notification.job, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.settle(notification, isSent: isSent, sentence)
+            }
         }
     }
 }

@@ -1,0 +1,105 @@
+package import Capabilities
+package import ClusterModel
+import ClusterState
+package import Replication
+package import ServiceLifecycle
+
+extension Capability {
+    /// Tells of the ends of jobs.
+    package static func notifications(_ service: NotificationService) -> Capability {
+        Capability("notifications", services: [service])
+    }
+}
+
+/// Sends the notifications that are owed while this agent leads, and tries again what fails.
+package actor NotificationService: Service {
+    private enum Stage {
+        case sending
+        case resting(tries: Int, until: ContinuousClock.Instant)
+        /// The state does not know yet what came of it.
+        case over(Command)
+    }
+
+    /// Notifications that are on their way at one time, and jobs that one look goes through.
+    private static let limits = (sending: 32, jobs: 10_000)
+
+    private let replica: Replica
+    private let courier: Courier
+    private let pauses: [Duration]
+    private let now: @Sendable () -> Timestamp
+    private var stages: [JobNotification: Stage] = [:]
+    private var sendingCount = 0
+
+    /// `pauses` lie between the tries of one notification; after the last try it is given up.
+    package init(
+        replica: Replica,
+        courier: Courier,
+        pauses: [Duration] = [2, 10, 60, 300, 900, 3600].map { .seconds($0) },
+        now: @escaping @Sendable () -> Timestamp
+    ) {
+        (self.replica, self.courier, self.pauses, self.now) = (replica, courier, pauses, now)
+    }
+
+    package nonisolated func run() async throws {
+        await cancelWhenGracefulShutdown { [self] in
+            await withDiscardingTaskGroup { group in
+                while !Task.isCancelled {
+                    for (job, notification, tries) in await due() {
+                        group.addTask(name: "notification.send") {
+                            await self.send(notification, of: job, after: tries)
+                        }
+                    }
+                    // An agent that allows none has only to say so.
+                    try? await Task.sleep(for: .seconds(courier.isInUse ? 0.5 : 10))
+                }
+            }
+        }
+    }
+
+    /// The notifications whose try has come, which count as being sent from now on.
+    private func due() async -> [(job: JobRecord, notification: JobNotification, tries: Int)] {
+        guard await replica.state.count(of: .owingNotifications) > 0 || !stages.isEmpty else { return [] }
+        // Also when another agent leads by now, who would send them again.
+        for case .over(let command) in stages.values { _ = try? await replica.propose(command) }
+        // What the leader before has settled may not be applied here yet.
+        let leads = await replica.isUpToDate()
+        let state = await replica.state
+        stages = stages.filter { state.job($0.key.job)?.owedNotifications.contains($0.key) == true }
+        guard leads else { return [] }
+        var due: [(JobRecord, JobNotification, Int)] = []
+        for job in state.jobs(in: .owingNotifications).prefix(Self.limits.jobs) {
+            for notification in job.owedNotifications where sendingCount < Self.limits.sending {
+                guard case .resting(let tries, let until) = stages[notification] ?? .resting(tries: 0, until: .now),
+                    until <= .now
+                else { continue }
+                (stages[notification], sendingCount) = (.sending, sendingCount + 1)
+                due.append((job, notification, tries))
+            }
+        }
+        return due
+    }
+
+    private func send(_ notification: JobNotification, of job: JobRecord, after tries: Int) async {
+        let outcome = await courier.deliver(notification, of: job)
+        sendingCount -= 1
+        guard outcome == .sent || !Task.isCancelled else { return }
+        let what = notification.way == .url ? "The call about its end" : "The mail about its end"
+        let sentence: String
+        switch outcome {
+        case .failed(let why) where tries < pauses.count:
+            stages[notification] = .resting(tries: tries + 1, until: .now + pauses[tries])
+            guard tries == 0 else { return }
+            let text = "\(what) has failed and is tried \(pauses.count) more times: \(why)."
+            let warning = Decision(time: now(), job: job.id, kind: .warned, sentence: text)
+            _ = try? await replica.propose(.job(.note([warning])))
+            return
+        case .sent: sentence = "\(what) was sent."
+        case .failed(let why), .refused(let why): sentence = "\(what) was given up: \(why)."
+        }
+        let command = Command.flow(
+            .settleNotification(notification, isSent: outcome == .sent, sentence: sentence, time: now())
+        )
+        _ = try? await replica.propose(command)
+        stages[notification] = .over(command)
+    }
+}
