@@ -113,6 +113,15 @@ extension JobTerms {
     }
 }
 
+extension JobSpecification.Notify {
+    fileprivate var document: DocumentNode {
+        .mapping([
+            ("url", url.map(DocumentNode.text)), ("mail", mail.map(DocumentNode.text)),
+            ("on", on == .end ? nil : .text(on.rawValue)),
+        ])
+    }
+}
+
 extension JobSpecification.Network {
     fileprivate var document: DocumentNode { .mapping([("address", .text(text ?? "automatic"))]) }
 }

@@ -92,15 +92,6 @@ extension JobSpecificationParser {
     }
 }
 
-extension JobSpecification.Notify {
-    var document: DocumentNode {
-        .mapping([
-            ("url", url.map(DocumentNode.text)), ("mail", mail.map(DocumentNode.text)),
-            ("on", on == .end ? nil : .text(on.rawValue)),
-        ])
-    }
-}
-
 extension JobKey {
     static let notify: [JobKey] = [
         JobKey(.notify, "notify.url", "an http or https URL", "none", "gets a POST with JSON about the job"),

@@ -1,5 +1,5 @@
 package import ClusterModel
-package import StateCore
+import StateCore
 
 /// That one end of a job is told in one way.
 package struct JobNotification: Sendable, Codable, Hashable {

@@ -2,7 +2,7 @@ package import Capabilities
 package import ClusterModel
 import ClusterState
 package import Replication
-package import ServiceLifecycle
+import ServiceLifecycle
 
 extension Capability {
     /// Tells of the ends of jobs.
@@ -20,15 +20,19 @@ package actor NotificationService: Service {
         case over(Command)
     }
 
-    /// Notifications that are on their way at one time, and jobs that one look goes through.
-    private static let limits = (sending: 32, jobs: 10_000)
+    /// Notifications on their way at one time, so that one user's silent server holds up no other, and jobs that one
+    /// look goes through.
+    private static let limits = (sending: 32, ofUser: 8, jobs: 10_000)
+    /// No record stays longer in the state for a notification.
+    private static let patience = Duration.seconds(6 * 3600)
 
     private let replica: Replica
     private let courier: Courier
     private let pauses: [Duration]
     private let now: @Sendable () -> Timestamp
     private var stages: [JobNotification: Stage] = [:]
-    private var sendingCount = 0
+    /// The owners of those that are on their way.
+    private var senders: [JobNotification: UserID] = [:]
 
     /// `pauses` lie between the tries of one notification; after the last try it is given up.
     package init(
@@ -68,11 +72,11 @@ package actor NotificationService: Service {
         guard leads else { return [] }
         var due: [(JobRecord, JobNotification, Int)] = []
         for job in state.jobs(in: .owingNotifications).prefix(Self.limits.jobs) {
-            for notification in job.owedNotifications where sendingCount < Self.limits.sending {
+            for notification in job.owedNotifications where senders.count < Self.limits.sending {
                 guard case .resting(let tries, let until) = stages[notification] ?? .resting(tries: 0, until: .now),
-                    until <= .now
+                    until <= .now, senders.values.count(where: { $0 == job.submitter }) < Self.limits.ofUser
                 else { continue }
-                (stages[notification], sendingCount) = (.sending, sendingCount + 1)
+                (stages[notification], senders[notification]) = (.sending, job.submitter)
                 due.append((job, notification, tries))
             }
         }
@@ -80,8 +84,10 @@ package actor NotificationService: Service {
     }
 
     private func send(_ notification: JobNotification, of job: JobRecord, after tries: Int) async {
-        let outcome = await courier.deliver(notification, of: job)
-        sendingCount -= 1
+        let isStale = now() - notification.end > Self.patience
+        let outcome =
+            isStale ? .refused("it has waited for \(Self.patience.text)") : await courier.deliver(notification, of: job)
+        senders[notification] = nil
         guard outcome == .sent || !Task.isCancelled else { return }
         let what = notification.way == .url ? "The call about its end" : "The mail about its end"
         let sentence: String

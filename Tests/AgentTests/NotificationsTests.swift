@@ -37,7 +37,8 @@ struct NotificationsTests {
         try await bench.until(id, "it is settled") { $0.owedNotifications.isEmpty }
         let last = try await bench.replica.decisions(of: id, after: 0, limit: 100).last?.decision.sentence ?? ""
         #expect(last.contains(words) && !last.contains("token"), "\(last)")
-        #expect(server.statuses.withLock(\.isEmpty))
+        let unasked = server.statuses.withLock { $0 }
+        #expect(unasked.isEmpty)
         await bench.stop()
     }
 

@@ -22,6 +22,7 @@ struct JobKeyTests {
                 "otherSite": true, "spaceLimit": "1GiB",
             ],
             "onPartition": "continue",
+            "notify": ["url": "https://example.org/hook", "mail": "ada@example.org", "on": "failure"],
         ],
         ["name": "a", "image": ["ociArchive": "/i.tar"], "objective": ["cpuTime": "10s", "frame": "1m"]],
         ["name": "a", "image": ["rootfs": "/i"]], ["name": "a", "image": ["rootfsArchive": "/i.tar"]],

@@ -110,6 +110,9 @@ programs:
   umoci: umoci
   # Fetches images from registries. (absolute path, or a name in PATH; default skopeo)
   skopeo: skopeo
+  # Takes the mails about the ends of jobs. (absolute path, or a name in PATH; default
+  # /usr/sbin/sendmail)
+  sendmail: /usr/sbin/sendmail
 
 # Prometheus metrics. They are not protected: keep them on a loopback address.
 metrics:
@@ -211,6 +214,15 @@ machines:
   # On a spot machine of EC2: where it is said that the machine is taken back, so that its jobs
   # leave in time. (a URL; or nothing; default "")
   noticeAddress: ""
+
+# Where the ends of jobs may be told. The leader sends, so set the same on all agents that may vote.
+notify:
+  # Any user's job may have its end posted to these URLs and to those below them. (list such as
+  # [https://chat.example.org/hooks/]; default [])
+  urls: []
+  # Any user's job may have its end mailed to addresses of these domains; "*" allows all. (list such
+  # as [example.org]; default [])
+  mailDomains: []
 
 # How the agent ends. Containers outlive it; its next start takes them over.
 shutdown:
