@@ -194,8 +194,8 @@ let package = Package(
         .target(
             name: "Ports",
             dependencies: [
-                "ClusterModel", "ClusterState", "LinuxSystem", "TLS", "ControlMessages", "Transport", "Methods",
-                "Replication", "Capabilities", "Peers", nio, protobuf,
+                "ClusterModel", "ClusterState", "LinuxSystem", "TLS", "ControlMessages", "Transport", "Containers",
+                "Methods", "Replication", "Capabilities", "Peers", nio, protobuf,
             ]
         ),
         .target(

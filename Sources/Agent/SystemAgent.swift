@@ -12,6 +12,7 @@ import Logging
 import NIO
 import Network
 import Peers
+import Ports
 import Providers
 import Replication
 import ServiceLifecycle
@@ -79,7 +80,10 @@ struct SystemAgent: Sendable {
             nameServer: Dnsmasq(addressFile: SystemContainerHost.containersConfiguration(configuration).nameServerFile),
             hasCheckpointDisk: { images.disk.absence() == nil },
             migrationFacts: { host.migrationFacts(of: $0) },
-            processes: { host.processes(of: $0) },
+            containers: JobContainers(
+                processes: { host.processes(of: $0) },
+                run: { try host.run($0, in: $1, terminal: $2) }
+            ),
             tls: (tls, lateServer, peers),
             relay: relay
         )

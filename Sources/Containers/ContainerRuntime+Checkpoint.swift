@@ -15,7 +15,7 @@ extension ContainerRuntime {
         let peers = try? await NetworkNamespace.run(in: namespace) { UnixSocketPeers.all() }
         let cgroup = try cgroup(of: id)
         let search = ObstacleSearch(
-            processes: try cgroup.processes(),
+            processes: try ownProcesses(of: id),
             tcpEstablished: tcpEstablished,
             refusesStopped: cgroup.freezerHoldsTracers,
             peers: peers ?? nil
@@ -107,7 +107,7 @@ extension ContainerRuntime {
             try FileSystem.createFolder("\(options.folder)/work", mode: 0o700)
         }
         let watched = WatchedFiles(
-            processes: (try? cgroup.processes()) ?? [],
+            processes: (try? ownProcesses(of: id)) ?? [],
             root: folder.rootMount,
             upper: folder.upper
         )

@@ -388,6 +388,7 @@ package final class ContainerRuntime: Sendable {
         }
         found.devices = (record.devices ?? []).compactMap { Int($0) }
         try await InterruptedDump(folder, runc: runc)?.end(by: dumpsEnd)
+        try endCommands(in: id)
         // An agent that stopped while runc was at work: the shim goes on, and soon knows.
         if let shim = folder.readShim() {
             let end = MonotonicClock.nanoseconds() + configuration.startTimeout.nanoseconds

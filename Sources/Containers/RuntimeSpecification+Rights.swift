@@ -31,7 +31,7 @@ extension RuntimeSpecification.Process {
             guard wanted.hard > own.rlim_max else { continue }
             throw ContainerError(
                 .settingInvalid,
-                "The job's `ulimits.\(name)` is \(Ulimit.text(Int64(clamping: wanted.hard))), and this node allows "
+                "The job's ulimit \(name) is \(Ulimit.text(Int64(clamping: wanted.hard))), and this node allows "
                     + "\(own.rlim_max).",
                 remedy: "Ask for less, or ask an administrator to raise Limit\(name.rawValue.uppercased()) of the "
                     + "agent's service."

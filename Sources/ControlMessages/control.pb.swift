@@ -223,6 +223,9 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
   /// AccessAddressRequest -> AccessReply
   case accessAddress // = 80
 
+  /// JobExecRequest -> PortOpenReply
+  case jobExec // = 81
+
   /// Messages in shares.proto.
   case sharesShow // = 175
 
@@ -377,6 +380,7 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case 78: self = .portOpen
     case 79: self = .portConnect
     case 80: self = .accessAddress
+    case 81: self = .jobExec
     case 100: self = .raft
     case 101: self = .propose
     case 102: self = .join
@@ -479,6 +483,7 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case .portOpen: return 78
     case .portConnect: return 79
     case .accessAddress: return 80
+    case .jobExec: return 81
     case .raft: return 100
     case .propose: return 101
     case .join: return 102
@@ -594,6 +599,7 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     .portOpen,
     .portConnect,
     .accessAddress,
+    .jobExec,
     .sharesShow,
     .accountSet,
     .queueSet,
@@ -2435,6 +2441,31 @@ package nonisolated struct WirePortOpenRequest: Sendable {
   package init() {}
 }
 
+/// Asks the leader for a pass to a program in the container of a job; connection 0 starts it and carries its input and output.
+package nonisolated struct WireJobExecRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var job: WireJobReference {
+    get {_job ?? WireJobReference()}
+    set {_job = newValue}
+  }
+  /// Returns true if `job` has been explicitly set.
+  package var hasJob: Bool {self._job != nil}
+  /// Clears the value of `job`. Subsequent reads from it will return its default value.
+  package mutating func clearJob() {self._job = nil}
+
+  /// the program and its arguments, at most 128 KiB
+  package var command: [String] = []
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _job: WireJobReference? = nil
+}
+
 /// A pass is of use to its user alone: for an hour, 4,096 connections, and while its node has the job. Then PORT_CONNECT says NOT_FOUND.
 package nonisolated struct WirePortOpenReply: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
@@ -2467,6 +2498,11 @@ package nonisolated struct WirePortConnectRequest: Sendable {
 
   package var data: Data = Data()
 
+  /// of a program's terminal: in the first request that it has one, later that its window has changed
+  package var rows: UInt32 = 0
+
+  package var columns: UInt32 = 0
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -2482,6 +2518,12 @@ package nonisolated struct WirePortConnectReply: Sendable {
 
   /// the other side's FIN; it may go on reading
   package var isLast: Bool = false
+
+  /// a program's standard error
+  package var errorData: Data = Data()
+
+  /// of a program, with is_last; 128 and the number for a signal, 255 when it could not be started
+  package var exitCode: Int32 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -4196,7 +4238,7 @@ package nonisolated struct WireJobMigration: Sendable {
 fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireMethod: SwiftProtobuf._ProtoNameProviding {
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0METHOD_UNSPECIFIED\0\u{1}METHOD_STATUS\0\u{1}METHOD_NODE_LIST\0\u{1}METHOD_NODE_SHOW\0\u{1}METHOD_NODE_CORDON\0\u{1}METHOD_NODE_DRAIN\0\u{1}METHOD_NODE_UNDRAIN\0\u{1}METHOD_NODE_REMOVE\0\u{1}METHOD_NODE_LEAVE\0\u{1}METHOD_NODE_LOGS\0\u{2}\u{7}METHOD_JOB_SUBMIT\0\u{1}METHOD_JOB_PLAN\0\u{1}METHOD_JOB_LIST\0\u{1}METHOD_JOB_SHOW\0\u{1}METHOD_JOB_WATCH\0\u{1}METHOD_JOB_EXPLAIN\0\u{1}METHOD_JOB_LOGS\0\u{1}METHOD_JOB_CHECKPOINT\0\u{1}METHOD_JOB_RESTORE\0\u{1}METHOD_JOB_RESIZE\0\u{1}METHOD_JOB_CANCEL\0\u{1}METHOD_JOB_MIGRATE\0\u{2}\u{5}METHOD_CLUSTER_MEMBERS\0\u{1}METHOD_CLUSTER_VOTERS\0\u{1}METHOD_CLUSTER_EVENTS\0\u{1}METHOD_KEYRING_LIST\0\u{1}METHOD_KEYRING_ROTATE\0\u{1}METHOD_CERTIFICATE_REVOKE\0\u{1}METHOD_REVOCATION_LIST\0\u{1}METHOD_AUTHORITY_ADD\0\u{1}METHOD_AUTHORITY_REMOVE\0\u{1}METHOD_AUTHORITY_LIST\0\u{1}METHOD_ACCESS_SHOW\0\u{1}METHOD_ACCESS_GATES\0\u{1}METHOD_ACCESS_PATH\0\u{1}METHOD_ACCESS_ACCOUNT\0\u{1}METHOD_ACCESS_VOTERS\0\u{2}\u{2}METHOD_CHECKPOINT_LIST\0\u{1}METHOD_CHECKPOINT_SHOW\0\u{1}METHOD_CHECKPOINT_VERIFY\0\u{1}METHOD_CHECKPOINT_EXPORT\0\u{1}METHOD_CHECKPOINT_IMPORT\0\u{1}METHOD_CHECKPOINT_REMOVE\0\u{2}\u{b}METHOD_ECHO\0\u{2}\u{6}METHOD_SITE_LIST\0\u{1}METHOD_SITE_SHOW\0\u{1}METHOD_SITE_TRACE\0\u{2}\u{3}METHOD_SITE_SET\0\u{2}\u{3}METHOD_PORT_OPEN\0\u{1}METHOD_PORT_CONNECT\0\u{1}METHOD_ACCESS_ADDRESS\0\u{2}\u{14}METHOD_RAFT\0\u{1}METHOD_PROPOSE\0\u{1}METHOD_JOIN\0\u{2}\u{2}METHOD_GOSSIP_EXCHANGE\0\u{1}METHOD_PEER_PING\0\u{1}METHOD_FORWARD\0\u{1}METHOD_RENEW\0\u{1}METHOD_COPY_FETCH\0\u{1}METHOD_COPY_CHECK\0\u{1}METHOD_MIGRATION_FETCH\0\u{1}METHOD_MIGRATION_PAGES\0\u{1}METHOD_MIGRATION_FRAMES\0\u{1}METHOD_COPY_OFFER\0\u{1}METHOD_SEALING_KEY\0\u{1}METHOD_JOB_ENVIRONMENT\0\u{1}METHOD_CHECKPOINT_KEY\0\u{2}\u{4}METHOD_TRUST_FETCH\0\u{2}\u{a}METHOD_CERTIFY\0\u{1}METHOD_PROVIDER_CALL\0\u{1}METHOD_OUTPUT_FETCH\0\u{2}\u{3}METHOD_PORT_PASS\0\u{1}METHOD_ARCHIVE_FETCH\0\u{2}\u{4}METHOD_NETWORK_SHOW\0\u{1}METHOD_NETWORK_SET\0\u{2}\u{9}METHOD_SITE_ROUTES\0\u{1}METHOD_SITE_LINKS\0\u{1}METHOD_PACKET_TRACE\0\u{2}\u{8}METHOD_SITE_RULE_ADD\0\u{1}METHOD_SITE_RULE_LIST\0\u{1}METHOD_SITE_RULE_REMOVE\0\u{1}METHOD_GUEST_ADD\0\u{1}METHOD_GUEST_LIST\0\u{1}METHOD_GUEST_REMOVE\0\u{2}\u{a}METHOD_SHARES_SHOW\0\u{1}METHOD_ACCOUNT_SET\0\u{1}METHOD_QUEUE_SET\0\u{1}METHOD_QUEUE_RESERVE\0\u{1}METHOD_NODE_LABEL\0\u{1}METHOD_JOB_STEER\0\u{2}\u{a}METHOD_JOB_RESTART\0\u{1}METHOD_JOB_GRAPH\0\u{2}\u{9}METHOD_SCALE_SHOW\0\u{1}METHOD_SCALE_SET\0\u{1}METHOD_SCALE_ACT\0\u{1}METHOD_ENROL\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0METHOD_UNSPECIFIED\0\u{1}METHOD_STATUS\0\u{1}METHOD_NODE_LIST\0\u{1}METHOD_NODE_SHOW\0\u{1}METHOD_NODE_CORDON\0\u{1}METHOD_NODE_DRAIN\0\u{1}METHOD_NODE_UNDRAIN\0\u{1}METHOD_NODE_REMOVE\0\u{1}METHOD_NODE_LEAVE\0\u{1}METHOD_NODE_LOGS\0\u{2}\u{7}METHOD_JOB_SUBMIT\0\u{1}METHOD_JOB_PLAN\0\u{1}METHOD_JOB_LIST\0\u{1}METHOD_JOB_SHOW\0\u{1}METHOD_JOB_WATCH\0\u{1}METHOD_JOB_EXPLAIN\0\u{1}METHOD_JOB_LOGS\0\u{1}METHOD_JOB_CHECKPOINT\0\u{1}METHOD_JOB_RESTORE\0\u{1}METHOD_JOB_RESIZE\0\u{1}METHOD_JOB_CANCEL\0\u{1}METHOD_JOB_MIGRATE\0\u{2}\u{5}METHOD_CLUSTER_MEMBERS\0\u{1}METHOD_CLUSTER_VOTERS\0\u{1}METHOD_CLUSTER_EVENTS\0\u{1}METHOD_KEYRING_LIST\0\u{1}METHOD_KEYRING_ROTATE\0\u{1}METHOD_CERTIFICATE_REVOKE\0\u{1}METHOD_REVOCATION_LIST\0\u{1}METHOD_AUTHORITY_ADD\0\u{1}METHOD_AUTHORITY_REMOVE\0\u{1}METHOD_AUTHORITY_LIST\0\u{1}METHOD_ACCESS_SHOW\0\u{1}METHOD_ACCESS_GATES\0\u{1}METHOD_ACCESS_PATH\0\u{1}METHOD_ACCESS_ACCOUNT\0\u{1}METHOD_ACCESS_VOTERS\0\u{2}\u{2}METHOD_CHECKPOINT_LIST\0\u{1}METHOD_CHECKPOINT_SHOW\0\u{1}METHOD_CHECKPOINT_VERIFY\0\u{1}METHOD_CHECKPOINT_EXPORT\0\u{1}METHOD_CHECKPOINT_IMPORT\0\u{1}METHOD_CHECKPOINT_REMOVE\0\u{2}\u{b}METHOD_ECHO\0\u{2}\u{6}METHOD_SITE_LIST\0\u{1}METHOD_SITE_SHOW\0\u{1}METHOD_SITE_TRACE\0\u{2}\u{3}METHOD_SITE_SET\0\u{2}\u{3}METHOD_PORT_OPEN\0\u{1}METHOD_PORT_CONNECT\0\u{1}METHOD_ACCESS_ADDRESS\0\u{1}METHOD_JOB_EXEC\0\u{2}\u{13}METHOD_RAFT\0\u{1}METHOD_PROPOSE\0\u{1}METHOD_JOIN\0\u{2}\u{2}METHOD_GOSSIP_EXCHANGE\0\u{1}METHOD_PEER_PING\0\u{1}METHOD_FORWARD\0\u{1}METHOD_RENEW\0\u{1}METHOD_COPY_FETCH\0\u{1}METHOD_COPY_CHECK\0\u{1}METHOD_MIGRATION_FETCH\0\u{1}METHOD_MIGRATION_PAGES\0\u{1}METHOD_MIGRATION_FRAMES\0\u{1}METHOD_COPY_OFFER\0\u{1}METHOD_SEALING_KEY\0\u{1}METHOD_JOB_ENVIRONMENT\0\u{1}METHOD_CHECKPOINT_KEY\0\u{2}\u{4}METHOD_TRUST_FETCH\0\u{2}\u{a}METHOD_CERTIFY\0\u{1}METHOD_PROVIDER_CALL\0\u{1}METHOD_OUTPUT_FETCH\0\u{2}\u{3}METHOD_PORT_PASS\0\u{1}METHOD_ARCHIVE_FETCH\0\u{2}\u{4}METHOD_NETWORK_SHOW\0\u{1}METHOD_NETWORK_SET\0\u{2}\u{9}METHOD_SITE_ROUTES\0\u{1}METHOD_SITE_LINKS\0\u{1}METHOD_PACKET_TRACE\0\u{2}\u{8}METHOD_SITE_RULE_ADD\0\u{1}METHOD_SITE_RULE_LIST\0\u{1}METHOD_SITE_RULE_REMOVE\0\u{1}METHOD_GUEST_ADD\0\u{1}METHOD_GUEST_LIST\0\u{1}METHOD_GUEST_REMOVE\0\u{2}\u{a}METHOD_SHARES_SHOW\0\u{1}METHOD_ACCOUNT_SET\0\u{1}METHOD_QUEUE_SET\0\u{1}METHOD_QUEUE_RESERVE\0\u{1}METHOD_NODE_LABEL\0\u{1}METHOD_JOB_STEER\0\u{2}\u{a}METHOD_JOB_RESTART\0\u{1}METHOD_JOB_GRAPH\0\u{2}\u{9}METHOD_SCALE_SHOW\0\u{1}METHOD_SCALE_SET\0\u{1}METHOD_SCALE_ACT\0\u{1}METHOD_ENROL\0")
 }
 
 nonisolated extension WireFailure: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
@@ -7561,6 +7603,45 @@ nonisolated extension WirePortOpenRequest: SwiftProtobuf.Message, SwiftProtobuf.
   }
 }
 
+nonisolated extension WireJobExecRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".JobExecRequest"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{1}command\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularMessageField(value: &self._job) }()
+      case 2: try { try decoder.decodeRepeatedStringField(value: &self.command) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    try { if let v = self._job {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
+    } }()
+    if !self.command.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.command, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireJobExecRequest, rhs: WireJobExecRequest) -> Bool {
+    if lhs._job != rhs._job {return false}
+    if lhs.command != rhs.command {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
 nonisolated extension WirePortOpenReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".PortOpenReply"
   package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}node\0\u{1}pass\0\u{3}job_id\0")
@@ -7603,7 +7684,7 @@ nonisolated extension WirePortOpenReply: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension WirePortConnectRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".PortConnectRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}node\0\u{1}pass\0\u{1}number\0\u{1}data\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}node\0\u{1}pass\0\u{1}number\0\u{1}data\0\u{1}rows\0\u{1}columns\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -7615,6 +7696,8 @@ nonisolated extension WirePortConnectRequest: SwiftProtobuf.Message, SwiftProtob
       case 2: try { try decoder.decodeSingularFixed64Field(value: &self.pass) }()
       case 3: try { try decoder.decodeSingularUInt32Field(value: &self.number) }()
       case 4: try { try decoder.decodeSingularBytesField(value: &self.data) }()
+      case 5: try { try decoder.decodeSingularUInt32Field(value: &self.rows) }()
+      case 6: try { try decoder.decodeSingularUInt32Field(value: &self.columns) }()
       default: break
       }
     }
@@ -7633,6 +7716,12 @@ nonisolated extension WirePortConnectRequest: SwiftProtobuf.Message, SwiftProtob
     if !self.data.isEmpty {
       try visitor.visitSingularBytesField(value: self.data, fieldNumber: 4)
     }
+    if self.rows != 0 {
+      try visitor.visitSingularUInt32Field(value: self.rows, fieldNumber: 5)
+    }
+    if self.columns != 0 {
+      try visitor.visitSingularUInt32Field(value: self.columns, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -7641,6 +7730,8 @@ nonisolated extension WirePortConnectRequest: SwiftProtobuf.Message, SwiftProtob
     if lhs.pass != rhs.pass {return false}
     if lhs.number != rhs.number {return false}
     if lhs.data != rhs.data {return false}
+    if lhs.rows != rhs.rows {return false}
+    if lhs.columns != rhs.columns {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -7648,7 +7739,7 @@ nonisolated extension WirePortConnectRequest: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension WirePortConnectReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".PortConnectReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}data\0\u{3}is_last\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}data\0\u{3}is_last\0\u{3}error_data\0\u{3}exit_code\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -7658,6 +7749,8 @@ nonisolated extension WirePortConnectReply: SwiftProtobuf.Message, SwiftProtobuf
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularBytesField(value: &self.data) }()
       case 2: try { try decoder.decodeSingularBoolField(value: &self.isLast) }()
+      case 3: try { try decoder.decodeSingularBytesField(value: &self.errorData) }()
+      case 4: try { try decoder.decodeSingularInt32Field(value: &self.exitCode) }()
       default: break
       }
     }
@@ -7670,12 +7763,20 @@ nonisolated extension WirePortConnectReply: SwiftProtobuf.Message, SwiftProtobuf
     if self.isLast != false {
       try visitor.visitSingularBoolField(value: self.isLast, fieldNumber: 2)
     }
+    if !self.errorData.isEmpty {
+      try visitor.visitSingularBytesField(value: self.errorData, fieldNumber: 3)
+    }
+    if self.exitCode != 0 {
+      try visitor.visitSingularInt32Field(value: self.exitCode, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WirePortConnectReply, rhs: WirePortConnectReply) -> Bool {
     if lhs.data != rhs.data {return false}
     if lhs.isLast != rhs.isLast {return false}
+    if lhs.errorData != rhs.errorData {return false}
+    if lhs.exitCode != rhs.exitCode {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

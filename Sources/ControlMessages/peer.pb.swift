@@ -47,6 +47,9 @@ package nonisolated struct WirePortPassRequest: Sendable {
 
   package var isAdmin: Bool = false
 
+  /// in place of a port: a program in the job's container
+  package var command: [String] = []
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -941,7 +944,7 @@ fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WirePortPassRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".PortPassRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}user\0\u{3}job_id\0\u{1}address\0\u{1}port\0\u{3}is_admin\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}user\0\u{3}job_id\0\u{1}address\0\u{1}port\0\u{3}is_admin\0\u{1}command\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -954,6 +957,7 @@ nonisolated extension WirePortPassRequest: SwiftProtobuf.Message, SwiftProtobuf.
       case 3: try { try decoder.decodeSingularStringField(value: &self.address) }()
       case 4: try { try decoder.decodeSingularUInt32Field(value: &self.port) }()
       case 5: try { try decoder.decodeSingularBoolField(value: &self.isAdmin) }()
+      case 6: try { try decoder.decodeRepeatedStringField(value: &self.command) }()
       default: break
       }
     }
@@ -975,6 +979,9 @@ nonisolated extension WirePortPassRequest: SwiftProtobuf.Message, SwiftProtobuf.
     if self.isAdmin != false {
       try visitor.visitSingularBoolField(value: self.isAdmin, fieldNumber: 5)
     }
+    if !self.command.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.command, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -984,6 +991,7 @@ nonisolated extension WirePortPassRequest: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.address != rhs.address {return false}
     if lhs.port != rhs.port {return false}
     if lhs.isAdmin != rhs.isAdmin {return false}
+    if lhs.command != rhs.command {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -365,6 +365,11 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         return cgroups.flatMap { (try? $0.processes()) ?? [] }
     }
 
+    /// Starts a program in a job's container; nil when it has none here.
+    package func run(_ words: [String], in job: JobID, terminal: TerminalSize?) throws -> ContainerCommand? {
+        try openContainers.filter { $0.job == job }.max().map { try runtime.run(words, in: id($0), terminal: terminal) }
+    }
+
     package func sample(_ key: ContainerKey) -> CgroupSample? {
         guard let container = open.withLock({ $0[key] }) else { return nil }
         guard var sample = try? container.sampler.sample() else { return nil }

@@ -31,3 +31,12 @@ package enum SystemThread {
         pthread_detach(thread)
     }
 }
+
+/// Runs a call that blocks for long on a thread of its own: the tasks' few threads must stay free.
+package func onThread<Result: Sendable>(_ body: @escaping @Sendable () -> Result) async -> Result {
+    await withCheckedContinuation { (continuation: CheckedContinuation<Result, Never>) in
+        let run: @Sendable () -> Void = { continuation.resume(returning: body()) }
+        // No thread to be had: better slow than not at all.
+        do throws(SystemError) { try SystemThread.start(name: "godwit-wait", run) } catch { run() }
+    }
+}

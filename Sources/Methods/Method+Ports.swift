@@ -6,8 +6,13 @@ extension Method<WirePortOpenRequest, WirePortOpenReply> {
     package static let portOpen = Self(.portOpen, place: .leader, right: .user(.submit), on: .ownJob, since: 8)
 }
 
+extension Method<WireJobExecRequest, WirePortOpenReply> {
+    /// Gives a pass to a program in the container of a job.
+    package static let jobExec = Self(.jobExec, place: .leader, right: .user(.submit), on: .ownJob, since: 9)
+}
+
 extension Method<WirePortConnectRequest, WirePortConnectReply> {
-    /// Carries one TCP connection for the holder of a pass.
+    /// Carries one TCP connection, or the input and output of a program, for the holder of a pass.
     package static let portConnect = Self(
         .portConnect,
         place: .namedNode(elseHere: false),

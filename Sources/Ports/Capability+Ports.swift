@@ -1,25 +1,42 @@
 package import Capabilities
 package import ClusterModel
+package import Containers
 import ControlMessages
+package import LinuxSystem
 import Methods
 package import NIO
 package import Peers
 package import Replication
 
+/// The containers of this node, as far as users reach into them; by default there are none.
+package struct JobContainers: Sendable {
+    /// The processes of a job's container.
+    let processes: @Sendable (JobID) -> [Int32]
+    /// Starts a program in it; nil when the job has none here.
+    let run: @Sendable ([String], JobID, TerminalSize?) throws -> ContainerCommand?
+
+    package init(
+        processes: @escaping @Sendable (JobID) -> [Int32] = { _ in [] },
+        run: @escaping @Sendable ([String], JobID, TerminalSize?) throws -> ContainerCommand? = { _, _, _ in nil }
+    ) {
+        (self.processes, self.run) = (processes, run)
+    }
+}
+
 extension Capability {
-    /// Forwards TCP connections of users; `processes` are those of a job's container on this node.
+    /// Connects users to ports, and to programs in the containers of their jobs.
     package static func ports(
         of node: NodeID,
         replica: Replica,
         link: any PeerLink,
         group: any EventLoopGroup,
-        processes: @escaping @Sendable (JobID) -> [Int32]
+        containers: JobContainers
     ) -> Capability {
-        let service = PortService(node: node, replica: replica, link: link, group: group, processes: processes)
+        let service = PortService(node: node, replica: replica, link: link, group: group, containers: containers)
         return Capability(
             "ports",
             routes: [
-                Route(.portOpen, service.open), Route(.portPass, service.pass),
+                Route(.portOpen, service.open), Route(.jobExec, service.exec), Route(.portPass, service.pass),
                 Route(exchanging: .portConnect, service.connect),
             ]
         )

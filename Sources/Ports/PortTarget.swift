@@ -1,14 +1,32 @@
 import ClusterModel
 import ClusterState
+import ControlMessages
 import Transport
 
 /// Where connections are forwarded to.
 enum PortTarget: Sendable, Equatable {
     case job(JobID, port: UInt16)
     case address(IPv4Address, port: UInt16)
+    case command(JobID, [String])
+
+    /// The job that it belongs to.
+    var job: JobID? {
+        switch self {
+        case .job(let id, _), .command(let id, _): id
+        case .address: nil
+        }
+    }
 
     /// Reads the fields of a request; throws `RPCFailure`.
-    init(job: String, address: String, port: UInt32) throws {
+    init(_ request: WirePortPassRequest) throws {
+        let (job, address, port) = (request.jobID, request.address, request.port)
+        guard request.command.isEmpty else {
+            guard request.command.reduce(0, { $0 + $1.utf8.count + 1 }) <= 128 << 10 else {
+                throw RPCFailure(.invalid, "a command has at most 128 KiB; pass more as its input")
+            }
+            self = .command(JobID(rawValue: job), request.command)
+            return
+        }
         guard let port = UInt16(exactly: port), port > 0, job.isEmpty != address.isEmpty else {
             throw RPCFailure(.invalid, "name a job or an address, and a port from 1 to 65535")
         }
@@ -25,7 +43,7 @@ enum PortTarget: Sendable, Equatable {
     /// Why a node may not be connected there now; nil when it may.
     func objection(from node: NodeID, isForAdmin: Bool, in state: ClusterState) -> RPCFailure? {
         switch self {
-        case .job(let id, _):
+        case .job(let id, _), .command(let id, _):
             // One that has ended here may have last words on their way.
             if state.job(id)?.node == node { return nil }
             return RPCFailure(.notFound, "the job is not on node \(node) any more; connect again")

@@ -47,7 +47,7 @@ struct MethodsTests {
     ]
     private static let forSubmitters = forReaders.union([
         .jobSubmit, .jobCheckpoint, .jobRestore, .jobResize, .jobCancel, .jobMigrate, .jobSteer, .checkpointVerify,
-        .checkpointExport, .checkpointImport, .checkpointRemove, .portOpen, .portConnect, .jobRestart,
+        .checkpointExport, .checkpointImport, .checkpointRemove, .portOpen, .portConnect, .jobRestart, .jobExec,
     ])
 
     @Test(arguments: UserRight.allCases)

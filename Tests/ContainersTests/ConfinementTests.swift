@@ -58,6 +58,25 @@ import Testing
         }
     }
 
+    @Test func `A further program gets no more than the account, whatever the job has written`() async throws {
+        try await TestNode.confined { node in
+            try await node.shell("cp -r \(node.image.rootFolder) root && chown 1234 root/etc")
+            let image = try await node.images.prepare(.rootFolder(path: node.allowed + "/root"))
+            let request = node.confinedRequest([]) { ($0.image, $0.workingDirectory) = (image, "/out") }
+            let running = try await node.runtime.start(request)
+            let root = "/proc/\(try node.runtime.cgroup(of: running.id).processes()[0])/root"
+            try await node.shell(
+                "printf '44:x:45:\\n1235:x:46:1234\\n' >\(root)/etc/group && echo 1234:x:0:0::/: >\(root)/etc/passwd"
+            )
+            let command = try node.runtime.run(["/probe", "environment"], in: running.id, terminal: nil)
+            defer { command.end() }
+            var said = ""
+            while let bytes = await command.program.output.read() { said += String(decoding: bytes, as: UTF8.self) }
+            #expect(said.contains("cwd /out\nuser 1234 1235\n"), "\(said)")
+            #expect(await command.program.status() == 0)
+        }
+    }
+
     @Test func `What was checked is mounted, also when its path was swapped since`() async throws {
         try await TestNode.confined { node in
             try await node.shell("mkdir in && touch in/checked")

@@ -196,13 +196,13 @@ _godwit_job() {
     unset 'unparsed_words[0]'
     unparsed_words=("${unparsed_words[@]}")
     case "${subcommand}" in
-    submit|plan|list|show|watch|wait|explain|logs|hold|release|pause|resume|update|checkpoint|restore|resize|migrate|cancel|restart|graph|convert)
+    submit|plan|list|show|watch|wait|explain|logs|exec|cp|hold|release|pause|resume|update|checkpoint|restore|resize|migrate|cancel|restart|graph|convert)
         # Offer subcommand argument completions
         "_godwit_job_${subcommand}"
         ;;
     *)
         # Offer subcommand completions
-        COMPREPLY+=($(compgen -W 'submit plan list show watch wait explain logs hold release pause resume update checkpoint restore resize migrate cancel restart graph convert' -- "${cur}"))
+        COMPREPLY+=($(compgen -W 'submit plan list show watch wait explain logs exec cp hold release pause resume update checkpoint restore resize migrate cancel restart graph convert' -- "${cur}"))
         ;;
     esac
 }
@@ -555,6 +555,66 @@ _godwit_job_logs() {
     case "${positional_number}" in
     *)
         __godwit_add_completions -W "$(eval 'godwit completions jobs 2>/dev/null')"
+        return
+        ;;
+    esac
+}
+
+_godwit_job_exec() {
+    repeating_flags=()
+    non_repeating_flags=(--interactive -i --tty -t --raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options -1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_job_cp() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options 2
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
         return
         ;;
     esac
@@ -1137,8 +1197,8 @@ _godwit_job_convert() {
 _godwit_run() {
     repeating_flags=()
     non_repeating_flags=(--detach -d --rm --raw --version -h --help)
-    repeating_options=(--volume -v --env -e --agent)
-    non_repeating_options=(--name --memory -m --cpus --gpus --workdir -w --user -u --deadline --cpu-time --identity --timeout -o --output --color)
+    repeating_options=(--volume -v --env -e --env-file --ulimit --cap-add --cap-drop --agent)
+    non_repeating_options=(--name --memory -m --cpus --gpus --workdir -w --user -u --hostname --shm-size --stop-signal --stop-timeout --deadline --cpu-time --identity --timeout -o --output --color)
     __godwit_offer_flags_options -1
 
     # Offer option value completions
@@ -1150,6 +1210,10 @@ _godwit_run() {
         return
         ;;
     '--env'|'-e')
+        return
+        ;;
+    '--env-file')
+        __godwit_add_completions -f
         return
         ;;
     '--memory'|'-m')
@@ -1165,6 +1229,27 @@ _godwit_run() {
         return
         ;;
     '--user'|'-u')
+        return
+        ;;
+    '--hostname')
+        return
+        ;;
+    '--shm-size')
+        return
+        ;;
+    '--ulimit')
+        return
+        ;;
+    '--cap-add')
+        return
+        ;;
+    '--cap-drop')
+        return
+        ;;
+    '--stop-signal')
+        return
+        ;;
+    '--stop-timeout')
         return
         ;;
     '--deadline')

@@ -6,7 +6,7 @@ struct DayCommands: Scenario {
     static let name = "DayCommands"
     static let promise =
         "`run` ends with its container's exit code and cancels it when interrupted; several files, names and labels "
-        + "are submitted, listed, read, cancelled and waited for, and what fails is named; an end is mailed, and posted "
+        + "are submitted, listed, read, cancelled and waited for, and what fails is named; programs run in a job and files go both ways; an end is mailed, and posted "
         + "again after a failure"
 
     /// Stops at the first step that goes wrong, and says which.
@@ -22,7 +22,7 @@ struct DayCommands: Scenario {
         job() { echo "{name: $1, image: {rootfs: $PWD/root}, resources: {cpus: 0.1}, labels: {set: $2}, command: [sh, -c, '$3']}"; }
         hooks=$(cat url)
         mkdir -p root/bin jobs
-        for name in sh sleep; do
+        for name in sh sleep tar; do
             cp /bin/$name root/bin/
             cp --parents $(ldd /bin/$name | grep -o '/[^ ]*') root/
         done
@@ -45,6 +45,22 @@ struct DayCommands: Scenario {
         ends 0 "one completed" job wait one
         ends 1 "job two failed" job wait one two
         ends 3 "nobody" job wait three nobody
+        ends 5 "inside three" job exec three sh -c 'read name </etc/hostname; echo inside $name >&2; exit 5'
+        [ "$(echo up | "$godwit" job exec -i three -- sh -c 'read a; echo $a$a')" = upup ]
+        ends 0 "a terminal" job exec -it three sh -c '[ -t 0 ] && echo a terminal'
+        yes | "$godwit" job exec -it three sleep 0.3 >/dev/null
+        ends 255 "absent" job exec three absent
+        ends 1 "does not run" job exec one sh
+        mkdir -p out/deep back && head -c 3000000 /dev/urandom >'out/deep/a b'
+        "$godwit" job cp out three:/bin && "$godwit" job cp three:/bin/out/deep back
+        cmp 'out/deep/a b' 'back/deep/a b'
+        ends 1 "absent was not copied" job cp three:/absent back
+        "$godwit" job exec three sh -c 'echo $$; exec sleep 600' >inner &
+        until [ -s inner ]; do kill -0 $!; sleep 0.1; done
+        ends 0 "heckpoint 1" job checkpoint three
+        kill -9 $!
+        while "$godwit" job exec three sh -c "kill -0 $(cat inner)" 2>/dev/null; do sleep 0.1; done
+        ends 0 "heckpoint 1" job restore three
         ends 7 "goes on" job wait three --timeout 2s
         ends 0 "one" job list --all --label set=short --sort name --reverse -o name
         [ "$(echo $(cat said))" = "two one" ] || { echo "the list is $(cat said)" >&2; exit 1; }

@@ -83,7 +83,7 @@ struct Assembly: Sendable {
                 replica: base.replica,
                 link: boundaries.link,
                 group: boundaries.group,
-                processes: boundaries.processes
+                containers: boundaries.containers
             ),
             .nodeLogs(base.recentLines, of: base.node, replica: base.replica),
         ]

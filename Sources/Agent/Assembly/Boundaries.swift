@@ -7,6 +7,7 @@ import Copies
 import Jobs
 import NIO
 import Peers
+import Ports
 import Providers
 import Sites
 import TLS
@@ -32,8 +33,8 @@ struct Boundaries: Sendable {
     var hasCheckpointDisk: @Sendable () -> Bool = { true }
     /// What is known of a job's container before it is dumped.
     var migrationFacts: @Sendable (JobID) -> MigrationFacts = { _ in MigrationFacts() }
-    /// The processes of a job's container.
-    var processes: @Sendable (JobID) -> [Int32] = { _ in [] }
+    /// What users reach with `forward` and `job exec`.
+    var containers = JobContainers()
     /// The certificates and the connections that they vouch for; nil on a network in memory, which has neither.
     var tls: (context: ReloadableTLSContext, server: LateServer, peers: PeerConnections)?
     /// What this agent can call, by name.

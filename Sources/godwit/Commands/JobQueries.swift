@@ -10,7 +10,7 @@ struct JobGroup: ParsableCommand {
         abstract: "Submit jobs, follow them, act on them.",
         subcommands: [
             JobSubmit.self, JobPlan.self, JobList.self, JobShow.self, JobWatch.self, JobWait.self, JobExplain.self,
-            JobLogs.self,
+            JobLogs.self, JobExec.self, JobCopy.self,
             JobHold.self, JobRelease.self, JobPause.self, JobResume.self, JobUpdate.self,
             JobCheckpoint.self, JobRestore.self, JobResize.self, JobMigrate.self, JobCancel.self,
             JobRestart.self, JobGraph.self, JobConvert.self,

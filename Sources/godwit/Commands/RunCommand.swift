@@ -46,12 +46,7 @@ struct RunCommand: GodwitCommand {
     )
     var words: [String] = []
 
-    /// The words without a `--` before or behind the image.
-    private var line: [String] {
-        var line = words
-        if let place = line.prefix(2).firstIndex(of: "--") { line.remove(at: place) }
-        return line
-    }
+    private var line: [String] { words.withoutSeparator }
 
     func validate() throws {
         // ArgumentParser leaves here all that it does not know.
@@ -62,7 +57,9 @@ struct RunCommand: GodwitCommand {
             throw ValidationError("This takes an image; for a job's file use 'godwit job submit \(image)'")
         }
         if interactive || tty {
-            throw ValidationError("Agents give a container neither standard input nor a terminal; leave out -i and -t")
+            throw ValidationError(
+                "Agents give a container neither standard input nor a terminal; leave out -i and -t, or start it with -d and use 'godwit job exec -it JOB sh'"
+            )
         }
     }
 

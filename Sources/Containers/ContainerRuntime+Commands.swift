@@ -1,0 +1,76 @@
+internal import ClusterModel
+internal import FoundationEssentials
+internal import Glibc
+package import LinuxSystem
+
+/// A further program in a running container.
+package struct ContainerCommand: Sendable {
+    /// runc, which stands for it: it passes input, output and the exit code on.
+    package let program: AttachedProgram
+    fileprivate let cgroup: Cgroup
+    fileprivate let folder: String
+
+    /// Kills it with all that is in its session, and removes its files.
+    package func end() {
+        Self.end(folder, in: cgroup)
+        program.kill()
+    }
+
+    fileprivate static func end(_ folder: String, in cgroup: Cgroup) {
+        let session = session(folder)
+        for pid in (try? cgroup.processes()) ?? [] where getsid(pid) == session {
+            try? ProcessControl.signal(SIGKILL, to: pid)
+        }
+        try? FileSystem.removeAll(folder)
+    }
+
+    /// runc makes the program the leader of a session.
+    fileprivate static func session(_ folder: String) -> Int32? {
+        (try? FileSystem.readLine(folder + "/pid")).flatMap { Int32($0) }
+    }
+}
+
+extension ContainerFolder {
+    fileprivate var commands: [String] {
+        ((try? FileSystem.list(path)) ?? []).filter { $0.hasPrefix("command-") }.map { "\(path)/\($0)" }
+    }
+}
+
+extension ContainerRuntime {
+    /// Starts a program in a container, with the user, variables and limits of its first one.
+    ///
+    /// A program that cannot be started ends with 255 and runc's words for it.
+    package func run(_ arguments: [String], in id: ContainerID, terminal: TerminalSize?) throws -> ContainerCommand {
+        let container = try existingFolder(of: id)
+        var process = try container.readSpecification().process
+        (process.args, process.terminal) = (arguments, terminal != nil)
+        // runc, as root, follows the path and looks groups up in files that the job controls; unlike at the start,
+        // nothing can be inspected before the program runs.
+        process.cwd = "/proc/1/cwd"
+        // As for every job of an account.
+        if process.capabilities.bounding.isEmpty { process.user.additionalGids = nil }
+        if terminal != nil, !process.env.contains(where: { $0.hasPrefix("TERM=") }) { process.env.append("TERM=xterm") }
+        let (folder, document) = (
+            "\(container.path)/command-\(UInt64.random(in: 0 ... .max))", try JSONEncoder().encode(process)
+        )
+        let words = ["exec", "--process", folder + "/process.json", "--pid-file", folder + "/pid", id.rawValue]
+        let command = ProgramCommand(runc.path, ["--root", configuration.runcRoot] + words)
+        let program = try explaining("starting a program in the container") { () throws(SystemError) in
+            try FileSystem.createFolder(folder, mode: 0o700)
+            try FileSystem.writePlain(Array(document), to: folder + "/process.json")
+            return try AttachedProgram(command, terminal: terminal)
+        }
+        return ContainerCommand(program: program, cgroup: try cgroup(of: id), folder: folder)
+    }
+
+    /// The processes of a container without those of further programs, which no checkpoint takes.
+    func ownProcesses(of id: ContainerID) throws -> [Int32] {
+        let sessions = try folder(of: id).commands.compactMap(ContainerCommand.session)
+        return try cgroup(of: id).processes().filter { sessions.isEmpty || !sessions.contains(getsid($0)) }
+    }
+
+    /// Ends the programs to which an earlier agent was attached.
+    func endCommands(in id: ContainerID) throws {
+        for command in try folder(of: id).commands { ContainerCommand.end(command, in: try cgroup(of: id)) }
+    }
+}

@@ -1,0 +1,66 @@
+import Containers
+import ControlMessages
+import FoundationEssentials
+import LinuxSystem
+import Methods
+import SwiftProtobuf
+import Transport
+
+extension TerminalSize {
+    /// Nil when the request names none.
+    init?(_ request: WirePortConnectRequest) {
+        guard request.rows > 0 else { return nil }
+        self.init(rows: UInt16(clamping: request.rows), columns: UInt16(clamping: request.columns))
+    }
+}
+
+extension ContainerCommand {
+    /// Passes input and output on until it has ended, and then its status; it does not outlive its caller.
+    func carry(
+        _ further: AsyncThrowingMapSequence<RPCIncoming, WirePortConnectRequest>,
+        _ replies: Replies<WirePortConnectReply>
+    ) async throws {
+        defer { end() }
+        try await withThrowingTaskGroup(of: Bool.self) { tasks in
+            tasks.addTask(name: "command.input") {
+                for try await piece in further {
+                    if let size = TerminalSize(piece) { program.resize(to: size) }
+                    if !piece.data.isEmpty { _ = await program.write(Array(piece.data)) }
+                }
+                program.closeInput()
+                return false
+            }
+            tasks.addTask(name: "command.output") {
+                // Its reads end only with it.
+                try await withTaskCancellationHandler {
+                    try await replies.send(WirePortConnectReply())
+                    async let errors: Void = pass(program.errors, to: replies, as: \.errorData)
+                    try await pass(program.output, to: replies, as: \.data)
+                    try await errors
+                    let status = await program.status()
+                    try await replies.send(.with { ($0.exitCode, $0.isLast) = (status, true) })
+                    return true
+                } onCancel: {
+                    end()
+                }
+            }
+            defer { tasks.cancelAll() }
+            while try await tasks.next() == false {}
+        }
+    }
+
+    private func pass(
+        _ stream: BlockingStream?,
+        to replies: Replies<WirePortConnectReply>,
+        as field: any WritableKeyPath<WirePortConnectReply, Data> & Sendable
+    ) async throws {
+        do {
+            while let bytes = await stream?.read() {
+                try await replies.send(.with { $0[keyPath: field] = Data(bytes) })
+            }
+        } catch {
+            end()
+            throw error
+        }
+    }
+}

@@ -1,0 +1,82 @@
+import ControlMessages
+import FoundationEssentials
+import Glibc
+import LinuxSystem
+import Methods
+import SwiftProtobuf
+import Transport
+
+/// A program in the container of a job.
+struct RemoteCommand: Sendable {
+    private let call: RPCExchange<WirePortConnectRequest, WirePortConnectReply>
+
+    /// Has it started, on a terminal if there is a size.
+    init(
+        _ words: [String],
+        in job: String,
+        terminal: TerminalSize? = nil,
+        through agent: any AgentConnection
+    ) async throws {
+        let pass = try await agent.call(.jobExec, .with { ($0.job.nameOrID, $0.command) = (job, words) })
+        var first = Self.message(terminal)
+        (first.node, first.pass) = (pass.node, pass.pass)
+        call = try agent.exchange(.portConnect, first)
+    }
+
+    /// Passes a stream on as its input, beside the caller: a read of it cannot be cancelled.
+    func feed(from input: BlockingStream?, thenClosing closes: Bool = true) {
+        Task(name: "command.input") {
+            // A failure is told by the replies.
+            while let bytes = await input?.read(), (try? await call.send(.with { $0.data = Data(bytes) })) == true {}
+            if closes { call.finish() }
+        }
+    }
+
+    func resize(to size: TerminalSize) async throws { try await call.send(Self.message(size)) }
+
+    /// Hands over what it writes, and gives its exit code.
+    func status(
+        output: ([UInt8]) async throws -> Void,
+        errors: ([UInt8]) throws -> Void
+    ) async throws -> Int32 {
+        do {
+            for try await reply in call.replies {
+                if reply.isLast { return reply.exitCode }
+                if !reply.data.isEmpty { try await output(Array(reply.data)) }
+                try errors(Array(reply.errorData))
+            }
+        } catch let failure as RPCFailure {
+            throw CommandFailure(failure.wire)
+        }
+        throw CommandFailure(.unreachable, "the agent has not told how the program ended")
+    }
+
+    private static func message(_ size: TerminalSize?) -> WirePortConnectRequest {
+        .with { ($0.rows, $0.columns) = (UInt32(size?.rows ?? 0), UInt32(size?.columns ?? 0)) }
+    }
+}
+
+/// The user's terminal while it passes every key on.
+struct RawTerminal: Sendable {
+    private var before = termios()
+
+    /// Nil when standard input is none.
+    init?() {
+        guard unsafe tcgetattr(STDIN_FILENO, &before) == 0 else { return nil }
+        var modes = before
+        unsafe cfmakeraw(&modes)
+        unsafe tcsetattr(STDIN_FILENO, TCSANOW, &modes)
+    }
+
+    func restore() {
+        var modes = before
+        unsafe tcsetattr(STDIN_FILENO, TCSADRAIN, &modes)
+    }
+
+    /// Of standard output; 24 by 80 when that is no terminal.
+    static var size: TerminalSize {
+        var window = winsize()
+        _ = unsafe ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &window)
+        return window.ws_row > 0 ? .init(rows: window.ws_row, columns: window.ws_col) : .init(rows: 24, columns: 80)
+    }
+}
