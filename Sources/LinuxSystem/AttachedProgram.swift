@@ -51,7 +51,9 @@ package final class BlockingStream: Sendable {
 
 /// The window of a terminal, in characters.
 package struct TerminalSize: Sendable, Equatable {
+    /// Its height.
     package var rows: UInt16
+    /// Its width.
     package var columns: UInt16
 
     /// Takes the values as they are.

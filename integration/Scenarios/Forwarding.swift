@@ -9,11 +9,11 @@ import NIO
 import TLS
 import Transport
 
-/// `godwit forward`, by a user in west to jobs in south.
+/// `godwit forward` and `job exec`, by a user in west to jobs in south.
 struct Forwarding: SitesScenario {
     static let name = "Forwarding"
     static let promise =
-        "a user reaches the ports of her own jobs in any site, also after a move, and addresses that were opened; "
+        "a user reaches the ports of her own jobs and programs in them in any site, also after a move, and addresses that were opened; "
         + "nothing else, and no request opens two connections"
     static let nodes = ["north1", "north3", "south1", "south3", "west1"]
     static let settings = ["cluster.voterAfter=1h"]
@@ -56,6 +56,15 @@ struct Forwarding: SitesScenario {
         try await expectRefusal(of: "theirs:9000", saying: "belongs to tester", sites)
         try await forward(5002, to: "web:9000", sites)
         try await expectReset(of: EchoStream(to: "127.0.0.1", port: 5002), on: 5002, saying: "does not listen", run)
+        for (job, status, words) in [("web", Int32(0), "/ends opens"), ("theirs", 6, "belongs to tester")] {
+            let asked = try sites.cluster.words(asking: sites["west1"], identity: run.folder + "/ada.pem")
+            let answer = try await run.godwit("job exec", asked + [job, "/ends", "open", "/ends"])
+            try expectInTime(![5, 7].contains(answer.status), answer.text)
+            try expect(
+                answer.status == status && answer.text.contains(words),
+                "ada's program in \(job): \(answer.text)"
+            )
+        }
         try await replay(sites, ada)
         try await tryAddress(sites)
 
