@@ -54,6 +54,8 @@ extension ClusterState {
             auditLog.add(machines[name]?.reason ?? "", by: MachineTable.author, at: time)
         case .withdrawPromise(let job, let sentence, let end, let time):
             return try jobTable.withdrawPromise(to: job, sentence, end: end, at: time, in: surroundings)
+        case .admitDeadline(let job, let sentence, let end, let time):
+            return try jobTable.admitDeadline(of: job, sentence, end: end, at: time, in: surroundings)
         }
         for name in Set((before.all + machines.all).map(\.name)).sorted() where before[name] != machines[name] {
             try follow(name, from: before[name], at: command.time ?? .epoch, into: &acceptance)

@@ -118,6 +118,26 @@ extension JobTable {
         }
     }
 
+    /// Judges the deadline of a job that has become ready; with an `end` it waits for a machine that keeps it.
+    package mutating func admitDeadline(
+        of id: JobID,
+        _ sentence: String,
+        end: Timestamp?,
+        at time: Timestamp,
+        in cluster: JobSurroundings
+    ) throws(Refusal) -> Acceptance {
+        try change(id, at: time, in: cluster) { (change) throws(Refusal) in
+            guard change.record.awaitsAdmission else { throw Refusal(.stale, "Job \(id) is not to be judged.") }
+            change.record.admission = AdmissionSummary(
+                verdict: end == nil ? .bestEffort : .feasibleAfterScaling,
+                reason: sentence,
+                predictedEnd: end,
+                deadline: change.record.deadline
+            )
+            change.decide(end == nil ? .warned : .admitted, sentence)
+        }
+    }
+
     /// Makes an admitted deadline one that is only aimed at, of an array with those of its tasks.
     ///
     /// A job that waits for a machine then begins wherever it can, late.
@@ -183,6 +203,11 @@ extension JobTable {
 }
 
 extension JobRecord {
+    /// Whether it has not begun, and has a deadline of its own that nobody has judged.
+    package var awaitsAdmission: Bool {
+        admission?.verdict == .bestEffort && admission?.deadline == nil && onlyWaits && !isTask && deadline != nil
+    }
+
     /// Whether its deadline was admitted with a machine that was still to come, and it has no node yet.
     ///
     /// Tasks wait for no machine in particular.

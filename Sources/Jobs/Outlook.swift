@@ -119,10 +119,13 @@ package actor Outlook: Service {
         await look()
         guard let broken = await Self.aside({ [scheduler] in scheduler.promise(brokenBy: commands) }) else { return }
         let (promise, cause) = (broken.promise.specification.name, broken.cause.specification.name)
+        let way =
+            broken.promise.state == .queued
+            ? "have `godwit job hold \(promise)` said first" : "wait for the end of '\(promise)'"
         throw Refusal(
             .conflict,
             "\(outcome): the admitted deadline of '\(promise)' counts on what '\(cause)' would take or keep. "
-                + "\(remedy), or wait until '\(promise)' has ended or is cancelled."
+                + "\(remedy), or \(way)."
         )
     }
 

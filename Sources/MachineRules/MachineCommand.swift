@@ -15,10 +15,12 @@ package enum MachineCommand: CapabilityCommand {
     case reclaim(NodeID, time: Timestamp)
     /// An admitted deadline is promised no longer, such as when no machine can keep it.
     case withdrawPromise(job: JobID, sentence: String, end: Timestamp?, time: Timestamp)
+    /// Judges a deadline that could not be at its submission; with an `end` it is admitted, and waits for a machine.
+    case admitDeadline(job: JobID, sentence: String, end: Timestamp?, time: Timestamp)
 
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case setClass, removeClass, scale, decideMachines, enrol, reclaim, withdrawPromise
+        case setClass, removeClass, scale, decideMachines, enrol, reclaim, withdrawPromise, admitDeadline
     }
 
     package var requiredVersion: Int { 9 }
@@ -26,7 +28,8 @@ package enum MachineCommand: CapabilityCommand {
     package var time: Timestamp? {
         switch self {
         case .setClass(_, _, _, _, let time), .removeClass(_, _, let time), .scale(_, _, _, _, let time),
-            .enrol(_, _, _, let time), .reclaim(_, let time), .withdrawPromise(_, _, _, let time):
+            .enrol(_, _, _, let time), .reclaim(_, let time), .withdrawPromise(_, _, _, let time),
+            .admitDeadline(_, _, _, let time):
             time
         case .decideMachines(let decision): decision.time
         }

@@ -79,8 +79,8 @@ package struct QoSController: Sendable, Codable, Equatable {
     ///   - outside: vCPUs that programs take which are no jobs.
     ///   - now: the present moment; never before that of the call before.
     /// - Returns: one allocation per job. Those of running jobs add up to the capacity whenever jobs could use it all
-    ///   (pinned jobs get what they were given whatever the sum, and so do those under the `paper` policy while no job of
-    ///   another policy has an admitted deadline there).
+    ///   (pinned jobs get what they were given whatever the sum, and so do those under the `paper` policy while no job
+    ///   of another policy has an admitted deadline there).
     package mutating func decide(
         jobs: [JobView],
         capacity: VCPUCount,

@@ -247,7 +247,7 @@ package struct Line: Sendable {
 
     /// A promise goes before older ones only if they can all be kept one after the other from its deadline on.
     ///
-    /// Tasks stand behind all others, since they would leave no vCPUs to them; admission sees to it that this is enough.
+    /// Tasks stand behind all others, since they would leave no vCPUs to them; admission sees that this is enough.
     private func turn(of ticket: Ticket) -> Double {
         guard ticket.array == nil else { return ticket.deadline + 1000 * Ticket.unknownLength }
         var latest = Double.infinity

@@ -69,6 +69,7 @@ struct Cloud {
     mutating func submit(
         runs: Double = 100,
         due: (work: Double, frame: Double)? = nil,
+        isOfFlow: Bool = false,
         _ change: (inout JobSpecification) -> Void = { _ in }
     ) -> JobID {
         drawn += 1
@@ -78,7 +79,7 @@ struct Cloud {
         change(&job)
         var submission = Submission(id: Bench.id(drawn), specification: job, submitter: Bench.user, time: time)
         submission.admission = Placement.admission(
-            withMachineFor: job,
+            withMachineFor: PlacementCandidate(id: submission.id, specification: job, now: time),
             without: nil,
             in: state,
             suspects: [],
@@ -91,6 +92,7 @@ struct Cloud {
                 Placement.admission(ofArray: submission, mayPromise: true, in: state, suspects: [], now: time)
             offer = submission.admission?.reason
         }
+        if isOfFlow { submission.admission = AdmissionSummary(verdict: .bestEffort, reason: "") }
         if job.schedule != nil { submission.flow?.turns = Turns(due: time + .seconds(300), zone: nil) }
         bench.apply(.flow(.submitTogether(first: submission, others: [])))
         return submission.id

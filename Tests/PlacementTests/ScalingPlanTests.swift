@@ -378,6 +378,21 @@ struct ScalingPlanTests {
         #expect(cloud.state.job(array)?.state == .completed)
     }
 
+    @Test(arguments: [(4.0, 1), (nil, 1), (4, 0)])
+    mutating func aDeadlineOfAFlowIsAdmittedWithItsMachineWhenItIsReady(vcpus: Double?, maximum: Int) {
+        cloud = Cloud(vcpus: vcpus)
+        cloud.set { $0.maximum = maximum }
+        let first = vcpus.map { _ in cloud.submit(due: (1200, 400), isOfFlow: true) }
+        let second = cloud.submit(due: (1200, 400), isOfFlow: true)
+        cloud.run(70)
+        #expect(first.flatMap(cloud.state.job)?.hasPromise != true)
+        #expect(cloud.state.job(second)?.node?.rawValue == (maximum == 1 ? "a-1" : "node1"))
+        check(
+            cloud.state.job(second)?.admission?.reason,
+            has: maximum == 1 ? "On time with one more `a`" : "not promised"
+        )
+    }
+
     @Test mutating func anArrayLeavesAnOlderDeadlineItsVCPUs() {
         cloud = Cloud(vcpus: 4)
         cloud.set { $0.maximum = 3 }

@@ -165,6 +165,12 @@ private struct Story {
         run.note(told)
         try await cluster.expectWords("before the deadline", from: "job explain due", asking: desk)
         try await cluster.expectMachines([], of: "burst", asking: desk)
+        try await submit(
+            "name: next, after: [due], command: [/ends], resources: {cpus: 1}, objective: {cpuTime: 5s, frame: 5m}"
+        )
+        try await cluster.expectWords("On time with one more `burst`", from: "job explain --all next", asking: desk)
+        try await cluster.expectWords("before the deadline", from: "job explain next", asking: desk)
+        try await cluster.expectMachines([], of: "burst", asking: desk)
         let sweep = try await submit(
             "name: sweep, command: [/ends], array: 2, resources: {cpus: 1}, objective: {cpuTime: 1m, frame: 100s}"
         )

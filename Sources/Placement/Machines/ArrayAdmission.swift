@@ -9,8 +9,8 @@ extension Placement {
 
     /// What the machines that would be started for an array do for its deadline.
     ///
-    /// Nil when it is on time in its turn without them, when none would come, and when it is too large to rehearse. With
-    /// `mayPromise` it is admitted if they keep the deadline and no other one suffers; else it is best effort.
+    /// Nil when it is on time in its turn without them, when none would come, and when it is too large to rehearse.
+    /// With `mayPromise` it is admitted if they keep the deadline and no other one suffers; else it is best effort.
     package static func admission(
         ofArray submission: Submission,
         mayPromise: Bool,

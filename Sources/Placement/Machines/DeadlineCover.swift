@@ -150,20 +150,19 @@ extension Placement {
     ///
     /// `without` is when the job would end on the nodes that are there, if that is known.
     package static func admission(
-        withMachineFor specification: JobSpecification,
+        withMachineFor job: PlacementCandidate,
         without: Timestamp?,
         in state: ClusterState,
         suspects: Set<NodeID>,
         now: Timestamp
     ) -> AdmissionSummary? {
         // A job with a reservation runs on the nodes of that, so nobody would start the machine.
-        guard !state.machines.classes.isEmpty, specification.terms.reservation == nil else { return nil }
+        guard !state.machines.classes.isEmpty, job.specification.terms.reservation == nil else { return nil }
         let stock = Stock(state, now: now)
         var cover = DeadlineCover(stock, supposed: stock.supposedState(), suspects: suspects)
         let waiting = DeadlineCover.waiting(in: state, now: now)
         guard waiting.count < DeadlineCover.limit else { return nil }
         for record in waiting { _ = cover.cover(PlacementCandidate(record, now: now)) }
-        let job = PlacementCandidate(id: JobID(rawValue: "candidate"), specification: specification, now: now)
         guard let deadline = job.deadline,
             case .machine(let number, _, let isNew) = cover.cover(job, stretch: Stock.stretched)
         else { return nil }

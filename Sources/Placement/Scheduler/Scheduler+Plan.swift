@@ -28,13 +28,16 @@ extension Scheduler {
     /// Exact questions about deadlines that one pass asks at most.
     private static let exactBudget = 500
 
-    /// What the leader has to propose after a look, in this order: `assign`, `unassign` and `waiting`.
+    /// What the leader has to propose after a look, in this order: `assign`, and then `admitDeadline`, or `unassign` and
+    /// `waiting`.
     ///
     /// Nothing, when nothing has changed. What is beyond `limit` comes with the next look.
     package mutating func plan(limit: Int = 512) -> [Command] {
         guard !roster.present.isEmpty else { return [] }
         let (starts, booked) = pass(limit: limit)
         var commands = starts.map { Command.job(.assign(job: $0.job, node: $0.node, reason: $0.reason, time: now)) }
+        let judged = admissions(after: commands)
+        guard judged.isEmpty else { return commands + judged }
         // Why the others wait is told when all is placed that can be: the next plan would say the same.
         guard starts.count < limit else { return commands }
         for (record, reason) in reasons(booked) {
@@ -104,6 +107,10 @@ extension Scheduler {
         if let alone { return views.isEmpty ? nil : alone }
         let selection = Placement.select(job, among: roster.views, only: views, exactBudget: &budget)
         if record.awaitsMachine, selection?.keepsDeadline == false { return nil }
+        if selection?.keepsDeadline == false, awaitsAdmission(record) {
+            unkept.insert(record.id)
+            return nil
+        }
         return selection.map {
             Start(
                 job: record.id,
@@ -113,7 +120,7 @@ extension Scheduler {
         }
     }
 
-    /// Whether vCPUs that are held for a job are needed by the admitted deadlines that a node has, or has room booked for.
+    /// Whether admitted deadlines that a node has, or has room booked for, need the vCPUs that are held for a job.
     private func isInTheWayOfPromises(_ job: PlacementCandidate, on number: Int, _ booked: [Pass.Booked]) -> Bool {
         guard job.pinned != nil else { return false }
         var before = roster.views[number]

@@ -27,8 +27,8 @@ extension ClusterState {
 extension Scheduler {
     /// An admitted deadline that would be late after these commands, with the changed job that is most to blame.
     ///
-    /// Nil when all are as well off as before. What the commands do to the deadlines of the jobs that they change is the
-    /// owners' business.
+    /// Nil when all are as well off as before. What the commands do to the deadlines of the jobs that they change is
+    /// the owners' business.
     package func promise(brokenBy commands: [Command]) -> (promise: JobRecord, cause: JobRecord)? {
         var promises = (state.activeJobs + state.jobs(in: .waitingDeadline)).filter {
             $0.hasPromise && $0.deadline.map { $0 > now } == true

@@ -42,6 +42,8 @@ package struct Scheduler: Sendable {
     private(set) var explained: Set<JobID> = []
     /// Those of them whose reason may be news.
     var untold: Set<JobID> = []
+    /// Jobs whose deadlines were never judged, and that no node keeps.
+    var unkept: Set<JobID> = []
     private var lastTold = Timestamp.epoch
     /// When the next reservation comes near, or ends.
     private var validUntil = Timestamp.epoch
@@ -133,6 +135,7 @@ package struct Scheduler: Sendable {
         }
         if let moment = earliestStart(of: record) { return wake(id, at: moment) }
         line.add(ticket(for: record), like: before)
+        noteIfHomeless(record)
     }
 
     /// Gives a job room.

@@ -50,7 +50,7 @@ package struct SubmissionForecast: Sendable {
     ) {
         guard prospect.start != nil || prospect.lacksOnlyNodes,
             let better = Placement.admission(
-                withMachineFor: job,
+                withMachineFor: PlacementCandidate(id: JobID(rawValue: "candidate"), specification: job, now: now),
                 without: admission.predictedEnd,
                 in: state,
                 suspects: suspects,

@@ -1,0 +1,54 @@
+import ClusterModel
+import ClusterState
+import Queueing
+
+// The deadline of a turn, or of a job that ran after others, is judged when it is ready: only then is known what runs
+// beside it.
+extension Scheduler {
+    /// Jobs that one plan judges; each looks at all machines.
+    private static let judgedLimit = 16
+
+    /// Whether a job would be admitted now with a machine, should no node keep its deadline.
+    func awaitsAdmission(_ record: JobRecord) -> Bool {
+        record.awaitsAdmission && !state.machines.classes.isEmpty && record.deadline ?? now > now
+    }
+
+    /// Admits with machines, or lets go as they are, the deadlines that no node keeps; `starts` are of the same plan.
+    mutating func admissions(after starts: [Command]) -> [Command] {
+        let waiting = unkept.sorted().compactMap(state.job).filter { awaitsAdmission($0) && !line.isRunning($0.id) }
+        unkept = []
+        guard !waiting.isEmpty else { return [] }
+        unsettled += waiting.map(\.id)
+        var after = state
+        for command in starts { _ = after.apply(command) }
+        return waiting.prefix(Self.judgedLimit).map { record in
+            let (job, suspects, before) = (PlacementCandidate(record, now: now), roster.suspects, after)
+            if let plan = Placement.admission(
+                withMachineFor: job,
+                without: nil,
+                in: before,
+                suspects: suspects,
+                now: now
+            ) {
+                let command = Command.machine(
+                    .admitDeadline(job: job.id, sentence: plan.reason, end: plan.predictedEnd, time: now)
+                )
+                _ = after.apply(command)
+                if Placement.array(lateIn: after, since: before, suspects: suspects, now: now) == nil { return command }
+                after = before
+            }
+            let sentence = "No node keeps its deadline, and no machine would; it is aimed at, not promised."
+            return .machine(.admitDeadline(job: job.id, sentence: sentence, end: nil, time: now))
+        }
+    }
+
+    /// Takes note of a job that has just become ready, if no node can ever take it.
+    mutating func noteIfHomeless(_ record: JobRecord) {
+        guard awaitsAdmission(record), unkept.count < 1000, RescuePlan.lacksOnlyRoom(record, state, now: now) else {
+            return
+        }
+        let job = PlacementCandidate(record, now: now)
+        let hasHome = roster.present.contains { Obstacle.first(to: job, on: roster.views[$0])?.isPassing ?? true }
+        if !hasHome { unkept.insert(record.id) }
+    }
+}
