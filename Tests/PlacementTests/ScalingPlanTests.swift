@@ -393,6 +393,16 @@ struct ScalingPlanTests {
         )
     }
 
+    @Test mutating func anArrayKeepsItsPromiseThroughOneRefusal() {
+        cloud.set()
+        cloud.fault = .refuses
+        let array = sweep(within: 3000)
+        cloud.run(30)
+        cloud.fault = nil
+        cloud.run(100)
+        #expect(cloud.count("refuses") > 0 && cloud.state.job(array)?.hasPromise == true)
+    }
+
     @Test mutating func anArrayLeavesAnOlderDeadlineItsVCPUs() {
         cloud = Cloud(vcpus: 4)
         cloud.set { $0.maximum = 3 }

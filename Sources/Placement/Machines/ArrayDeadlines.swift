@@ -40,7 +40,11 @@ struct ArrayDeadlines: Sendable {
         return stock.state.jobs(in: .promisedArray).compactMap { array in
             let isPast = array.deadlineOfTasks ?? stock.now <= stock.now
             let runs = stock.state.jobs(in: .children(of: array.id)).contains { !$0.occupiedNodes.isEmpty }
-            guard isPast || !runs && stock.course(of: array, demand)?.end == .infinity else { return nil }
+            // These end by themselves, or by a word.
+            let isHalted =
+                stock.classes.indices.contains { stock.fleet.isPaused($0, now: stock.now.seconds) }
+                || array.specification.terms.queue.flatMap(stock.state.shares.queue)?.isStopped == true
+            guard isPast || !runs && !isHalted && stock.course(of: array, demand)?.end == .infinity else { return nil }
             let cause = isPast ? "Its deadline has passed" : "No node with the vCPUs for a task is there or on its way"
             let sentence = "\(cause); its tasks wait for their turns like any others."
             return .machine(.withdrawPromise(job: array.id, sentence: sentence, end: nil, time: stock.now))

@@ -5,8 +5,8 @@ import Queueing
 // The deadline of a turn, or of a job that ran after others, is judged when it is ready: only then is known what runs
 // beside it.
 extension Scheduler {
-    /// Jobs that one plan judges; each looks at all machines.
-    private static let judgedLimit = 16
+    /// Jobs that one plan judges; each looks at all machines, and rehearses the arrays that have promises.
+    var judgedLimit: Int { promisedArrays.isEmpty ? 16 : 1 }
 
     /// Whether a job would be admitted now with a machine, should no node keep its deadline.
     func awaitsAdmission(_ record: JobRecord) -> Bool {
@@ -15,13 +15,13 @@ extension Scheduler {
 
     /// Admits with machines, or lets go as they are, the deadlines that no node keeps; `starts` are of the same plan.
     mutating func admissions(after starts: [Command]) -> [Command] {
-        let waiting = unkept.sorted().compactMap(state.job).filter { awaitsAdmission($0) && !line.isRunning($0.id) }
+        let waiting = unkept.sorted().compactMap(state.job).filter(awaitsAdmission)
         unkept = []
         guard !waiting.isEmpty else { return [] }
         unsettled += waiting.map(\.id)
         var after = state
         for command in starts { _ = after.apply(command) }
-        return waiting.prefix(Self.judgedLimit).map { record in
+        return waiting.prefix(judgedLimit).map { record in
             let (job, suspects, before) = (PlacementCandidate(record, now: now), roster.suspects, after)
             if let plan = Placement.admission(
                 withMachineFor: job,
@@ -37,7 +37,7 @@ extension Scheduler {
                 if Placement.array(lateIn: after, since: before, suspects: suspects, now: now) == nil { return command }
                 after = before
             }
-            let sentence = "No node keeps its deadline, and no machine would; it is aimed at, not promised."
+            let sentence = "No machine is started for its deadline, which is in danger and not promised."
             return .machine(.admitDeadline(job: job.id, sentence: sentence, end: nil, time: now))
         }
     }

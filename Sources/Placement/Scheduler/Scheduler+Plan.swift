@@ -28,8 +28,7 @@ extension Scheduler {
     /// Exact questions about deadlines that one pass asks at most.
     private static let exactBudget = 500
 
-    /// What the leader has to propose after a look, in this order: `assign`, and then `admitDeadline`, or `unassign` and
-    /// `waiting`.
+    /// What the leader proposes after a look, in order: `assign`, then `admitDeadline` or else the reasons to wait.
     ///
     /// Nothing, when nothing has changed. What is beyond `limit` comes with the next look.
     package mutating func plan(limit: Int = 512) -> [Command] {
@@ -61,7 +60,8 @@ extension Scheduler {
     ) -> (starts: [Start], booked: [Pass.Booked]) {
         var (pass, starts, budget) = (line.beginPass(now: now.seconds), [Start](), Self.exactBudget)
         var upcoming: [JobID: ArraySlice<JobID>] = [:]
-        while starts.count < limit, let offer = line.next(in: &pass) {
+        var unjudged = 0
+        while starts.count < limit, unjudged < judgedLimit, let offer = line.next(in: &pass) {
             guard let record = record(offer.ticket.id),
                 let start = choose(for: record, offer, beside: pass.booked, budget: &budget),
                 accepts(record)
@@ -71,6 +71,11 @@ extension Scheduler {
             }
             run(record, on: [start.node])
             unsettled.append(record.id)
+            // It keeps its place until its deadline is judged.
+            guard !unkept.contains(record.id) else {
+                unjudged += 1
+                continue
+            }
             starts.append(start)
             // The next task stands in line before it has a record, so that nothing overtakes it.
             var ticket = offer.ticket
@@ -107,10 +112,7 @@ extension Scheduler {
         if let alone { return views.isEmpty ? nil : alone }
         let selection = Placement.select(job, among: roster.views, only: views, exactBudget: &budget)
         if record.awaitsMachine, selection?.keepsDeadline == false { return nil }
-        if selection?.keepsDeadline == false, awaitsAdmission(record) {
-            unkept.insert(record.id)
-            return nil
-        }
+        if selection?.keepsDeadline == false, awaitsAdmission(record) { unkept.insert(record.id) }
         return selection.map {
             Start(
                 job: record.id,
