@@ -125,6 +125,17 @@ extension ControlService {
         return reply
     }
 
+    /// A node is without a connection for a moment when its way changes, but asks for its right to run every second.
+    private func nodes(livingOn authority: String) async throws -> [NodeID] {
+        guard let trust, await replica.state.nodes.count > 1 else { return [] }
+        let end = ContinuousClock.now + .seconds(3)
+        while true {
+            let nodes = trust.nodes(of: authority)
+            guard nodes.isEmpty, .now < end else { return nodes }
+            try await Task.sleep(for: .milliseconds(100))
+        }
+    }
+
     /// Trusts an authority no longer; the leader answers.
     func removeAuthority(
         _ request: WireAuthorityRemoveRequest,
@@ -149,7 +160,7 @@ extension ControlService {
                         : "no authority that was added begins with \(digits); `godwit ca trust list` shows them"
             )
         }
-        let nodes = trust?.nodes(of: authority.fingerprint) ?? []
+        let nodes = request.force ? [] : try await nodes(livingOn: authority.fingerprint)
         if let objection = TrustView.objection(
             toRemoving: authority.fingerprint,
             own: trust?.tls.bundle.ownAuthority?.fingerprintDigits,
