@@ -51,7 +51,13 @@ extension AgentCluster {
         asking agent: AgentProcess,
         identity: String? = nil
     ) async throws -> ProgramAnswer {
-        let answer = try await run.godwit(line, words(asking: agent, identity: identity), of: build)
+        let words = try words(asking: agent, identity: identity)
+        var answer = try await run.godwit(line, words, of: build)
+        // The remedy of a call that met the expiry of a certificate, which comes within a minute in some scenarios.
+        if answer.text.contains("older than its certificate; try again") {
+            let again = try await run.godwit(line, words, of: build)
+            if again.status == 0 { answer = again }
+        }
         // `godwit` ends so for what is unreachable and what timed out.
         let isLate = [5, 7].contains(answer.status) || (answer.status != 0 && Verdict.isMoveToSilentNode(answer.text))
         try expectInTime(!isLate, "`godwit \(line)`, asked of \(agent.name): \(answer.text)")

@@ -6,8 +6,8 @@ struct DayCommands: Scenario {
     static let name = "DayCommands"
     static let promise =
         "`run` ends with its container's exit code and cancels it when interrupted; several files, names and labels "
-        + "are submitted, listed, read, cancelled and waited for, and what fails is named; programs run in a job and files go both ways; an end is mailed, and posted "
-        + "again after a failure"
+        + "are submitted, listed, read, cancelled and waited for, and what fails is named; programs run in a job "
+        + "and files go both ways; an end is mailed, and posted again after a failure"
 
     /// Stops at the first step that goes wrong, and says which.
     private static let script = #"""
