@@ -15,14 +15,17 @@ extension Fleet {
     /// Starts that are rehearsed for one array, those of other jobs included; about a fifth of a second.
     package static var courseLimit: Int { 20_000 }
 
-    /// Rehearses the queue until so many more tasks of an array have started; nil beyond ``courseLimit``.
-    package func course(of array: JobID, tasks: Int, _ demand: Demand, now: Double) -> Course? {
-        guard tasks <= Self.courseLimit else { return nil }
+    /// Rehearses the queue until so many more tasks of an array have started.
+    ///
+    /// Nil when more than ``courseLimit`` starts come first although the tasks of large arrays are bundled.
+    package func course(of array: JobID, tasks: Int, _ whole: Demand, now: Double) -> Course? {
+        let demand = whole.bundled(into: Self.courseLimit * 3 / 4)
+        let saved = zip(whole.rests, demand.rests).first { $0.0.ticket.array == array }.map { $0.count - $1.count }
         let seats = machines.indices.map { demand.seat(of: $0, kind: machines[$0].kind) }
         var coming = machines.indices.filter { machines[$0].power == .booting }.map {
             (seat: seats[$0], time: max(readiness(of: $0, now: now), now + pace))
         }.sorted { $0.time > $1.time }
-        var (rehearsal, left, count) = (rehearsal(of: demand, now: now), tasks, 0)
+        var (rehearsal, left, count) = (rehearsal(of: demand, now: now), tasks - (saved ?? 0), 0)
         var (end, ends) = (now, [Int: Double]())
         for arrival in coming { rehearsal.wake(at: arrival.time) }
         while left > 0, let starts = rehearsal.step() {
@@ -41,5 +44,27 @@ extension Fleet {
         var course = Course(end: left > 0 ? .infinity : end)
         for (number, seat) in seats.enumerated() { course.lastUse[number] = ends[seat.node] }
         return course
+    }
+}
+
+extension Demand {
+    /// The same with about so many tasks to come: each stands for several that run one after the other.
+    ///
+    /// An array then ends later than it will, by less than one bundle, unless more tasks run at once than there are
+    /// bundles.
+    fileprivate func bundled(into limit: Int) -> Demand {
+        let total = rests.reduce(0) { $0 + $1.count }
+        guard total > limit else { return self }
+        var demand = self
+        for (index, rest) in rests.enumerated() {
+            let share = max(100, limit * rest.count / total)
+            let size = (rest.count + share - 1) / share
+            guard size > 1 else { continue }
+            var ticket = rest.ticket
+            ticket.expected = line.expected(of: ticket) * Double(size)
+            ticket.length = max(ticket.length, ticket.expected)
+            demand.rests[index] = (ticket, (rest.count + size - 1) / size, rest.allowed)
+        }
+        return demand
     }
 }

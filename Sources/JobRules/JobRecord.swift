@@ -115,6 +115,8 @@ package struct JobRecord: Sendable, Codable, Equatable {
     package internal(set) var address: IPv4Prefix?
     /// Those of its last end that were sent or given up.
     var settledNotifications: [JobNotification]?
+    /// Why the output of the present container was not stored, and where it is.
+    var keptOutput: String?
 
     package init(_ submission: Submission) {
         id = submission.id
@@ -139,9 +141,13 @@ extension JobRecord {
     package static let quickLossLimit = 10
 
     /// When the job must be done; nil without an objective.
-    package var deadline: Timestamp? {
-        if isParent { return nil }
-        return switch specification.objective {
+    package var deadline: Timestamp? { isParent ? nil : endOfObjective }
+
+    /// Of an array, which has no deadline itself.
+    package var deadlineOfTasks: Timestamp? { tasks == nil ? nil : endOfObjective }
+
+    private var endOfObjective: Timestamp? {
+        switch specification.objective {
         case .cpuTime(_, let frame): submitted + frame
         case .iterations(_, _, _, let deadline): submitted + deadline
         case nil: nil

@@ -118,7 +118,7 @@ extension JobTable {
         }
     }
 
-    /// Judges the deadline of a job that has become ready; with an `end` it waits for a machine that keeps it.
+    /// Judges the deadline of a job that has become ready; with an `end` it counts on machines that keep it.
     package mutating func admitDeadline(
         of id: JobID,
         _ sentence: String,
@@ -126,16 +126,23 @@ extension JobTable {
         at time: Timestamp,
         in cluster: JobSurroundings
     ) throws(Refusal) -> Acceptance {
-        try change(id, at: time, in: cluster) { (change) throws(Refusal) in
-            guard change.record.awaitsAdmission else { throw Refusal(.stale, "Job \(id) is not to be judged.") }
+        guard let job = records[id], job.awaitsAdmission else {
+            throw Refusal(.stale, "Job \(id) is not to be judged.")
+        }
+        var acceptance = Acceptance()
+        for case let record? in ([id] + children(of: id)).map({ records[$0] }) {
+            var change = JobChange(record, at: time, in: cluster)
             change.record.admission = AdmissionSummary(
                 verdict: end == nil ? .bestEffort : .feasibleAfterScaling,
                 reason: sentence,
                 predictedEnd: end,
-                deadline: change.record.deadline
+                deadline: job.deadline ?? job.deadlineOfTasks
             )
-            change.decide(end == nil ? .warned : .admitted, sentence)
+            // Every array is judged, a single job only when it is in danger.
+            if record.id == id { change.decide(end != nil ? .admitted : job.isParent ? .queued : .warned, sentence) }
+            take(change, into: &acceptance)
         }
+        return acceptance
     }
 
     /// Makes an admitted deadline one that is only aimed at, of an array with those of its tasks.
@@ -205,7 +212,10 @@ extension JobTable {
 extension JobRecord {
     /// Whether it has not begun, and has a deadline of its own that nobody has judged.
     package var awaitsAdmission: Bool {
-        admission?.verdict == .bestEffort && admission?.deadline == nil && onlyWaits && !isTask && deadline != nil
+        guard admission?.verdict == .bestEffort, admission?.deadline == nil, onlyWaits, !isTask else { return false }
+        // Any other array was judged when it was submitted.
+        let isLate = parent != nil || flow?.awaited != nil
+        return deadline != nil || deadlineOfTasks != nil && isLate && mayBeget && firstStarted == nil
     }
 
     /// Whether its deadline was admitted with a machine that was still to come, and it has no node yet.

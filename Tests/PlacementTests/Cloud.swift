@@ -70,6 +70,7 @@ struct Cloud {
         runs: Double = 100,
         due: (work: Double, frame: Double)? = nil,
         isOfFlow: Bool = false,
+        after other: JobID? = nil,
         _ change: (inout JobSpecification) -> Void = { _ in }
     ) -> JobID {
         drawn += 1
@@ -77,6 +78,8 @@ struct Cloud {
         (job.resources.cpus, job.terms.longestRun) = (4, due == nil ? .seconds(runs) : nil)
         job.objective = due.map { .cpuTime(amount: .seconds($0.work), frame: .seconds($0.frame)) }
         change(&job)
+        let awaited = other.flatMap(state.job).map { Awaited(job: $0.id, name: $0.specification.name, on: .success) }
+        job.after = awaited.map { [.init(job: $0.name, on: $0.on)] }
         var submission = Submission(id: Bench.id(drawn), specification: job, submitter: Bench.user, time: time)
         submission.admission = Placement.admission(
             withMachineFor: PlacementCandidate(id: submission.id, specification: job, now: time),
@@ -86,6 +89,7 @@ struct Cloud {
             now: time
         )
         submission.flow = Flow()
+        submission.flow?.awaited = awaited.map { [$0] }
         if job.array != nil {
             submission.admission = nil
             submission.admission =
@@ -131,6 +135,7 @@ struct Cloud {
             now += step
             for record in state.machines.all { provide(record) }
             work()
+            for turn in state.dueTurns(at: time) { bench.apply(turn, location: location) }
             scheduler.look(at: state, now: time)
             for command in scheduler.plan() { bench.apply(command, location: location) }
             look(location)

@@ -449,4 +449,35 @@ struct ScalingPlanTests {
         cloud.run(50)
         #expect(cloud.notes.count == 6 && cloud.notes.allSatisfy { $0.hasSuffix(" late.") }, "\(cloud.notes)")
     }
+
+    @Test(arguments: [(false, 2), (true, 2), (true, 1)])
+    mutating func anArrayOfAFlowIsJudgedWhenItIsReady(isTurn: Bool, maximum: Int) throws {
+        cloud = Cloud(vcpus: 4)
+        cloud.set { $0.maximum = maximum }
+        // Both become ready after 300 s, and have 400 s then.
+        let before = isTurn ? nil : cloud.submit(runs: 290)
+        var array = cloud.submit(due: (400, isTurn ? 400 : 700), isOfFlow: true, after: before) {
+            ($0.array, $0.schedule) = (.init(indices: .init(count: 8)), isTurn ? .init(when: "R//PT1H") : nil)
+        }
+        cloud.run(290)
+        #expect(cloud.state.job(array)?.hasPromise == false)
+        cloud.run(30)
+        if isTurn { array = array.child(1) }
+        let judged = try #require(cloud.state.job(array))
+        check(judged.admission?.reason, has: maximum == 2 ? "On time with two more `a`" : "not promised")
+        #expect(judged.hasPromise == (maximum == 2) && !judged.awaitsAdmission)
+        #expect(cloud.state.jobs(in: .children(of: array)).allSatisfy { $0.hasPromise == judged.hasPromise })
+        cloud.run(380)
+        #expect((cloud.state.job(array)?.state == .completed) == (maximum == 2))
+    }
+
+    @Test mutating func aLargeArrayIsAdmittedWithTheEndThatItsTasksAddUpTo() throws {
+        cloud = Cloud(vcpus: 4)
+        cloud.set { $0.maximum = 3 }
+        // 100,000 tasks of 10 s on four nodes.
+        let array = cloud.submit(due: (40, 300_000)) { $0.array = .init(indices: .init(count: 100_000)) }
+        check(cloud.offer, has: "On time with three more `a`")
+        let end = try #require(cloud.state.job(array)?.admission?.predictedEnd)
+        #expect((250_000...250_200).contains((end - cloud.time).inSeconds))
+    }
 }

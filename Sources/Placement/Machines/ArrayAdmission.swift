@@ -9,7 +9,7 @@ extension Placement {
 
     /// What the machines that would be started for an array do for its deadline.
     ///
-    /// Nil when it is on time in its turn without them, when none would come, and when it is too large to rehearse.
+    /// Nil when it is on time without them, when none would come, and when the queue is too long to rehearse.
     /// With `mayPromise` it is admitted if they keep the deadline and no other one suffers; else it is best effort.
     package static func admission(
         ofArray submission: Submission,
@@ -18,20 +18,53 @@ extension Placement {
         suspects: Set<NodeID>,
         now: Timestamp
     ) -> AdmissionSummary? {
-        func submitted(as verdict: AdmissionSummary.Verdict) -> ClusterState {
-            var (after, submission) = (state, submission)
-            submission.admission = AdmissionSummary(verdict: verdict, reason: "")
-            _ = after.apply(.flow(.submitTogether(first: submission, others: [])))
+        guard !state.machines.classes.isEmpty, submission.specification.objective != nil else { return nil }
+        return admission(ofArray: submission.id, mayPromise: mayPromise, in: state, suspects: suspects, now: now) {
+            var submission = submission
+            submission.admission = AdmissionSummary(verdict: $0, reason: "")
+            return .flow(.submitTogether(first: submission, others: []))
+        }
+    }
+
+    /// The same for an array that `entering` gives a verdict, whether the state has it or not.
+    static func admission(
+        ofArray id: JobID,
+        mayPromise: Bool,
+        in state: ClusterState,
+        suspects: Set<NodeID>,
+        now: Timestamp,
+        entering: (AdmissionSummary.Verdict) -> Command
+    ) -> AdmissionSummary? {
+        func entered(as verdict: AdmissionSummary.Verdict) -> ClusterState {
+            var after = state
+            _ = after.apply(entering(verdict))
             return after
         }
-        guard !state.machines.classes.isEmpty, submission.specification.objective != nil else { return nil }
-        let inTurn = submitted(as: .bestEffort)
-        guard let array = inTurn.job(submission.id), let deadline = array.deadlineOfTasks else { return nil }
+        let inTurn = entered(as: .bestEffort)
+        guard let array = inTurn.job(id), let deadline = array.deadlineOfTasks else { return nil }
         var growth = Growth(inTurn, suspects: suspects, now: now)
-        guard let without = growth.course(of: array)?.end, without > deadline.seconds else { return nil }
+        // The machines for a turn are started before it comes.
+        guard let without = growth.course(of: array)?.end, without > deadline.seconds || array.index != nil else {
+            return nil
+        }
+        let isForeseen = without <= deadline.seconds
         func summary(_ verdict: AdmissionSummary.Verdict, _ growth: inout Growth) -> AdmissionSummary? {
             let new = growth.startMachines()
-            guard let with = growth.course(of: array), with.end < without else { return nil }
+            guard let with = growth.course(of: array) else { return nil }
+            if isForeseen {
+                guard verdict.isPromise, !with.lastUse.isEmpty, growth.isSurely(with.end, before: deadline) else {
+                    return nil
+                }
+                let used = with.lastUse.sorted { $0.key < $1.key }.map { ($0.key, $0.value - now.seconds) }
+                let reason = "On time with \(growth.stock.offer(used)), which the leader has started or is about to."
+                return AdmissionSummary(
+                    verdict: verdict,
+                    reason: reason,
+                    predictedEnd: Timestamp(seconds: with.end),
+                    deadline: deadline
+                )
+            }
+            guard with.end < without else { return nil }
             let used = new.compactMap { machine in with.lastUse[machine].map { (machine, $0 - now.seconds) } }
             guard !used.isEmpty, !verdict.isPromise || growth.isSurely(with.end, before: deadline) else { return nil }
             func lateness(_ end: Double) -> String { "\((Timestamp(seconds: min(end, 9e9)) - deadline).text) late" }
@@ -45,8 +78,9 @@ extension Placement {
                 deadline: deadline
             )
         }
-        if mayPromise, mayAdmitArray(in: state, now: now) {
-            let after = submitted(as: .feasibleAfterScaling)
+        // Rehearsals know nothing of disks.
+        if mayPromise, array.specification.container.disk == nil, mayAdmitArray(in: state, now: now) {
+            let after = entered(as: .feasibleAfterScaling)
             var first = Growth(after, suspects: suspects, now: now)
             if let promise = summary(.feasibleAfterScaling, &first),
                 self.array(lateIn: after, since: state, suspects: suspects, now: now) == nil

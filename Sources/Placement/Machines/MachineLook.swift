@@ -190,6 +190,9 @@ struct MachineLook {
         if let job = state.activeJobs.first(where: { needsCheckpoint($0, on: record.name) }) {
             return hinder("a node that stays has a copy of the checkpoint of '\(job.specification.name)'")
         }
+        if state.node(record.name)?.labels.contains(NodeRecord.keptOutputLabel) == true {
+            return hinder("the output that it could not store is taken from its folder kept-output")
+        }
         guard case .emptied(let keeper) = sight.reports[MachineStep(record)] else {
             return hinder("the output of its jobs is fetched")
         }

@@ -10,7 +10,25 @@ extension Scheduler {
 
     /// Whether a job would be admitted now with a machine, should no node keep its deadline.
     func awaitsAdmission(_ record: JobRecord) -> Bool {
-        record.awaitsAdmission && !state.machines.classes.isEmpty && record.deadline ?? now > now
+        record.awaitsAdmission && !state.machines.classes.isEmpty
+            && record.deadline ?? record.deadlineOfTasks ?? now > now
+    }
+
+    /// Judges one array that has become ready, before any of its tasks starts: a promise changes what they hold.
+    mutating func admissionOfArray() -> (command: Command, isPromise: Bool)? {
+        unjudgedArrays = unjudgedArrays.filter { state.job($0).map(awaitsAdmission) == true }
+        guard let id = unjudgedArrays.compactMap(state.job).min(by: { $0.mark < $1.mark })?.id else { return nil }
+        unjudgedArrays.remove(id)
+        unsettled.append(id)
+        let now = now
+        let plan = Placement.admission(ofArray: id, mayPromise: true, in: state, suspects: roster.suspects, now: now) {
+            .machine(.admitDeadline(job: id, sentence: "", end: $0.isPromise ? now : nil, time: now))
+        }
+        if let plan, plan.verdict.isPromise {
+            return (.machine(.admitDeadline(job: id, sentence: plan.reason, end: plan.predictedEnd, time: now)), true)
+        }
+        let sentence = (plan.map { $0.reason + " " } ?? "") + "Its deadline is aimed at, not promised."
+        return (.machine(.admitDeadline(job: id, sentence: sentence, end: nil, time: now)), false)
     }
 
     /// Admits with machines, or lets go as they are, the deadlines that no node keeps; `starts` are of the same plan.

@@ -28,13 +28,18 @@ extension Scheduler {
     /// Exact questions about deadlines that one pass asks at most.
     private static let exactBudget = 500
 
-    /// What the leader proposes after a look, in order: `assign`, then `admitDeadline` or else the reasons to wait.
+    /// What the leader proposes after a look, in order: `admitDeadline` of an array, `assign`, then `admitDeadline` of
+    /// jobs or else the reasons to wait.
     ///
     /// Nothing, when nothing has changed. What is beyond `limit` comes with the next look.
     package mutating func plan(limit: Int = 512) -> [Command] {
         guard !roster.present.isEmpty else { return [] }
-        let (starts, booked) = pass(limit: limit)
-        var commands = starts.map { Command.job(.assign(job: $0.job, node: $0.node, reason: $0.reason, time: now)) }
+        let array = admissionOfArray()
+        // Its tasks go first from now on, which only the next look sees.
+        if let array, array.isPromise { return [array.command] }
+        let (starts, booked) = pass(limit: limit) { [unjudgedArrays] in $0.parent.map(unjudgedArrays.contains) != true }
+        var commands = array.map { [$0.command] } ?? []
+        commands += starts.map { Command.job(.assign(job: $0.job, node: $0.node, reason: $0.reason, time: now)) }
         let judged = admissions(after: commands)
         guard judged.isEmpty else { return commands + judged }
         // Why the others wait is told when all is placed that can be: the next plan would say the same.

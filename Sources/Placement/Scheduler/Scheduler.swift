@@ -39,6 +39,8 @@ package struct Scheduler: Sendable {
     private(set) var arrays: [JobID: Double?] = [:]
     /// Those of them whose deadlines were admitted.
     private(set) var promisedArrays: Set<JobID> = []
+    /// Those of them that have become ready, and whose deadlines are still to be judged.
+    var unjudgedArrays: Set<JobID> = []
     private(set) var explained: Set<JobID> = []
     /// Those of them whose reason may be news.
     var untold: Set<JobID> = []
@@ -126,6 +128,7 @@ package struct Scheduler: Sendable {
         }
         if record.tasks != nil, arrays[id] == nil { arrays[id] = .some(nil) }
         if record.tasks != nil, record.hasPromise { promisedArrays.insert(id) }
+        if record.tasks != nil, awaitsAdmission(record) { unjudgedArrays.insert(id) }
         if let deadline = record.deadline, deadline > now { wake(id, at: deadline) }
         guard nodes.isEmpty else { return run(record, on: nodes) }
         guard isReady(record) else { return }
@@ -245,11 +248,6 @@ package struct Scheduler: Sendable {
 }
 
 extension JobRecord {
-    /// Of an array; it has no deadline itself.
-    var deadlineOfTasks: Timestamp? {
-        tasks == nil ? nil : JobView(id: id, specification: specification, submitted: submitted).deadline
-    }
-
     /// Whether it waits for vCPUs of its own: tasks do, and jobs with any terms and no deadline.
     var holdsCPU: Bool {
         isTask || specification.array != nil || specification.objective == nil && specification.terms != JobTerms()
