@@ -83,6 +83,7 @@ let package = Package(
         .target(name: "CExpat"),
         .target(name: "CShims", dependencies: ["COpenSSL"]),
         .target(name: "LinuxSystem", dependencies: ["CLinux", "ResourceSamples", "ClusterModel"]),
+        .target(name: "Digests", dependencies: ["COpenSSL", "LinuxSystem"]),
         .target(name: "YAML", dependencies: ["CYAML", "ClusterModel"]),
         .target(name: "TLS", dependencies: ["COpenSSL", "CShims", "ClusterModel", nio]),
         .target(name: "ControlMessages", dependencies: [protobuf]),
@@ -97,7 +98,7 @@ let package = Package(
         ),
         .target(
             name: "ImageStore",
-            dependencies: ["CLZ4", "COpenSSL", "Checkpointing", "ClusterModel", "LinuxSystem"]
+            dependencies: ["CLZ4", "COpenSSL", "Checkpointing", "ClusterModel", "Digests", "LinuxSystem"]
         ),
         .target(name: "Tunnels", dependencies: ["ClusterModel", "LinuxSystem", "Overlay"]),
         .target(name: "Providers", dependencies: ["CCurl", "CExpat", "ClusterModel", "LinuxSystem"]),
@@ -213,6 +214,14 @@ let package = Package(
             ]
         ),
         .target(
+            name: "Files",
+            dependencies: [
+                "ClusterModel", "ClusterState", "Placement", "Raft", "LinuxSystem", "Digests", "TLS", "ControlMessages",
+                "Transport", "Containers", "Providers", "Methods", "Replication", "Capabilities", "Peers", "Secrets",
+                "Jobs", lifecycle, logging, protobuf,
+            ]
+        ),
+        .target(
             name: "Control",
             dependencies: [
                 "ClusterModel", "Checkpointing", "ClusterState", "Placement", "Queueing", "SWIM", "Raft",
@@ -231,7 +240,7 @@ let package = Package(
                 "LinuxSystem", "TLS", "Transport", "Storage", "Containers", "ImageStore", "GPU", "Telemetry",
                 "Replication", "Capabilities", "Peers", "Gossip", "Secrets", "Copies", "Jobs", "Cluster",
                 "Certificates", "Sites", "Tunnels", "Network", "Providers", "Scaling",
-                "Ports", "Notifications", "Control", "YAML", lifecycle, logging, metrics, nio, unixSignals,
+                "Ports", "Notifications", "Files", "Control", "YAML", lifecycle, logging, metrics, nio, unixSignals,
             ]
         ),
         .target(
@@ -247,7 +256,8 @@ let package = Package(
         .executableTarget(
             name: "godwit",
             dependencies: [
-                "ControlAPI", "ControlMessages", "Methods", "ClusterModel", "ForeignJobs", "LinuxSystem", "TLS",
+                "ControlAPI", "ControlMessages", "Methods", "ClusterModel", "ForeignJobs", "LinuxSystem", "Digests",
+                "TLS",
                 "Transport", "YAML", nio, protobuf, argumentParser,
             ]
         ),
@@ -366,7 +376,7 @@ let package = Package(
                 "ImageStore", "GPU", "Methods", "Telemetry", "Replication", "Capabilities", "Peers", "Gossip",
                 "Secrets", "Copies",
                 "Jobs", "Cluster", "Certificates", "Ports", "Tunnels", "Network", "Providers", "Scaling", "Control",
-                "Notifications", "Agent", "ControlAPI", "YAML", "COpenSSL",
+                "Notifications", "Files", "Digests", "Agent", "ControlAPI", "YAML", "COpenSSL",
                 lifecycle,
                 logging,
                 metrics, nio,
@@ -434,7 +444,7 @@ let generated: Set = ["ControlMessages"]
 
 // These mostly wait for others. Optimised for size, they are compiled sooner.
 let waiting: Set = [
-    "godwit", "Agent", "AgentConfiguration", "Certificates", "Cluster", "Containers", "ForeignJobs", "Network",
+    "godwit", "Agent", "AgentConfiguration", "Certificates", "Cluster", "Containers", "Files", "ForeignJobs", "Network",
     "Notifications", "Providers", "Scaling", "Secrets", "Tunnels",
 ]
 

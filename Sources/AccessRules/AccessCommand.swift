@@ -15,18 +15,21 @@ package enum AccessCommand: CapabilityCommand {
     case setAddress(OpenAddress, isOpen: Bool, by: UserID, time: Timestamp)
     /// Says which nodes may vote; empty for any.
     case allowVoters([NodeID], by: UserID, time: Timestamp)
+    /// Says where files run that name no image.
+    case setScripts(ScriptRules, by: UserID, time: Timestamp)
 
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case setGates, allowPath, withdrawPath, setAccount, setAddress, allowVoters
+        case setGates, allowPath, withdrawPath, setAccount, setAddress, allowVoters, setScripts
     }
 
-    package var requiredVersion: Int { 8 }
+    package var requiredVersion: Int { if case .setScripts = self { 9 } else { 8 } }
 
     package var time: Timestamp? {
         switch self {
         case .setGates(_, _, _, let time), .allowPath(_, _, let time), .withdrawPath(_, _, _, let time),
-            .setAccount(_, _, _, let time), .setAddress(_, _, _, let time), .allowVoters(_, _, let time):
+            .setAccount(_, _, _, let time), .setAddress(_, _, _, let time), .allowVoters(_, _, let time),
+            .setScripts(_, _, let time):
             time
         }
     }

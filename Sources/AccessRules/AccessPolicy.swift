@@ -17,6 +17,18 @@ package enum AccessGate: String, Sendable, Codable, CaseIterable {
     }
 }
 
+/// Where files of other systems run that name no image.
+package struct ScriptRules: Sendable, Codable, Equatable {
+    /// What `image:` takes, or a folder with a root file system if it ends with a slash; nil for none.
+    package var image: String?
+    /// Whether jobs may run among the node's own programs.
+    package var runsOnNodes: Bool
+
+    package init(image: String? = nil, runsOnNodes: Bool = false) {
+        (self.image, self.runsOnNodes) = (image, runsOnNodes)
+    }
+}
+
 /// What administrators allow.
 package struct AccessPolicy: Sendable, Codable, Equatable {
     /// In the order of their declaration.
@@ -29,6 +41,8 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     package private(set) var voters: [NodeID] = []
     /// Left out of the stored form until one is opened.
     private var addresses: [OpenAddress]?
+    /// Nil until an administrator says something.
+    package private(set) var scripts: ScriptRules?
 
     /// Most paths, most accounts, and most addresses.
     package static let entryLimit = 2048
@@ -70,6 +84,14 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
             audit.add(try set(account, of: user), by: by.rawValue, at: time)
         case .setAddress(let address, let isOpen, let by, let time):
             audit.add(try set(address, isOpen: isOpen), by: by.rawValue, at: time)
+        case .setScripts(let rules, let by, let time):
+            scripts = rules == ScriptRules() ? nil : rules
+            let image = rules.image.map { "The default image is \($0)" } ?? "There is no default image"
+            audit.add(
+                "\(image); jobs may \(rules.runsOnNodes ? "" : "not ")use the nodes' own programs.",
+                by: by.rawValue,
+                at: time
+            )
         case .allowVoters(let nodes, let by, let time):
             voters = Set(nodes).sorted()
             let who = voters.isEmpty ? "Any node" : "Only " + voters.map(\.rawValue).joined(separator: ", ")

@@ -8,6 +8,8 @@ package struct Confinement: Sendable, Hashable {
     let paths: [AllowedPath]
     /// Whether the user's name has come to stand for another account, or none, since the job was accepted.
     var isOutdated = false
+    /// Whether administrators let jobs run among the node's own programs.
+    var mayRunOnNodeFiles = false
 
     /// `paths` are those that are allowed to this user.
     package init(user: UserID, account: Account, paths: [AllowedPath]) {
@@ -24,6 +26,15 @@ package struct Confinement: Sendable, Hashable {
                     + "`godwit access accounts set \(user) \(account)\(groups)`."
             )
         }
+        if job.runsOnNodeFiles, !mayRunOnNodeFiles || account.isRoot {
+            throw AccessDenial(
+                "Jobs of \(user) may not run among the node's own programs.",
+                remedy:
+                    "Name an image. An administrator allows it with `godwit access scripts --on-nodes`, while the gate "
+                    + "paths is closed, and to accounts without the number 0."
+            )
+        }
+        if let folder = job.outputFolder { try check(folder, isWritten: true) }
         for mount in job.mounts { try check(mount.source, isWritten: !mount.isReadOnly) }
         for path in job.pathsOnNode { try check(path, isWritten: false) }
         if job.seesNode, let wanted = job.container.furtherCapabilities.first {
@@ -40,6 +51,17 @@ package struct Confinement: Sendable, Hashable {
         }
     }
 
+    /// What a job among the node's own programs sees besides its mounts: all that is open to its user.
+    package func openFolders(beside mounts: [JobSpecification.Mount]) -> [JobSpecification.Mount] {
+        var open: [JobSpecification.Mount] = []
+        for path in Set(paths.map(\.path)).sorted() where path != "/" && !mounts.contains(where: { $0.target == path })
+        {
+            let isWritable = (try? check(path, isWritten: true)) != nil
+            open.append(.init(source: path, target: path, isReadOnly: !isWritable))
+        }
+        return open
+    }
+
     /// Refuses a path that is not allowed; it is judged by its names, so a node asks again when it has followed links.
     package func check(_ path: String, isWritten: Bool) throws(AccessDenial) {
         let wanted = NodePath(path)
@@ -49,7 +71,7 @@ package struct Confinement: Sendable, Hashable {
         guard covering.isEmpty else {
             throw AccessDenial(
                 "Jobs of \(user) may read \(path) but not write it.",
-                remedy: "Set `mounts.readOnly` for it, or ask an administrator for \(command)."
+                remedy: "Set `mounts.readOnly` if it is a mount, or ask an administrator for \(command)."
             )
         }
         throw AccessDenial(
@@ -89,7 +111,7 @@ extension AccessPolicy {
     ///
     /// - Returns: the account that the job is bound to for its life; nil when it needs none.
     package func admit(_ job: JobSpecification, of user: UserID) throws(AccessDenial) -> Account? {
-        guard isClosed(.paths) else { return nil }
+        guard isClosed(.paths) || job.runsOnNodeFiles else { return nil }
         // With every other transport skopeo reads files or stores of the node, as root.
         if case .registry(let reference) = job.image, !reference.hasPrefix("docker://") {
             throw AccessDenial(
@@ -98,7 +120,8 @@ extension AccessPolicy {
                     "Name a registry (`docker://`), `image.ociLayout` or `image.ociArchive`, or ask an administrator."
             )
         }
-        guard let path = job.pathsOnNode.first else { return nil }
+        guard let path = job.runsOnNodeFiles ? "the node's own programs" : job.pathsOnNode.first ?? job.outputFolder
+        else { return nil }
         guard let account = account(of: user) else {
             throw AccessDenial(
                 "The job uses \(path), and \(user) has no account on the nodes.",
@@ -124,6 +147,7 @@ extension AccessPolicy {
             return Confinement(user: user, account: account, paths: [AllowedPath("/", isWritable: true)])
         }
         var confinement = Confinement(user: user, account: account, paths: paths.filter { $0.user ?? user == user })
+        confinement.mayRunOnNodeFiles = scripts?.runsOnNodes == true
         let present = self.account(of: user)
         confinement.isOutdated =
             present?.uid != account.uid || present?.gid != account.gid

@@ -83,6 +83,7 @@ extension AgentProgram {
         settings.allowedCapabilities = configuration.limits.capabilities
         settings.labels += LinuxCapability.labels(allowing: settings.allowedCapabilities)
         let disk = StateDisk(folder: configuration.folders.state)
+        settings.disk = configuration.limits.disk > .zero ? configuration.limits.disk : disk.room
         settings.diskProblem = { disk.problem() }
         settings.processorTimes = { try? Machine.processors().all }
         settings.containerLimit = configuration.limits.containers

@@ -6,6 +6,7 @@ import ClusterModel
 import Containers
 import Control
 import Copies
+import Files
 import Jobs
 import LinuxSystem
 import Logging
@@ -92,6 +93,11 @@ struct SystemAgent: Sendable {
             boundaries.reclaimNotice = { try await notice.read() != nil }
         }
         boundaries.outputFolders = OutputFolders(stateFolder: configuration.folders.state)
+        boundaries.fileStore = FileStore(
+            folder: configuration.folders.state + "/files",
+            limit: configuration.limits.fileCache
+        )
+        boundaries.systemHost = host
         assembly = try await Assembly(base, boundaries)
         var serving = AgentProgram.serverConfiguration(configuration, handler: assembly.handler, logger: base.logger)
         serving.prelude = { [relay] in relay.greetingReader() }

@@ -230,6 +230,10 @@ package struct LimitConfiguration: Sendable, Equatable {
     package static let defaultJobs = 200_000
     /// Jobs that have a container on this node at once.
     package var containers = 1000
+    /// What of the disk jobs may be promised; zero is what is free when the agent starts.
+    package var disk = ByteCount.zero
+    /// Fetched and uploaded files that are kept although no job needs them.
+    package var fileCache = ByteCount.gibibytes(50)
     /// Linux capabilities that jobs may add here, sorted.
     package var capabilities: [String] = []
     /// Older ended jobs that this agent keeps on its disk.

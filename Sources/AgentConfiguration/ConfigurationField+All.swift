@@ -469,6 +469,20 @@ extension ConfigurationField {
             "jobs",
             "Jobs that have a container on this node at once; more wait."
         ),
+        .bytes(
+            .limits,
+            "disk",
+            \.limits.disk,
+            disk,
+            "What `resources.disk` of all jobs may add up to; 0 is what is free when the agent starts."
+        ),
+        .bytes(
+            .limits,
+            "fileCache",
+            \.limits.fileCache,
+            disk,
+            "Files of jobs that are kept for the next that wants them; the longest unused go first."
+        ),
         Self(
             section: .limits,
             key: "capabilities",

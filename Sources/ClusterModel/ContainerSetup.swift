@@ -9,6 +9,10 @@ package struct ContainerSetup: Sendable, Codable, Equatable {
     package var hostname: String?
     /// The size of `/dev/shm`.
     package var sharedMemory: ByteCount?
+    /// What it writes on the node's disk; set aside, not enforced.
+    package var disk: ByteCount?
+    /// Whether its program waits for a user's input and terminal; nil rather than false.
+    package var isAttended: Bool?
     /// Sorted by name; nil rather than empty, as are the other lists.
     package var ulimits: [Ulimit]?
     /// The number of the signal that asks the program to end.

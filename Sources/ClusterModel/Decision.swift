@@ -16,6 +16,8 @@ package struct Decision: Sendable, Codable, Equatable {
         case preempted
         /// Its end was told to whom the job names.
         case notified
+        /// Its files or its image came to its node, or its output left it.
+        case transferred
     }
 
     /// A named number that the decision rests on, for programs.

@@ -9,6 +9,13 @@ extension JobKey {
         ),
         JobKey(
             .program,
+            "attended",
+            "`true` or `false`",
+            "`false`",
+            "set by `godwit run -it IMAGE`: the program starts when that connects, and the job fails after a minute without"
+        ),
+        JobKey(
+            .program,
             "capabilities.add",
             "a list such as `[IPC_LOCK]`",
             "none",

@@ -6,6 +6,7 @@ package struct JobKey: Sendable {
     /// What a key is about, in the order in which people are told.
     package enum Topic: String, Sendable, CaseIterable {
         case program = "What runs"
+        case files = "Files in and out, and secrets"
         case resources = "What it may use"
         case network = "Its network"
         case objective = "What must be reached"
@@ -18,7 +19,7 @@ package struct JobKey: Sendable {
         /// What holds for the whole topic; may be empty.
         package var summary: String {
             switch self {
-            case .program, .resources, .failure: ""
+            case .program, .files, .resources, .failure: ""
             case .flow: "A file with `workflow: NAME` and a list of `jobs` submits them all or none, as `NAME.JOB`."
             case .notify: "Administrators say where that may go. An array tells once, a schedule of each turn."
             case .terms: "`godwit account list` and `godwit queue list` show what administrators have set."
@@ -74,7 +75,7 @@ package struct JobKey: Sendable {
 
     /// Every key, in the order of the document.
     package static let all = [
-        program, container, resources, network, objective, terms, place, failure, flow, notify,
+        program, container, files, resources, network, objective, terms, place, failure, flow, notify,
     ].flatMap(\.self)
 
     /// What other systems call some of them.
@@ -93,7 +94,8 @@ package struct JobKey: Sendable {
         "dependson": "after", "dependency": "after", "parents": "after",
         "shmsize": "resources.sharedMemory", "shm_size": "resources.sharedMemory", "rlimits": "ulimits",
         "cap_add": "capabilities.add", "cap_drop": "capabilities.drop", "stop_signal": "stop.signal",
-        "stop_grace_period": "stop.grace",
+        "stop_grace_period": "stop.grace", "env_file": "envFile", "imagepullpolicy": "pull", "pull_policy": "pull",
+        "artifacts": "files", "fetch": "files", "uris": "files", "checksum": "files[].sha256",
     ]
 
     private static let program: [JobKey] = [
@@ -116,7 +118,7 @@ package struct JobKey: Sendable {
             "image",
             "a text, or one of the keys below",
             "",
-            "the image to run: `python:3.12-slim` from a registry, `./folder` or `./image.tar` of the node"
+            "the image to run: `python:3.12-slim` from a registry, `./folder` or `./image.tar` of a node or of the submitting machine"
         ),
         JobKey(
             .program,
@@ -132,7 +134,13 @@ package struct JobKey: Sendable {
             "",
             "the same, packed, or a tar of `docker save`; as a text `./image.tar` or `./image.tar:tag`"
         ),
-        JobKey(.program, "image.rootfs", "path of a folder", "", "a root file system, used as it is and never written"),
+        JobKey(
+            .program,
+            "image.rootfs",
+            "path of a folder",
+            "",
+            "a root file system of the node, used as it is and never written; `/` gives the node's own programs, where administrators allow that"
+        ),
         JobKey(.program, "image.rootfsArchive", "path of a tar", "", "a root file system, packed"),
         JobKey(
             .program,
@@ -147,6 +155,13 @@ package struct JobKey: Sendable {
             "a tag or manifest",
             "the only one",
             "which image to take when an OCI layout holds several"
+        ),
+        JobKey(
+            .program,
+            "image.sha256",
+            "64 hexadecimal digits",
+            "none",
+            "says that the archive was sent from the submitting machine; `godwit` fills it in"
         ),
         JobKey(
             .program,
@@ -236,6 +251,13 @@ package struct JobKey: Sendable {
             "memory, at least `1MiB`",
             "`resources.memory`, or half of the node's",
             "the size of `/dev/shm`; what lies there counts as the job's memory"
+        ),
+        JobKey(
+            .resources,
+            "resources.disk",
+            "storage, at least `1MiB`",
+            "none",
+            "room on the node's disk that no other job is promised meanwhile; the job is not kept from writing more"
         ),
         JobKey(.resources, "resources.gpus", "0 to 64, or the keys below", "0", "whole GPU devices"),
         JobKey(.resources, "resources.gpus.count", "1 to 64", "1", "how many"),

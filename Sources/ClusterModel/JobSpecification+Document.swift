@@ -15,9 +15,9 @@ extension JobSpecification {
             ("user", user.map(DocumentNode.text)),
             ("mounts", mounts.isEmpty ? nil : .list(mounts.map(\.document))),
         ]
-        pairs += container.documentPairs
+        pairs += container.documentPairs + files.documentPairs
         pairs += [
-            ("resources", resources.document(sharedMemory: container.sharedMemory)),
+            ("resources", resources.document(container)),
             ("network", network?.document),
             ("objective", objective?.document),
         ]
@@ -42,13 +42,14 @@ extension JobSpecification {
     }
 
     private var imageDocument: DocumentNode {
-        switch image {
+        let digest = ("sha256", files.imageDigest.map(DocumentNode.text))
+        return switch image {
         case .ociFolder(let path, let reference):
             .mapping([("ociLayout", .text(path)), ("reference", reference.map(DocumentNode.text))])
         case .ociArchive(let path, let reference):
-            .mapping([("ociArchive", .text(path)), ("reference", reference.map(DocumentNode.text))])
+            .mapping([("ociArchive", .text(path)), ("reference", reference.map(DocumentNode.text)), digest])
         case .rootFolder(let path): .mapping([("rootfs", .text(path))])
-        case .rootArchive(let path): .mapping([("rootfsArchive", .text(path))])
+        case .rootArchive(let path): .mapping([("rootfsArchive", .text(path)), digest])
         case .registry(let reference): .mapping([("registry", .text(reference))])
         }
     }
@@ -61,12 +62,13 @@ extension JobSpecification.Mount {
 }
 
 extension JobSpecification.Resources {
-    fileprivate func document(sharedMemory: ByteCount?) -> DocumentNode {
+    fileprivate func document(_ container: ContainerSetup) -> DocumentNode {
         .mapping([
             ("cpus", .number(cpus.rawValue)),
             ("cpuLimit", cpuLimit.map { .number($0.rawValue) }),
             ("memory", memory.map { .plain($0.documentText) }),
-            ("sharedMemory", sharedMemory.map { .plain($0.documentText) }),
+            ("sharedMemory", container.sharedMemory.map { .plain($0.documentText) }),
+            ("disk", container.disk.map { .plain($0.documentText) }),
             ("gpus", gpus == 0 ? nil : gpuKind?.document(count: gpus) ?? .plain("\(gpus)")),
             ("processes", processLimit == Self().processLimit ? nil : .plain("\(processLimit)")),
         ])
@@ -81,7 +83,7 @@ extension ContainerSetup {
         }
         let signal = stopSignal.map { DocumentNode.text(SignalName.text($0)) }
         return [
-            ("hostname", hostname.map(DocumentNode.text)),
+            ("hostname", hostname.map(DocumentNode.text)), ("attended", isAttended.map(DocumentNode.flag)),
             ("capabilities", mapping([("add", list(addedCapabilities)), ("drop", list(droppedCapabilities))])),
             ("stop", mapping([("signal", signal), ("grace", stopGrace.map(DocumentNode.duration))])),
             ("ulimits", mapping((ulimits ?? []).map { ($0.name.rawValue, .text($0.text)) })),
@@ -205,19 +207,19 @@ extension DocumentNode {
     /// Where made nodes stand: nowhere in a file.
     private static let nowhere = DocumentPlace(line: 1, column: 1)
 
-    fileprivate static func text(_ text: String) -> DocumentNode {
+    static func text(_ text: String) -> DocumentNode {
         DocumentNode(content: .scalar(text: text, isQuoted: true), place: nowhere)
     }
-    fileprivate static func plain(_ text: String) -> DocumentNode {
+    static func plain(_ text: String) -> DocumentNode {
         DocumentNode(content: .scalar(text: text, isQuoted: false), place: nowhere)
     }
     fileprivate static func number(_ value: Double) -> DocumentNode { plain(value.documentText) }
-    fileprivate static func flag(_ value: Bool) -> DocumentNode { plain(value ? "true" : "false") }
+    static func flag(_ value: Bool) -> DocumentNode { plain(value ? "true" : "false") }
     fileprivate static func duration(_ value: Duration) -> DocumentNode { plain(value.documentText) }
-    fileprivate static func list(_ elements: [DocumentNode]) -> DocumentNode {
+    static func list(_ elements: [DocumentNode]) -> DocumentNode {
         DocumentNode(content: .sequence(elements), place: nowhere)
     }
-    fileprivate static func mapping(_ pairs: [(String, DocumentNode?)]) -> DocumentNode {
+    static func mapping(_ pairs: [(String, DocumentNode?)]) -> DocumentNode {
         let pairs = pairs.compactMap { key, value in
             value.map { (key: DocumentKey(text: key, place: nowhere), value: $0) }
         }

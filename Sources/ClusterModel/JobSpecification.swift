@@ -50,6 +50,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     var givenTerms: JobTerms?
     var givenArguments: [String]?
     var givenContainer: ContainerSetup?
+    var givenFiles: JobFiles?
     /// Nil tells nobody of its end.
     package var notify: Notify?
     /// The address of the container's own; nil means that it uses the node's network, as any process of the node does.
@@ -66,6 +67,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
         case array, schedule, after, ifNever, notify
         case givenArguments = "arguments"
         case givenContainer = "container"
+        case givenFiles = "files"
     }
 
     /// What follows ``command``, or else the image's entry point, instead of the image's command; default none.
@@ -233,10 +235,11 @@ extension JobSpecification {
 }
 
 extension JobSpecification {
-    /// What must be there on the node that runs the job: its image, unless a registry has it, and what it mounts.
+    /// What must be there on the node that runs the job: its image, unless that is sent there, and what it mounts.
     package var pathsOnNode: [String] {
         let image: [String] =
             switch image {
+            case _ where files.imageDigest != nil || runsOnNodeFiles: []
             case .rootFolder(let path), .rootArchive(let path), .ociFolder(let path, _), .ociArchive(let path, _):
                 [path]
             case .registry: []

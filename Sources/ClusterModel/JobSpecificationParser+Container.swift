@@ -9,6 +9,7 @@ extension JobSpecificationParser {
                 reader.report(node.place, "hostname", "'\(text.prefix(80))' cannot be a host name: \(remedy)")
             }
         }
+        if root["attended"].flatMap({ reader.flag($0, path: "attended") }) == true { setup.isAttended = true }
         if let node = root["capabilities"], let mapping = reader.mapping(node, path: "capabilities") {
             let added = mapping["add"].map { reader.capabilities($0, path: "capabilities.add") } ?? []
             let dropped = mapping["drop"].map { reader.capabilities($0, path: "capabilities.drop", takesAll: true) }

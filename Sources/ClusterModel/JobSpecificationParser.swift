@@ -54,6 +54,7 @@ package struct JobSpecificationParser {
         if let node = root["workingDirectory"] { result.workingDirectory = containerPath(node, "workingDirectory") }
         if let node = root["user"] { result.user = user(node) }
         if let node = root["mounts"] { result.mounts = mounts(node) }
+        result.files = files(root, of: result)
         var container = container(root)
         let problemsBefore = reader.problems.count
         if let node = root["resources"] { result.resources = resources(node, &container) }
@@ -373,7 +374,7 @@ extension JobSpecificationParser {
     }
 
     /// An absolute path inside the container, without `.` and `..`.
-    private mutating func containerPath(_ node: DocumentNode, _ path: String) -> String? {
+    mutating func containerPath(_ node: DocumentNode, _ path: String) -> String? {
         guard let text = reader.text(node, path: path, expected: "a path"), isPlain(text, at: node.place, path) else {
             return nil
         }
@@ -388,7 +389,7 @@ extension JobSpecificationParser {
         return absolute(text, from: "/")
     }
 
-    private mutating func nodePath(_ node: DocumentNode, _ path: String) -> String? {
+    mutating func nodePath(_ node: DocumentNode, _ path: String) -> String? {
         guard let text = reader.text(node, path: path, expected: "a path") else { return nil }
         return resolve(text, at: node.place, path)
     }
@@ -438,6 +439,7 @@ extension JobSpecificationParser {
         }
         if let node = mapping["memory"] { result.memory = memory(node, "resources.memory") }
         if let node = mapping["sharedMemory"] { container.sharedMemory = memory(node, "resources.sharedMemory") }
+        if let node = mapping["disk"] { container.disk = memory(node, "resources.disk") }
         if let node = mapping["gpus"] { (result.gpus, result.gpuKind) = gpus(node) }
         if let node = mapping["processes"] {
             result.processLimit = reader.integer(node, path: "resources.processes", in: 1...4_194_304) ?? 1

@@ -70,3 +70,11 @@ enum RegistryReference {
         character.isASCII && (character.isLetter || character.isNumber)
     }
 }
+
+extension JobSpecification.ImageSource {
+    /// Whether a text names an image wherever it is read: in a registry, or by an absolute path.
+    package static func isAbsolute(_ text: String) -> Bool {
+        text.utf8.count <= 1024 && !text.unicodeScalars.contains(where: \.isControl)
+            && (text.hasPrefix("/") || RegistryReference.complete(text) != nil)
+    }
+}

@@ -49,6 +49,6 @@ extension ClusterState {
 
     /// Keys that no checkpoint needs, and none that is under way can need.
     package func surplusCheckpointKeys(at time: Timestamp) -> [UInt64] {
-        keys.surplus(needed: jobTable.neededKeys(), at: time)
+        keys.surplus(needed: jobTable.neededKeys().union(secrets.all.map(\.key)), at: time)
     }
 }

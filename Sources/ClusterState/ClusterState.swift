@@ -35,6 +35,8 @@ package struct ClusterState: Sendable, Equatable {
     package internal(set) var machines = MachineTable()
     var keys = CheckpointKeys()
     var sealing = SealingRecords()
+    /// What users have stored for their jobs.
+    package internal(set) var secrets = SecretTable()
     var auditLog = AuditLog()
     /// The last time that the cluster began again from one log; nil when it never did.
     package internal(set) var recovery: Recovery?
@@ -75,13 +77,14 @@ package struct ClusterState: Sendable, Equatable {
         case .network(let command): try accept(command)
         case .perimeter(let command): try accept(command)
         case .sealing(let command): try accept(command)
+        case .secret(let command): try secrets.apply(command, keys: keys, audit: &auditLog)
         case .node(let command): try accept(command)
         case .access(let command): try access.apply(command, audit: &auditLog)
         case .trust(let command):
             try trustRecords.apply(
                 command,
                 keys: &keys,
-                neededKeys: { [jobTable] in jobTable.neededKeys() },
+                neededKeys: { [jobTable, secrets] in jobTable.neededKeys().union(secrets.all.map(\.key)) },
                 audit: &auditLog
             )
         }
@@ -115,7 +118,7 @@ extension ClusterState: Codable {
         // From version 9.
         case shares, usage, machines
         case network
-        case perimeter
+        case perimeter, secrets
         // Only after a recovery; a program that does not know it is not heard by the others then.
         case recovery
         // Once a job was archived.
@@ -157,6 +160,7 @@ extension ClusterState: Codable {
         auditLog = try container.decodeIfPresent(AuditLog.self, forKey: .audit) ?? AuditLog()
         keys = CheckpointKeys(try container.decodeIfPresent([CheckpointKey].self, forKey: .checkpointKeys) ?? [])
         sealing = try container.decodeIfPresent(SealingRecords.self, forKey: .sealing) ?? SealingRecords()
+        secrets = try container.decodeIfPresent(SecretTable.self, forKey: .secrets) ?? SecretTable()
         recovery = try container.decodeIfPresent(Recovery.self, forKey: .recovery)
     }
 
@@ -182,6 +186,7 @@ extension ClusterState: Codable {
         try container.encode(auditLog, forKey: .audit)
         if !keys.all.isEmpty { try container.encode(keys.all, forKey: .checkpointKeys) }
         if sealing != SealingRecords() { try container.encode(sealing, forKey: .sealing) }
+        if secrets != SecretTable() { try container.encode(secrets, forKey: .secrets) }
         try container.encodeIfPresent(recovery, forKey: .recovery)
     }
 }

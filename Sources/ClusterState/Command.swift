@@ -22,6 +22,7 @@ package enum Command: Sendable, Equatable {
     case trust(TrustCommand)
     case access(AccessCommand)
     case sealing(SealingCommand)
+    case secret(SecretCommand)
 
     /// What the capability's own rules are given.
     package var content: any CapabilityCommand {
@@ -42,6 +43,7 @@ package enum Command: Sendable, Equatable {
         case .trust(let command): command
         case .access(let command): command
         case .sealing(let command): command
+        case .secret(let command): command
         }
     }
 
@@ -55,6 +57,7 @@ package enum Command: Sendable, Equatable {
             reading(Self.job), reading(Self.flow), reading(Self.checkpoint), reading(Self.copy),
             reading(Self.migration),
             reading(Self.node), reading(Self.trust), reading(Self.access), reading(Self.sealing),
+            reading(Self.secret),
         ].joined()
     )
 

@@ -15,6 +15,8 @@ struct BundleBuilder {
     var hasInit = false
     /// As whom it runs, without a way to become another; nil leaves that to the job and its image.
     var account: Account?
+    /// Godwit's own, hidden where the node's folders show them.
+    var privatePaths: [String] = []
 
     /// Everything but what a restore changes; checks what can be checked before runc would fail on it.
     func specification(for request: StartRequest) throws -> RuntimeSpecification {
@@ -47,9 +49,11 @@ struct BundleBuilder {
         let granted = account == nil ? request.setup.capabilities : []
         let bounding = granted.map { "CAP_" + $0 }
         let capabilities = user.uid == 0 ? bounding : []
-        let mounts = try standardMounts(request) + Self.nested(request.mounts.map(bind) + devices.mounts)
+        let ofNode = image.key.isOfNode ? NodeFiles.mounts : []
+        let hidden = privatePaths.filter { path in ofNode.contains { path.hasPrefix($0.destination + "/") } }
+        let mounts = try ofNode + standardMounts(request) + Self.nested(request.mounts.map(bind) + devices.mounts)
         let environment = environment(request, home: home, devices: devices.environment)
-        let words =
+        var words =
             hasInit
             ? try looking(into: image) { root in
                 try InitProcess.arguments(
@@ -59,6 +63,16 @@ struct BundleBuilder {
                     in: ContainerFiles(root: root, mounts: mounts, user: user)
                 )
             } : arguments
+        if request.setup.isAttended == true {
+            guard hasInit else {
+                throw ContainerError(
+                    .toolMissing,
+                    "This node has no godwit-init.",
+                    remedy: "Install the package again."
+                )
+            }
+            words = InitProcess.attending + arguments
+        }
         // The init is none of the processes that a job may have.
         let processLimit = request.processLimit + (words.first == InitProcess.path ? 1 : 0)
         return RuntimeSpecification(
@@ -90,7 +104,7 @@ struct BundleBuilder {
                 resources: resources(request, devices: devices, processLimit: processLimit),
                 devices: devices.nodes.isEmpty ? nil : devices.nodes,
                 seccomp: SeccompProfile.standard.opened(for: granted),
-                maskedPaths: Self.maskedPaths,
+                maskedPaths: Self.maskedPaths + hidden,
                 readonlyPaths: Self.readonlyPaths
             )
         )

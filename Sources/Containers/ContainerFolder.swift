@@ -20,6 +20,10 @@ struct ContainerFolder: Sendable, Equatable {
     var work: String { "\(path)/layer/work" }
     /// Lowest layer: empty mount points that an image may lack, so that runc does not make them in the writable layer.
     var skeleton: String { "\(path)/layer/skeleton" }
+    /// Above the image: files that the container is given and shares with others; there only if it has any.
+    var sharedFiles: String { "\(path)/layer/files" }
+    /// Exists once the program of an attended container was started.
+    var attendedMark: String { "\(path)/attended" }
     var record: String { "\(path)/container.json" }
     var logs: String { "\(path)/logs" }
     var runtimeLog: String { "\(path)/runc.log" }
@@ -99,7 +103,7 @@ struct ContainerFolder: Sendable, Equatable {
             // redirection.
             try Mounts.overlay(
                 on: rootMount,
-                lower: [image.rootFolder, skeleton],
+                lower: (FileSystem.exists(sharedFiles) ? [sharedFiles] : []) + [image.rootFolder, skeleton],
                 upper: upper,
                 work: work,
                 extraOptions: ["volatile", "index=off", "metacopy=off", "redirect_dir=off", "xino=off"]

@@ -34,6 +34,13 @@ extension ContainerRuntime {
         withMemory: Bool = true
     ) async throws {
         try requireCRIU(for: "checkpointed")
+        guard try existingFolder(of: id).readSpecification().attendedProgram == nil else {
+            throw ContainerError(
+                .checkpointObstructed,
+                "The job's program is attached to a user's terminal or input.",
+                remedy: "Run it without -i and -t."
+            )
+        }
         var obstacles = try await checkpointObstacles(of: id, tcpEstablished: tcpEstablished)
         if withMemory { obstacles += try space(for: cgroup(of: id), in: folder) }
         guard let first = obstacles.first else { return }
@@ -333,6 +340,8 @@ extension ContainerRuntime {
         let named = request.mounts.map(\.source)
         let mounts = specification.nodeMounts(beside: folder).filter {
             request.confinement == nil || named.contains($0.source)
+                // A folder that was open to the user at the start, and may be no more.
+                || request.image.key.isOfNode && !NodeFiles.mounts.map(\.source).contains($0.source)
         }
         let paths = try HeldPaths(image: request.image, mounts: mounts, by: pathGuard(request.confinement))
         return try await undoing(request.id) {
@@ -347,6 +356,9 @@ extension ContainerRuntime {
             if FileSystem.exists("\(request.folder)/layer.tar") {
                 try await unpackLayer("\(request.folder)/layer.tar", into: folder.upper)
             }
+            try await LayerWriter(folder: folder, image: request.image.rootFolder, specification: specification).put(
+                request.files
+            )
             try paths.mountRoot(of: request.image, in: folder)
             let record = ContainerFolder.Record(
                 image: request.image,

@@ -62,7 +62,8 @@ extension ContainerRuntime {
                 cgroup,
                 verb,
                 operation: .restore,
-                isFenced: request.isFenced
+                isFenced: request.isFenced,
+                keepsMoreLogs: request.keepsMoreLogs
             )
         }
         // CRIU worked in the container's cgroup until now.
@@ -104,6 +105,7 @@ extension ContainerRuntime {
                 verb,
                 operation: .restore,
                 isFenced: request.isFenced,
+                keepsMoreLogs: request.keepsMoreLogs,
                 fetching: fetch
             )
         } catch {

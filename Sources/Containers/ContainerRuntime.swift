@@ -71,6 +71,7 @@ package final class ContainerRuntime: Sendable {
         (bundle.limitsSwap, bundle.hasInit) = (slice.limitsSwap, hasInit)
         let paths = try HeldPaths(image: request.image, mounts: request.mounts, by: pathGuard(request.confinement))
         bundle.account = paths.account
+        bundle.privatePaths = [configuration.stateFolder, configuration.runtimeFolder] + configuration.privatePaths
         let specification = try bundle.specification(for: request)
         try specification.process.requireRights(allowing: configuration.allowedCapabilities)
         return try await undoing(request.id) {
@@ -83,6 +84,9 @@ package final class ContainerRuntime: Sendable {
             if let initProgram, specification.process.args.first == InitProcess.path {
                 try InitProcess.install(initProgram, in: folder.upper)
             }
+            try await LayerWriter(folder: folder, image: request.image.rootFolder, specification: specification).put(
+                request.files
+            )
             try await makeNetwork(request.network, of: request.id, isHeld: false)
             try paths.mountRoot(of: request.image, in: folder)
             let record = ContainerFolder.Record(
@@ -101,7 +105,8 @@ package final class ContainerRuntime: Sendable {
                 cgroup,
                 paths.account == nil ? ["run", "--detach"] : ["create"],
                 operation: .start(request),
-                isFenced: request.isFenced
+                isFenced: request.isFenced,
+                keepsMoreLogs: request.keepsMoreLogs
             )
             if let account = paths.account {
                 try await startInspected(running, as: account, specification.process.user)
@@ -126,6 +131,7 @@ package final class ContainerRuntime: Sendable {
         _ verb: [String],
         operation: Operation,
         isFenced: Bool,
+        keepsMoreLogs: Bool,
         fetching fetch: PageFetch? = nil
     ) async throws -> RunningContainer {
         let bundle = FileSystem.exists(folder.stagedBundle) ? folder.stagedBundle : folder.bundle
@@ -136,7 +142,7 @@ package final class ContainerRuntime: Sendable {
         lines.append("search-path \(searchPath)")
         lines.append("process-file init.pid")
         lines.append("log-file-bytes \(configuration.logFileLimit.rawValue)")
-        lines.append("log-file-count \(configuration.logFileCount)")
+        lines.append("log-file-count \(configuration.logFileCount * (keepsMoreLogs ? 64 : 1))")
         if let events = memoryEvents(cgroup) { lines.append("memory-events \(events)") }
         if let list = cgroup.processList { lines.append("processes \(list)") }
         if isFenced { lines.append("lease \(configuration.leaseFile)") }

@@ -15,7 +15,7 @@ struct HeldPaths {
     /// Refuses what the job may not use.
     init(image: PreparedImage, mounts: [JobSpecification.Mount], by pathGuard: PathGuard) throws {
         root = image.key.isOfFolder ? try pathGuard.require(image.rootFolder, for: .image) : nil
-        account = root == nil && mounts.isEmpty ? nil : pathGuard.confinement?.account
+        account = root == nil && mounts.isEmpty && !image.key.isOfNode ? nil : pathGuard.confinement?.account
         isRecursive = pathGuard.isRecursive
         // Of a source that is named twice the last is kept, so that must be the one that was judged for writing.
         for mount in mounts.filter(\.isReadOnly) + mounts.filter({ !$0.isReadOnly }) {

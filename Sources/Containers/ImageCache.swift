@@ -12,7 +12,7 @@ package actor ImageCache {
     let timeout: Duration
     private let umoci: String
     let skopeo: String
-    private let configuration: ContainersConfiguration
+    let configuration: ContainersConfiguration
     private var preparing: [Preparation: Task<PreparedImage, any Error>] = [:]
     private var lastTemporary = 0
 
@@ -20,6 +20,8 @@ package actor ImageCache {
     private struct Preparation: Hashable {
         var source: [UInt8]
         var confinement: Confinement?
+        /// What its ``ImageAccess`` changes.
+        var access: [String?]
     }
 
     /// Removes what an interrupted unpacking left.
@@ -43,15 +45,44 @@ package actor ImageCache {
     ///   - pinned: the only image that will do; nil takes what the source holds now. For restores: a tag that has moved
     ///     meanwhile must not give a checkpoint other files than those that it was dumped on.
     ///   - confinement: the paths that may be read, and with whose rights; nil means all but Godwit's own.
+    ///   - access: the job's own means.
     /// - Returns: the image, unpacked.
     /// - Throws: ``ContainerError`` with what is wrong with the image and what to do; `imageMissing` too when neither
     ///   the node nor the source has the pinned image any more.
     package func prepare(
         _ source: JobSpecification.ImageSource,
         pinned: PinnedImage? = nil,
-        under confinement: Confinement? = nil
+        under confinement: Confinement? = nil,
+        access: ImageAccess = ImageAccess()
     ) async throws -> PreparedImage {
-        if let pinned, let image = stored(pinned.key) {
+        do { return try await prepareHere(source, pinned, confinement, access) } catch let error as ContainerError
+            where error.code == .imageMissing
+        {
+            switch source {
+            case .rootFolder: throw error
+            case .registry where pinned == nil && !Self.isUnanswered(error): throw error
+            default: break
+            }
+            do {
+                guard let borrow = access.borrow else { throw error }
+                return try await borrow(pinned, error)
+            } catch let error as ContainerError {
+                // Last, since another node may reach the registry.
+                guard case .registry(let reference) = source, pinned == nil, access.pull != .always,
+                    let image = copy(of: reference, access)
+                else { throw error }
+                return image
+            }
+        }
+    }
+
+    private func prepareHere(
+        _ source: JobSpecification.ImageSource,
+        _ pinned: PinnedImage?,
+        _ confinement: Confinement?,
+        _ access: ImageAccess
+    ) async throws -> PreparedImage {
+        if let pinned, let image = stored(pinned.key) ?? stored(pinned.key.origin) {
             // An agent before this one did not keep the digest with the image.
             return image.registryDigest == nil ? noting(pinned.registryDigest, of: image) : image
         }
@@ -59,12 +90,12 @@ package actor ImageCache {
         for digest in pinned?.digests ?? [] {
             guard let exact = Self.exactReference(source, digest) else { continue }
             do {
-                let image = try await makeOnce(.registry(reference: exact), confinement)
-                if image.key == pinned?.key { return image }
+                let image = try await makeOnce(.registry(reference: exact), confinement, access)
+                if image.key == pinned?.key.origin { return image }
             } catch let error as ContainerError where error.code == .imageMissing {}
         }
-        let image = try await makeOnce(source, confinement)
-        guard let pinned, image.key != pinned.key else { return image }
+        let image = try await makeOnce(source, confinement, access)
+        guard let pinned, image.key != pinned.key.origin else { return image }
         throw ContainerError(
             .imageMissing,
             "The image \(pinned.key) is not on this node any more, and \(Self.place(of: source)) now holds another one, \(image.key).",
@@ -74,13 +105,17 @@ package actor ImageCache {
 
     private func makeOnce(
         _ source: JobSpecification.ImageSource,
-        _ confinement: Confinement?
+        _ confinement: Confinement?,
+        _ access: ImageAccess
     ) async throws -> PreparedImage {
-        var identity = Preparation(source: Array("\(source)".utf8), confinement: confinement)
+        let means = [
+            access.circle, access.pull.rawValue, access.upload.map { "\(access.user?.rawValue ?? "") \($0.digest)" },
+        ]
+        var identity = Preparation(source: Array("\(source)".utf8), confinement: confinement, access: means)
         if case .registry = source { identity.confinement = nil }
         let pathGuard = PathGuard(configuration: configuration, confinement: confinement)
         if let running = preparing[identity] { return try await running.value }
-        let task = Task(name: "prepare image") { try await make(source, by: pathGuard) }
+        let task = Task(name: "prepare image") { try await make(source, by: pathGuard, access) }
         preparing[identity] = task
         defer { preparing[identity] = nil }
         return try await task.value
@@ -128,7 +163,7 @@ package actor ImageCache {
 
     // MARK: Stored images
 
-    private func stored(_ key: ImageKey) -> PreparedImage? {
+    func stored(_ key: ImageKey) -> PreparedImage? {
         guard let image = read(key) else { return nil }
         try? FileSystem.writePlain([], to: "\(folder)/\(key)/used")
         return image
@@ -147,7 +182,7 @@ package actor ImageCache {
     }
 
     /// Lets `fill` make the content of a new image, then makes it appear under its key.
-    private func store(
+    func store(
         _ key: ImageKey,
         _ fill: (_ rootFolder: String, _ scratch: String) async throws -> PreparedImage
     ) async throws -> PreparedImage {
@@ -164,6 +199,11 @@ package actor ImageCache {
             // All of the image must be on disk before its name is: a power failure must not leave an image with empty
             // files.
             _ = try await Tool("sync", package: "coreutils").run(["--file-system", temporary], timeout: timeout)
+            // Containers may run on what another task has stored meanwhile.
+            if let other = stored(key) {
+                try? FileSystem.removeAll(temporary)
+                return other
+            }
             try explaining("keeping the image") { () throws(SystemError) in
                 try FileSystem.removeAll("\(temporary)/scratch")
                 try FileSystem.writeAtomically(Array(document), to: "\(temporary)/image.json")
@@ -180,10 +220,22 @@ package actor ImageCache {
 
     // MARK: Sources
 
-    private func make(_ source: JobSpecification.ImageSource, by pathGuard: PathGuard) async throws -> PreparedImage {
+    private func make(
+        _ source: JobSpecification.ImageSource,
+        by pathGuard: PathGuard,
+        _ access: ImageAccess
+    ) async throws -> PreparedImage {
         // To know the key of another's image is no right to read it.
-        let owner = pathGuard.confinement.map { "-of-\($0.account.uid)" } ?? ""
+        var owner = pathGuard.confinement.map { "-of-\($0.account.uid)" } ?? ""
+        if access.upload != nil { owner = "-by-\(access.user?.rawValue ?? "")" }
         switch source {
+        case .rootFolder("/") where pathGuard.confinement?.account.isRoot == false:
+            let key = NodeFiles.key
+            if let image = stored(key) { return image }
+            return try await store(key) { root, _ in
+                try NodeFiles.makeRoot(root)
+                return PreparedImage(key: key, rootFolder: root)
+            }
         case .rootFolder(let path):
             let (file, status) = try existing(path, "root file system folder", by: pathGuard)
             defer { withExtendedLifetime(file) {} }
@@ -191,11 +243,11 @@ package actor ImageCache {
             try requireRootFileSystem(file.path, name: path)
             return PreparedImage(key: ImageKey(rawValue: "folder-\(fingerprint(path))"), rootFolder: path)
         case .rootArchive(let path):
-            let (file, status) = try existing(path, "root file system tar", by: pathGuard)
-            defer { withExtendedLifetime(file) {} }
-            guard status.kind == .file else { throw wrongKind(path, "a tar file") }
-            let key = ImageKey(rawValue: "tar-\(fingerprint(identity(of: path, status)))\(owner)")
+            let archive = try archive(path, "root file system tar", by: pathGuard, access)
+            let key = ImageKey(rawValue: "tar-\(fingerprint(archive.identity))\(owner)")
             if let image = stored(key) { return image }
+            let file = try await archive.open()
+            defer { withExtendedLifetime(file) {} }
             return try await store(key) { root, _ in
                 try await unpackTar(file, named: path, into: root)
                 try requireRootFileSystem(root, name: path)
@@ -214,13 +266,13 @@ package actor ImageCache {
                 return try await unpack(layout, reference: reference, owner: owner)
             }
         case .ociArchive(let path, let reference):
-            let (file, status) = try existing(path, "OCI image tar", by: pathGuard)
-            defer { withExtendedLifetime(file) {} }
-            guard status.kind == .file else { throw wrongKind(path, "a tar file; for a folder use `image.ociLayout`") }
-            let note = "\(folder)/archive-\(fingerprint(identity(of: path, status) + "#" + (reference ?? "")))\(owner)"
+            let archive = try archive(path, "OCI image tar", by: pathGuard, access)
+            let note = "\(folder)/archive-\(fingerprint(archive.identity + "#" + (reference ?? "")))\(owner)"
             if let known = try? FileSystem.readLine(note), let image = stored(ImageKey(rawValue: known)) {
                 return image
             }
+            let file = try await archive.open()
+            defer { withExtendedLifetime(file) {} }
             let image = try await inTemporaryFolder { temporary in
                 try await unpackTar(file, named: path, into: temporary)
                 guard OCILayout.isDockerArchive(temporary) else {
@@ -244,93 +296,32 @@ package actor ImageCache {
             {
                 _ = try pathGuard.open(String(path), for: .image)
             }
-            let digest = Self.digest(in: reference)
-            let image = try await inTemporaryFolder { temporary in
-                // As it is written otherwise: a signature may have to be of that tag.
-                let exact = digest.flatMap { Self.exactReference(source, $0) }
-                try await fetch(exact ?? reference, named: reference, into: temporary)
-                return try await unpack(OCILayout(folder: temporary, name: reference), reference: nil)
-            }
-            // If the tag has moved meanwhile, this one gives another image later, which is not taken.
-            let known = if let digest { digest } else { await registryDigest(of: reference) }
-            return noting(known, of: image)
+            return try await pull(reference, access)
         }
     }
 
-    private func inTemporaryFolder(_ body: (String) async throws -> PreparedImage) async throws -> PreparedImage {
+    /// The archive that was sent, or else the one at a path, with what tells it from all others.
+    private func archive(
+        _ path: String,
+        _ what: String,
+        by pathGuard: PathGuard,
+        _ access: ImageAccess
+    ) throws -> (identity: String, open: () async throws -> HeldFile) {
+        if let upload = access.upload { return (upload.digest, { try HeldFile(try await upload.file()) }) }
+        let (file, status) = try existing(path, what, by: pathGuard)
+        guard status.kind == .file else {
+            throw wrongKind(path, "a tar file; for a folder use `image.ociLayout` or `image.rootfs`")
+        }
+        return (identity(of: path, status), { file })
+    }
+
+    func inTemporaryFolder(_ body: (String) async throws -> PreparedImage) async throws -> PreparedImage {
         let temporary = temporaryFolder()
         defer { try? FileSystem.removeAll(temporary) }
         return try await body(temporary)
     }
 
-    /// The reference by which a registry gives the image of this digest only; nil for other sources.
-    ///
-    /// It has no tag: that says nothing beside a digest, and skopeo refuses it there.
-    static func exactReference(_ source: JobSpecification.ImageSource, _ digest: String) -> String? {
-        guard case .registry(let reference) = source, reference.hasPrefix("docker://") else { return nil }
-        var name = reference[..<(reference.lastIndex(of: "@") ?? reference.endIndex)]
-        if let slash = name.lastIndex(of: "/"), let colon = name[slash...].lastIndex(of: ":") { name = name[..<colon] }
-        return "\(name)@\(digest)"
-    }
-
-    /// The digest that a reference to a registry names; nil when it names none.
-    private static func digest(in reference: String) -> String? {
-        guard reference.hasPrefix("docker://"), let at = reference.lastIndex(of: "@") else { return nil }
-        return String(reference[reference.index(after: at)...])
-    }
-
-    /// What the registry calls the image that the reference means now; nil when that cannot be found out, or the source
-    /// is no registry.
-    private func registryDigest(of reference: String) async -> String? {
-        guard reference.hasPrefix("docker://") else { return nil }
-        let result = try? await Tool(skopeo, package: "skopeo").run(
-            ["inspect", "--no-tags", "--override-os", "linux", "--format", "{{.Digest}}", reference],
-            timeout: timeout
-        )
-        guard let result, result.isSuccess else { return nil }
-        return result.outputText.split(whereSeparator: \.isWhitespace).first.map(String.init)
-    }
-
-    /// Keeps what the registry calls an image with it; one that cannot be kept is found out again by the next who asks.
-    private func noting(_ digest: String?, of image: PreparedImage) -> PreparedImage {
-        guard let digest, digest != image.registryDigest else { return image }
-        var image = image
-        image.registryDigest = digest
-        if let document = try? JSONEncoder().encode(image) {
-            try? FileSystem.writeAtomically(Array(document), to: "\(folder)/\(image.key)/image.json")
-        }
-        return image
-    }
-
-    static func fetchRemedy(_ reference: String) -> String {
-        let remedy =
-            "Check the reference with `skopeo inspect \(reference)` on this node; "
-            + "for a private registry log in with `skopeo login`."
-        // `images/tool` is a name at Docker Hub, and a path whose beginning was left out.
-        let name = reference.dropFirst("docker://".count)
-        guard reference.hasPrefix("docker://"), let host = name.split(separator: "/").first, host.count < name.count,
-            !host.contains("."), !host.contains(":")
-        else { return remedy }
-        return "\(remedy) If it is a file or folder, write ./\(name)."
-    }
-
-    private func fetch(_ reference: String, named name: String, into layout: String) async throws {
-        let result = try await Tool(skopeo, package: "skopeo").run(
-            ["copy", "--quiet", "--override-os", "linux", reference, "oci:\(layout):image"],
-            timeout: timeout
-        )
-        if result.isSuccess { return }
-        let complaint = result.complaint
-        if saysDiskIsFull(complaint) { throw diskFull("fetching \(name)") }
-        throw ContainerError(
-            .imageMissing,
-            "The image \(name) could not be fetched: \(lastSentence(of: complaint))",
-            remedy: Self.fetchRemedy(name),
-            details: complaint
-        )
-    }
-
-    private func unpack(_ layout: OCILayout, reference: String?, owner: String = "") async throws -> PreparedImage {
+    func unpack(_ layout: OCILayout, reference: String?, owner: String = "") async throws -> PreparedImage {
         let found = try layout.image(reference)
         let key = ImageKey(rawValue: found.digest.split(separator: ":").joined(separator: "-") + owner)
         if let image = stored(key) { return image }
@@ -362,7 +353,7 @@ package actor ImageCache {
         return image
     }
 
-    private func unpackTar(_ file: HeldFile, named path: String, into root: String) async throws {
+    func unpackTar(_ file: HeldFile, named path: String, into root: String) async throws {
         try explaining("making a folder for \(path)") { () throws(SystemError) in
             try FileSystem.createReadableFolder(root)
         }
@@ -416,7 +407,7 @@ package actor ImageCache {
             .imageMissing,
             "There is no \(what) at \(path) on this node.",
             remedy:
-                "Check the path; it must exist on the node that runs the job, and the agent must be able to read it."
+                "Check the path; it must exist on a node, and the agent must be able to read it."
         )
     }
 

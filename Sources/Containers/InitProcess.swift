@@ -8,6 +8,10 @@ internal import LinuxSystem
 enum InitProcess {
     /// Where a container has it.
     static let path = "/.godwit-init"
+    /// With these it starts nothing, and waits to hear that the program which follows them was started, and has ended.
+    static let attending = [path, "--attended"]
+    /// The signals that say so; the second has the exit code as its value.
+    static let (attachedSignal, endedSignal): (Int32, Int32) = (40, 41)
     /// Programs that are made to be the first process themselves; some refuse to be another one.
     private static let ownInits: Set = [
         "catatonit", "docker-init", "dumb-init", "init", "my_init", "openrc-init", "runit", "runit-init", "runsvdir",

@@ -3,13 +3,20 @@ package import ClusterModel
 /// Names one image by what it contains, so that a restored container gets exactly the files that it was dumped on.
 ///
 /// `sha256-HEX` is an OCI manifest; `tar-HEX` a root file system tar, by path, size, time and inode; `folder-HEX` a
-/// folder, by path. What was unpacked for an account ends in `-of-UID`.
+/// folder, by path. What was unpacked for an account ends in `-of-UID`, what a user sent in `-by-USER`, and what
+/// another node gave in `@NODE`. `node-HEX` stands for the node's own programs.
 package struct ImageKey: Identifier {
     package let rawValue: String
     package init(rawValue: String) { self.rawValue = rawValue }
 
     /// Whether the image is a folder of the node, used as it is.
     var isOfFolder: Bool { rawValue.hasPrefix("folder-") }
+
+    /// Whether it is the node's own programs.
+    var isOfNode: Bool { rawValue.hasPrefix("node-") }
+
+    /// The key on the node that has unpacked it from its source.
+    package var origin: ImageKey { ImageKey(rawValue: String(rawValue.prefix { $0 != "@" })) }
 }
 
 /// The one image that will do for a job or a checkpoint, as those remember it.
@@ -25,9 +32,9 @@ package struct PinnedImage: Sendable, Hashable {
         (self.key, self.registryDigest) = (key, registryDigest)
     }
 
-    /// The same with what another source knows of it, where this one knows no digest.
+    /// The same under the key that it has on this node, and with its digest there where this one knows none.
     package func completed(by other: PinnedImage) -> PinnedImage {
-        PinnedImage(key, registryDigest: registryDigest ?? other.registryDigest)
+        PinnedImage(other.key, registryDigest: registryDigest ?? other.registryDigest)
     }
 
     /// Reads ``text``, also as it was when it had no second line; nil when there is no key.
@@ -42,7 +49,7 @@ package struct PinnedImage: Sendable, Hashable {
 
     /// By what a registry may know it, the surest first.
     var digests: [String] {
-        let name = key.rawValue.hasPrefix("sha256-") ? "sha256:\(key.rawValue.dropFirst("sha256-".count))" : nil
+        let name = key.rawValue.hasPrefix("sha256-") ? "sha256:\(key.origin.rawValue.dropFirst("sha256-".count))" : nil
         return [registryDigest, name == registryDigest ? nil : name].compactMap(\.self)
     }
 }

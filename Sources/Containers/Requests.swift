@@ -39,6 +39,10 @@ package struct StartRequest: Sendable {
     /// nil means the image's, or root.
     package var user: String?
     package var mounts: [JobSpecification.Mount]
+    /// Put in place in this order.
+    package var files: [ContainerFile] = []
+    /// Whether its log is a result, of which far more is kept than usual.
+    package var keepsMoreLogs = false
     /// nil means no limit.
     package var memoryLimit: ByteCount?
     /// Processes and threads that it may have at once (pids controller); 4,096 unless told otherwise.
@@ -140,6 +144,10 @@ package struct RestoreRequest: Sendable {
     package var pages: (any PageSource)?
     /// The mounts that the job names; needed with a confinement.
     package var mounts: [JobSpecification.Mount] = []
+    /// Those that the dumped container shared; the checkpoint holds the others.
+    package var files: [ContainerFile] = []
+    /// Whether its log is a result, of which far more is kept than usual.
+    package var keepsMoreLogs = false
 
     package init(id: ContainerID, image: PreparedImage, folder: String) {
         (self.id, self.image, self.folder) = (id, image, folder)

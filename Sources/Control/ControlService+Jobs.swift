@@ -161,7 +161,11 @@ extension ControlService {
 
     func work(_ document: WireDocument) throws -> Work {
         do {
-            return try documents.work([UInt8](document.content), baseFolder: document.workingDirectory)
+            var work = try documents.work([UInt8](document.content), baseFolder: document.workingDirectory)
+            guard !document.enclosures.isEmpty else { return work }
+            let enclosed = try document.enclosed()
+            for index in work.jobs.indices { work.jobs[index].enclose { enclosed[$0]?[$1] } }
+            return work
         } catch let error as DocumentProblems {
             let count = error.problems.count
             throw RPCFailure(

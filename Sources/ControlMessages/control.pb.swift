@@ -148,6 +148,9 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
   /// AccessVotersRequest -> AccessReply
   case accessVoters // = 46
 
+  /// AccessScriptsRequest -> AccessReply
+  case accessScripts // = 47
+
   /// CheckpointListRequest -> CheckpointListReply
   case checkpointList // = 48
 
@@ -256,6 +259,21 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
   /// EnrolRequest -> CertifyReply; for newcomers only
   case enrol // = 203
 
+  /// SecretSetRequest -> SecretListReply; these five in files.proto
+  case secretSet // = 210
+
+  /// SecretListRequest -> SecretListReply
+  case secretList // = 211
+
+  /// SecretRemoveRequest -> SecretListReply
+  case secretRemove // = 212
+
+  /// stream of FileUploadRequest -> stream of FileUploadReply
+  case fileUpload // = 213
+
+  /// ImageFindRequest -> ImageFindReply
+  case imageFind // = 214
+
   /// 100 to 139: what agents ask each other; messages in peer.proto. Users are refused.
   case raft // = 100
 
@@ -321,6 +339,18 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
 
   /// ArchiveFetchRequest -> ArchiveFetchReply
   case archiveFetch // = 136
+
+  /// JobSecretsRequest -> JobSecretsReply; these four in files.proto
+  case jobSecrets // = 117
+
+  /// FileFetchRequest -> FileFetchReply
+  case fileFind // = 137
+
+  /// FileFetchRequest -> stream of FileFetchReply
+  case fileFetch // = 138
+
+  /// ImageOfferRequest -> ImageOfferReply
+  case imageOffer // = 139
   case UNRECOGNIZED(Int)
 
   package init() {
@@ -366,6 +396,7 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case 44: self = .accessPath
     case 45: self = .accessAccount
     case 46: self = .accessVoters
+    case 47: self = .accessScripts
     case 48: self = .checkpointList
     case 49: self = .checkpointShow
     case 50: self = .checkpointVerify
@@ -397,12 +428,16 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case 114: self = .sealingKey
     case 115: self = .jobEnvironment
     case 116: self = .checkpointKey
+    case 117: self = .jobSecrets
     case 120: self = .trustFetch
     case 130: self = .certify
     case 131: self = .providerCall
     case 132: self = .outputFetch
     case 135: self = .portPass
     case 136: self = .archiveFetch
+    case 137: self = .fileFind
+    case 138: self = .fileFetch
+    case 139: self = .imageOffer
     case 140: self = .networkShow
     case 141: self = .networkSet
     case 150: self = .siteRoutes
@@ -426,6 +461,11 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case 201: self = .scaleSet
     case 202: self = .scaleAct
     case 203: self = .enrol
+    case 210: self = .secretSet
+    case 211: self = .secretList
+    case 212: self = .secretRemove
+    case 213: self = .fileUpload
+    case 214: self = .imageFind
     default: self = .UNRECOGNIZED(rawValue)
     }
   }
@@ -469,6 +509,7 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case .accessPath: return 44
     case .accessAccount: return 45
     case .accessVoters: return 46
+    case .accessScripts: return 47
     case .checkpointList: return 48
     case .checkpointShow: return 49
     case .checkpointVerify: return 50
@@ -500,12 +541,16 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case .sealingKey: return 114
     case .jobEnvironment: return 115
     case .checkpointKey: return 116
+    case .jobSecrets: return 117
     case .trustFetch: return 120
     case .certify: return 130
     case .providerCall: return 131
     case .outputFetch: return 132
     case .portPass: return 135
     case .archiveFetch: return 136
+    case .fileFind: return 137
+    case .fileFetch: return 138
+    case .imageOffer: return 139
     case .networkShow: return 140
     case .networkSet: return 141
     case .siteRoutes: return 150
@@ -529,6 +574,11 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case .scaleSet: return 201
     case .scaleAct: return 202
     case .enrol: return 203
+    case .secretSet: return 210
+    case .secretList: return 211
+    case .secretRemove: return 212
+    case .fileUpload: return 213
+    case .imageFind: return 214
     case .UNRECOGNIZED(let i): return i
     }
   }
@@ -574,6 +624,7 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     .accessPath,
     .accessAccount,
     .accessVoters,
+    .accessScripts,
     .checkpointList,
     .checkpointShow,
     .checkpointVerify,
@@ -610,6 +661,11 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     .scaleSet,
     .scaleAct,
     .enrol,
+    .secretSet,
+    .secretList,
+    .secretRemove,
+    .fileUpload,
+    .imageFind,
     .raft,
     .propose,
     .join,
@@ -632,6 +688,10 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     .outputFetch,
     .portPass,
     .archiveFetch,
+    .jobSecrets,
+    .fileFind,
+    .fileFetch,
+    .imageOffer,
   ]
 
 }
@@ -2258,9 +2318,47 @@ package nonisolated struct WireAccessReply: Sendable {
 
   package var addresses: [WireOpenAddress] = []
 
+  /// for files of other systems that name none; a root file system ends with a slash
+  package var defaultImage: String = String()
+
+  /// whether jobs may run among the node's own programs
+  package var runsOnNodes: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
+}
+
+package nonisolated struct WireAccessScriptsRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// absent leaves it; empty: none
+  package var image: String {
+    get {_image ?? String()}
+    set {_image = newValue}
+  }
+  /// Returns true if `image` has been explicitly set.
+  package var hasImage: Bool {self._image != nil}
+  /// Clears the value of `image`. Subsequent reads from it will return its default value.
+  package mutating func clearImage() {self._image = nil}
+
+  package var runsOnNodes: Bool {
+    get {_runsOnNodes ?? false}
+    set {_runsOnNodes = newValue}
+  }
+  /// Returns true if `runsOnNodes` has been explicitly set.
+  package var hasRunsOnNodes: Bool {self._runsOnNodes != nil}
+  /// Clears the value of `runsOnNodes`. Subsequent reads from it will return its default value.
+  package mutating func clearRunsOnNodes() {self._runsOnNodes = nil}
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _image: String? = nil
+  fileprivate var _runsOnNodes: Bool? = nil
 }
 
 /// Where every user with the right submit may forward connections to.
@@ -2459,6 +2557,9 @@ package nonisolated struct WireJobExecRequest: Sendable {
   /// the program and its arguments, at most 128 KiB
   package var command: [String] = []
 
+  /// in place of a command: the program of a job with `attended`, which ends with it
+  package var isOwn: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -2618,7 +2719,73 @@ package nonisolated struct WireDocument: Sendable {
   /// absolute; relative image and mount paths start here
   package var workingDirectory: String = String()
 
+  package var enclosures: [WireEnclosure] = []
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+/// A file of the submitting machine that a document names.
+package nonisolated struct WireEnclosure: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var need: WireEnclosure.Need = .input
+
+  /// absolute, without . and ..
+  package var path: String = String()
+
+  /// of what METHOD_FILE_UPLOAD was given
+  package var sha256: String = String()
+
+  /// it was sent as a tar
+  package var isFolder: Bool = false
+
+  package var isExecutable: Bool = false
+
+  package var variables: Dictionary<String,String> = [:]
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package nonisolated enum Need: SwiftProtobuf.Enum, Swift.CaseIterable {
+    package typealias RawValue = Int
+    case input // = 0
+    case image // = 1
+    case variables // = 2
+    case UNRECOGNIZED(Int)
+
+    package init() {
+      self = .input
+    }
+
+    package init?(rawValue: Int) {
+      switch rawValue {
+      case 0: self = .input
+      case 1: self = .image
+      case 2: self = .variables
+      default: self = .UNRECOGNIZED(rawValue)
+      }
+    }
+
+    package var rawValue: Int {
+      switch self {
+      case .input: return 0
+      case .image: return 1
+      case .variables: return 2
+      case .UNRECOGNIZED(let i): return i
+      }
+    }
+
+    // The compiler won't synthesize support with the UNRECOGNIZED case.
+    package static let allCases: [WireEnclosure.Need] = [
+      .input,
+      .image,
+      .variables,
+    ]
+
+  }
 
   package init() {}
 }
@@ -4238,7 +4405,7 @@ package nonisolated struct WireJobMigration: Sendable {
 fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireMethod: SwiftProtobuf._ProtoNameProviding {
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0METHOD_UNSPECIFIED\0\u{1}METHOD_STATUS\0\u{1}METHOD_NODE_LIST\0\u{1}METHOD_NODE_SHOW\0\u{1}METHOD_NODE_CORDON\0\u{1}METHOD_NODE_DRAIN\0\u{1}METHOD_NODE_UNDRAIN\0\u{1}METHOD_NODE_REMOVE\0\u{1}METHOD_NODE_LEAVE\0\u{1}METHOD_NODE_LOGS\0\u{2}\u{7}METHOD_JOB_SUBMIT\0\u{1}METHOD_JOB_PLAN\0\u{1}METHOD_JOB_LIST\0\u{1}METHOD_JOB_SHOW\0\u{1}METHOD_JOB_WATCH\0\u{1}METHOD_JOB_EXPLAIN\0\u{1}METHOD_JOB_LOGS\0\u{1}METHOD_JOB_CHECKPOINT\0\u{1}METHOD_JOB_RESTORE\0\u{1}METHOD_JOB_RESIZE\0\u{1}METHOD_JOB_CANCEL\0\u{1}METHOD_JOB_MIGRATE\0\u{2}\u{5}METHOD_CLUSTER_MEMBERS\0\u{1}METHOD_CLUSTER_VOTERS\0\u{1}METHOD_CLUSTER_EVENTS\0\u{1}METHOD_KEYRING_LIST\0\u{1}METHOD_KEYRING_ROTATE\0\u{1}METHOD_CERTIFICATE_REVOKE\0\u{1}METHOD_REVOCATION_LIST\0\u{1}METHOD_AUTHORITY_ADD\0\u{1}METHOD_AUTHORITY_REMOVE\0\u{1}METHOD_AUTHORITY_LIST\0\u{1}METHOD_ACCESS_SHOW\0\u{1}METHOD_ACCESS_GATES\0\u{1}METHOD_ACCESS_PATH\0\u{1}METHOD_ACCESS_ACCOUNT\0\u{1}METHOD_ACCESS_VOTERS\0\u{2}\u{2}METHOD_CHECKPOINT_LIST\0\u{1}METHOD_CHECKPOINT_SHOW\0\u{1}METHOD_CHECKPOINT_VERIFY\0\u{1}METHOD_CHECKPOINT_EXPORT\0\u{1}METHOD_CHECKPOINT_IMPORT\0\u{1}METHOD_CHECKPOINT_REMOVE\0\u{2}\u{b}METHOD_ECHO\0\u{2}\u{6}METHOD_SITE_LIST\0\u{1}METHOD_SITE_SHOW\0\u{1}METHOD_SITE_TRACE\0\u{2}\u{3}METHOD_SITE_SET\0\u{2}\u{3}METHOD_PORT_OPEN\0\u{1}METHOD_PORT_CONNECT\0\u{1}METHOD_ACCESS_ADDRESS\0\u{1}METHOD_JOB_EXEC\0\u{2}\u{13}METHOD_RAFT\0\u{1}METHOD_PROPOSE\0\u{1}METHOD_JOIN\0\u{2}\u{2}METHOD_GOSSIP_EXCHANGE\0\u{1}METHOD_PEER_PING\0\u{1}METHOD_FORWARD\0\u{1}METHOD_RENEW\0\u{1}METHOD_COPY_FETCH\0\u{1}METHOD_COPY_CHECK\0\u{1}METHOD_MIGRATION_FETCH\0\u{1}METHOD_MIGRATION_PAGES\0\u{1}METHOD_MIGRATION_FRAMES\0\u{1}METHOD_COPY_OFFER\0\u{1}METHOD_SEALING_KEY\0\u{1}METHOD_JOB_ENVIRONMENT\0\u{1}METHOD_CHECKPOINT_KEY\0\u{2}\u{4}METHOD_TRUST_FETCH\0\u{2}\u{a}METHOD_CERTIFY\0\u{1}METHOD_PROVIDER_CALL\0\u{1}METHOD_OUTPUT_FETCH\0\u{2}\u{3}METHOD_PORT_PASS\0\u{1}METHOD_ARCHIVE_FETCH\0\u{2}\u{4}METHOD_NETWORK_SHOW\0\u{1}METHOD_NETWORK_SET\0\u{2}\u{9}METHOD_SITE_ROUTES\0\u{1}METHOD_SITE_LINKS\0\u{1}METHOD_PACKET_TRACE\0\u{2}\u{8}METHOD_SITE_RULE_ADD\0\u{1}METHOD_SITE_RULE_LIST\0\u{1}METHOD_SITE_RULE_REMOVE\0\u{1}METHOD_GUEST_ADD\0\u{1}METHOD_GUEST_LIST\0\u{1}METHOD_GUEST_REMOVE\0\u{2}\u{a}METHOD_SHARES_SHOW\0\u{1}METHOD_ACCOUNT_SET\0\u{1}METHOD_QUEUE_SET\0\u{1}METHOD_QUEUE_RESERVE\0\u{1}METHOD_NODE_LABEL\0\u{1}METHOD_JOB_STEER\0\u{2}\u{a}METHOD_JOB_RESTART\0\u{1}METHOD_JOB_GRAPH\0\u{2}\u{9}METHOD_SCALE_SHOW\0\u{1}METHOD_SCALE_SET\0\u{1}METHOD_SCALE_ACT\0\u{1}METHOD_ENROL\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0METHOD_UNSPECIFIED\0\u{1}METHOD_STATUS\0\u{1}METHOD_NODE_LIST\0\u{1}METHOD_NODE_SHOW\0\u{1}METHOD_NODE_CORDON\0\u{1}METHOD_NODE_DRAIN\0\u{1}METHOD_NODE_UNDRAIN\0\u{1}METHOD_NODE_REMOVE\0\u{1}METHOD_NODE_LEAVE\0\u{1}METHOD_NODE_LOGS\0\u{2}\u{7}METHOD_JOB_SUBMIT\0\u{1}METHOD_JOB_PLAN\0\u{1}METHOD_JOB_LIST\0\u{1}METHOD_JOB_SHOW\0\u{1}METHOD_JOB_WATCH\0\u{1}METHOD_JOB_EXPLAIN\0\u{1}METHOD_JOB_LOGS\0\u{1}METHOD_JOB_CHECKPOINT\0\u{1}METHOD_JOB_RESTORE\0\u{1}METHOD_JOB_RESIZE\0\u{1}METHOD_JOB_CANCEL\0\u{1}METHOD_JOB_MIGRATE\0\u{2}\u{5}METHOD_CLUSTER_MEMBERS\0\u{1}METHOD_CLUSTER_VOTERS\0\u{1}METHOD_CLUSTER_EVENTS\0\u{1}METHOD_KEYRING_LIST\0\u{1}METHOD_KEYRING_ROTATE\0\u{1}METHOD_CERTIFICATE_REVOKE\0\u{1}METHOD_REVOCATION_LIST\0\u{1}METHOD_AUTHORITY_ADD\0\u{1}METHOD_AUTHORITY_REMOVE\0\u{1}METHOD_AUTHORITY_LIST\0\u{1}METHOD_ACCESS_SHOW\0\u{1}METHOD_ACCESS_GATES\0\u{1}METHOD_ACCESS_PATH\0\u{1}METHOD_ACCESS_ACCOUNT\0\u{1}METHOD_ACCESS_VOTERS\0\u{1}METHOD_ACCESS_SCRIPTS\0\u{1}METHOD_CHECKPOINT_LIST\0\u{1}METHOD_CHECKPOINT_SHOW\0\u{1}METHOD_CHECKPOINT_VERIFY\0\u{1}METHOD_CHECKPOINT_EXPORT\0\u{1}METHOD_CHECKPOINT_IMPORT\0\u{1}METHOD_CHECKPOINT_REMOVE\0\u{2}\u{b}METHOD_ECHO\0\u{2}\u{6}METHOD_SITE_LIST\0\u{1}METHOD_SITE_SHOW\0\u{1}METHOD_SITE_TRACE\0\u{2}\u{3}METHOD_SITE_SET\0\u{2}\u{3}METHOD_PORT_OPEN\0\u{1}METHOD_PORT_CONNECT\0\u{1}METHOD_ACCESS_ADDRESS\0\u{1}METHOD_JOB_EXEC\0\u{2}\u{13}METHOD_RAFT\0\u{1}METHOD_PROPOSE\0\u{1}METHOD_JOIN\0\u{2}\u{2}METHOD_GOSSIP_EXCHANGE\0\u{1}METHOD_PEER_PING\0\u{1}METHOD_FORWARD\0\u{1}METHOD_RENEW\0\u{1}METHOD_COPY_FETCH\0\u{1}METHOD_COPY_CHECK\0\u{1}METHOD_MIGRATION_FETCH\0\u{1}METHOD_MIGRATION_PAGES\0\u{1}METHOD_MIGRATION_FRAMES\0\u{1}METHOD_COPY_OFFER\0\u{1}METHOD_SEALING_KEY\0\u{1}METHOD_JOB_ENVIRONMENT\0\u{1}METHOD_CHECKPOINT_KEY\0\u{1}METHOD_JOB_SECRETS\0\u{2}\u{3}METHOD_TRUST_FETCH\0\u{2}\u{a}METHOD_CERTIFY\0\u{1}METHOD_PROVIDER_CALL\0\u{1}METHOD_OUTPUT_FETCH\0\u{2}\u{3}METHOD_PORT_PASS\0\u{1}METHOD_ARCHIVE_FETCH\0\u{1}METHOD_FILE_FIND\0\u{1}METHOD_FILE_FETCH\0\u{1}METHOD_IMAGE_OFFER\0\u{1}METHOD_NETWORK_SHOW\0\u{1}METHOD_NETWORK_SET\0\u{2}\u{9}METHOD_SITE_ROUTES\0\u{1}METHOD_SITE_LINKS\0\u{1}METHOD_PACKET_TRACE\0\u{2}\u{8}METHOD_SITE_RULE_ADD\0\u{1}METHOD_SITE_RULE_LIST\0\u{1}METHOD_SITE_RULE_REMOVE\0\u{1}METHOD_GUEST_ADD\0\u{1}METHOD_GUEST_LIST\0\u{1}METHOD_GUEST_REMOVE\0\u{2}\u{a}METHOD_SHARES_SHOW\0\u{1}METHOD_ACCOUNT_SET\0\u{1}METHOD_QUEUE_SET\0\u{1}METHOD_QUEUE_RESERVE\0\u{1}METHOD_NODE_LABEL\0\u{1}METHOD_JOB_STEER\0\u{2}\u{a}METHOD_JOB_RESTART\0\u{1}METHOD_JOB_GRAPH\0\u{2}\u{9}METHOD_SCALE_SHOW\0\u{1}METHOD_SCALE_SET\0\u{1}METHOD_SCALE_ACT\0\u{1}METHOD_ENROL\0\u{2}\u{7}METHOD_SECRET_SET\0\u{1}METHOD_SECRET_LIST\0\u{1}METHOD_SECRET_REMOVE\0\u{1}METHOD_FILE_UPLOAD\0\u{1}METHOD_IMAGE_FIND\0")
 }
 
 nonisolated extension WireFailure: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
@@ -7183,7 +7350,7 @@ nonisolated extension WireAccessShowRequest: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension WireAccessReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".AccessReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}closed_gates\0\u{3}open_gates\0\u{1}paths\0\u{1}accounts\0\u{3}allowed_voters\0\u{3}unconfined_jobs\0\u{1}addresses\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}closed_gates\0\u{3}open_gates\0\u{1}paths\0\u{1}accounts\0\u{3}allowed_voters\0\u{3}unconfined_jobs\0\u{1}addresses\0\u{3}default_image\0\u{3}runs_on_nodes\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -7198,6 +7365,8 @@ nonisolated extension WireAccessReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
       case 5: try { try decoder.decodeRepeatedStringField(value: &self.allowedVoters) }()
       case 6: try { try decoder.decodeRepeatedStringField(value: &self.unconfinedJobs) }()
       case 7: try { try decoder.decodeRepeatedMessageField(value: &self.addresses) }()
+      case 8: try { try decoder.decodeSingularStringField(value: &self.defaultImage) }()
+      case 9: try { try decoder.decodeSingularBoolField(value: &self.runsOnNodes) }()
       default: break
       }
     }
@@ -7225,6 +7394,12 @@ nonisolated extension WireAccessReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if !self.addresses.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.addresses, fieldNumber: 7)
     }
+    if !self.defaultImage.isEmpty {
+      try visitor.visitSingularStringField(value: self.defaultImage, fieldNumber: 8)
+    }
+    if self.runsOnNodes != false {
+      try visitor.visitSingularBoolField(value: self.runsOnNodes, fieldNumber: 9)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -7236,6 +7411,47 @@ nonisolated extension WireAccessReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if lhs.allowedVoters != rhs.allowedVoters {return false}
     if lhs.unconfinedJobs != rhs.unconfinedJobs {return false}
     if lhs.addresses != rhs.addresses {return false}
+    if lhs.defaultImage != rhs.defaultImage {return false}
+    if lhs.runsOnNodes != rhs.runsOnNodes {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireAccessScriptsRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".AccessScriptsRequest"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}image\0\u{3}runs_on_nodes\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self._image) }()
+      case 2: try { try decoder.decodeSingularBoolField(value: &self._runsOnNodes) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    try { if let v = self._image {
+      try visitor.visitSingularStringField(value: v, fieldNumber: 1)
+    } }()
+    try { if let v = self._runsOnNodes {
+      try visitor.visitSingularBoolField(value: v, fieldNumber: 2)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireAccessScriptsRequest, rhs: WireAccessScriptsRequest) -> Bool {
+    if lhs._image != rhs._image {return false}
+    if lhs._runsOnNodes != rhs._runsOnNodes {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -7605,7 +7821,7 @@ nonisolated extension WirePortOpenRequest: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension WireJobExecRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobExecRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{1}command\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{1}command\0\u{3}is_own\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -7615,6 +7831,7 @@ nonisolated extension WireJobExecRequest: SwiftProtobuf.Message, SwiftProtobuf._
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularMessageField(value: &self._job) }()
       case 2: try { try decoder.decodeRepeatedStringField(value: &self.command) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.isOwn) }()
       default: break
       }
     }
@@ -7631,12 +7848,16 @@ nonisolated extension WireJobExecRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if !self.command.isEmpty {
       try visitor.visitRepeatedStringField(value: self.command, fieldNumber: 2)
     }
+    if self.isOwn != false {
+      try visitor.visitSingularBoolField(value: self.isOwn, fieldNumber: 3)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireJobExecRequest, rhs: WireJobExecRequest) -> Bool {
     if lhs._job != rhs._job {return false}
     if lhs.command != rhs.command {return false}
+    if lhs.isOwn != rhs.isOwn {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -7949,7 +8170,7 @@ nonisolated extension WireCapability: SwiftProtobuf.Message, SwiftProtobuf._Mess
 
 nonisolated extension WireDocument: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Document"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}content\0\u{3}working_directory\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}content\0\u{3}working_directory\0\u{1}enclosures\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -7960,6 +8181,7 @@ nonisolated extension WireDocument: SwiftProtobuf.Message, SwiftProtobuf._Messag
       case 1: try { try decoder.decodeSingularStringField(value: &self.name) }()
       case 2: try { try decoder.decodeSingularBytesField(value: &self.content) }()
       case 3: try { try decoder.decodeSingularStringField(value: &self.workingDirectory) }()
+      case 4: try { try decoder.decodeRepeatedMessageField(value: &self.enclosures) }()
       default: break
       }
     }
@@ -7975,6 +8197,9 @@ nonisolated extension WireDocument: SwiftProtobuf.Message, SwiftProtobuf._Messag
     if !self.workingDirectory.isEmpty {
       try visitor.visitSingularStringField(value: self.workingDirectory, fieldNumber: 3)
     }
+    if !self.enclosures.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.enclosures, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -7982,9 +8207,69 @@ nonisolated extension WireDocument: SwiftProtobuf.Message, SwiftProtobuf._Messag
     if lhs.name != rhs.name {return false}
     if lhs.content != rhs.content {return false}
     if lhs.workingDirectory != rhs.workingDirectory {return false}
+    if lhs.enclosures != rhs.enclosures {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
+}
+
+nonisolated extension WireEnclosure: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".Enclosure"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}need\0\u{1}path\0\u{1}sha256\0\u{3}is_folder\0\u{3}is_executable\0\u{1}variables\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularEnumField(value: &self.need) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.path) }()
+      case 3: try { try decoder.decodeSingularStringField(value: &self.sha256) }()
+      case 4: try { try decoder.decodeSingularBoolField(value: &self.isFolder) }()
+      case 5: try { try decoder.decodeSingularBoolField(value: &self.isExecutable) }()
+      case 6: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: &self.variables) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.need != .input {
+      try visitor.visitSingularEnumField(value: self.need, fieldNumber: 1)
+    }
+    if !self.path.isEmpty {
+      try visitor.visitSingularStringField(value: self.path, fieldNumber: 2)
+    }
+    if !self.sha256.isEmpty {
+      try visitor.visitSingularStringField(value: self.sha256, fieldNumber: 3)
+    }
+    if self.isFolder != false {
+      try visitor.visitSingularBoolField(value: self.isFolder, fieldNumber: 4)
+    }
+    if self.isExecutable != false {
+      try visitor.visitSingularBoolField(value: self.isExecutable, fieldNumber: 5)
+    }
+    if !self.variables.isEmpty {
+      try visitor.visitMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: self.variables, fieldNumber: 6)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireEnclosure, rhs: WireEnclosure) -> Bool {
+    if lhs.need != rhs.need {return false}
+    if lhs.path != rhs.path {return false}
+    if lhs.sha256 != rhs.sha256 {return false}
+    if lhs.isFolder != rhs.isFolder {return false}
+    if lhs.isExecutable != rhs.isExecutable {return false}
+    if lhs.variables != rhs.variables {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireEnclosure.Need: SwiftProtobuf._ProtoNameProviding {
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0NEED_INPUT\0\u{1}NEED_IMAGE\0\u{1}NEED_VARIABLES\0")
 }
 
 nonisolated extension WireJobSubmitRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {

@@ -50,6 +50,9 @@ package nonisolated struct WirePortPassRequest: Sendable {
   /// in place of a port: a program in the job's container
   package var command: [String] = []
 
+  /// in place of a port: the job's own program
+  package var isOwn: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -944,7 +947,7 @@ fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WirePortPassRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".PortPassRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}user\0\u{3}job_id\0\u{1}address\0\u{1}port\0\u{3}is_admin\0\u{1}command\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}user\0\u{3}job_id\0\u{1}address\0\u{1}port\0\u{3}is_admin\0\u{1}command\0\u{3}is_own\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -958,6 +961,7 @@ nonisolated extension WirePortPassRequest: SwiftProtobuf.Message, SwiftProtobuf.
       case 4: try { try decoder.decodeSingularUInt32Field(value: &self.port) }()
       case 5: try { try decoder.decodeSingularBoolField(value: &self.isAdmin) }()
       case 6: try { try decoder.decodeRepeatedStringField(value: &self.command) }()
+      case 7: try { try decoder.decodeSingularBoolField(value: &self.isOwn) }()
       default: break
       }
     }
@@ -982,6 +986,9 @@ nonisolated extension WirePortPassRequest: SwiftProtobuf.Message, SwiftProtobuf.
     if !self.command.isEmpty {
       try visitor.visitRepeatedStringField(value: self.command, fieldNumber: 6)
     }
+    if self.isOwn != false {
+      try visitor.visitSingularBoolField(value: self.isOwn, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -992,6 +999,7 @@ nonisolated extension WirePortPassRequest: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.port != rhs.port {return false}
     if lhs.isAdmin != rhs.isAdmin {return false}
     if lhs.command != rhs.command {return false}
+    if lhs.isOwn != rhs.isOwn {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -1,5 +1,6 @@
 internal import Checkpointing
 package import ClusterModel
+internal import Digests
 internal import Synchronization
 
 extension ImageStore {

@@ -1,5 +1,6 @@
 package import Checkpointing
 package import ClusterModel
+internal import Digests
 internal import Glibc
 internal import LinuxSystem
 internal import Synchronization

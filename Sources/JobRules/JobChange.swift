@@ -214,12 +214,18 @@ extension JobChange {
         let ran = record.incarnationStarted.map { time - $0 }
         let base = record.iterationBase
         record.ledger.settle()
+        let keptOutput = record.keptOutput.take()
         record.lastExit = exit
         record.openCheckpoint = nil
         if case .checkpoint = record.request { record.request = nil }
         // Versions before 7 left the request of a drain behind when it broke a restore off; a real one has the job in
         // `stopping`.
         if keepsWaitingRestores, record.state != .stopping, case .move = record.request { record.request = nil }
+        // It had ended before the drain, and its output was still being stored.
+        if record.specification.files.output != nil, case .move(_, let requested, _) = record.request, time < requested
+        {
+            record.request = nil
+        }
         checkObjective()
         switch record.request {
         case .cancel(_, _, let user):
@@ -231,7 +237,10 @@ extension JobChange {
             record.request = nil
             moved(by: user, cause: cause)
         case .checkpoint, nil:
-            if exit.isSuccess {
+            if exit.isSuccess, let keptOutput {
+                // No retry: the work is done, and those that wait for it would not find its result.
+                finish(.failed, "Its program succeeded. \(keptOutput)")
+            } else if exit.isSuccess {
                 succeeded(ran: ran ?? .zero, consumed: record.ledger.total - base, vcpus: vcpus)
             } else if let sentence = timeOut(exit) {
                 finish(.failed, sentence)

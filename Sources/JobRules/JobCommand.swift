@@ -58,6 +58,7 @@ package enum JobCommand: CapabilityCommand {
         case .submit(let submission) where submission.needsFlows: 9
         case .submit(let submission) where submission.specification.hasTerms: 9
         case .submit(let submission) where submission.specification.hasContainerSetup: 9
+        case .submit(let submission) where submission.specification.hasFiles: 9
         case .submit(let submission) where submission.specification.notify != nil: 9
         case .requestCancel(_, nil, _, _): 9
         case .submit(let submission) where submission.account != nil: 8

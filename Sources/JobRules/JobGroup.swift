@@ -22,6 +22,8 @@ package enum JobGroup: Sendable, Comparable {
     case checkpointed
     /// Live ones that have an address of their own, or name one.
     case addressed
+    /// Live ones that name files by their digests, without tasks and turns.
+    case needingFiles
     /// The live tasks, turns or jobs of a parent.
     case children(of: JobID)
     /// Those of them that it does not let run yet.
@@ -67,6 +69,7 @@ extension JobRecord {
         groups += flowGroups
         if onlyWaits, !isGated, specification.objective != nil { groups.append(.waitingDeadline) }
         if tasks != nil, hasPromise { groups.append(.promisedArray) }
+        if specification.hasFiles, index == nil, !specification.files.digests.isEmpty { groups.append(.needingFiles) }
         if !onlyWaits, state == .queued, assignment == nil { groups.append(.interrupted) }
         if address != nil || specification.network?.address != nil { groups.append(.addressed) }
         for case let node? in [node, assignedNode, migration?.source, migration?.destination]

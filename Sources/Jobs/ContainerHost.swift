@@ -1,6 +1,6 @@
 package import Checkpointing
 package import ClusterModel
-import ClusterState
+package import ClusterState
 package import struct Containers.HeldFrames
 package import Copies
 package import ResourceSamples
@@ -106,6 +106,13 @@ struct MemoryLimitRefused: Error, CustomStringConvertible {
     var description: String
 }
 
+/// Output that could not be stored.
+package struct OutputKept: Error {
+    var reason: String
+    /// Where it stays on the node; nil when not even that could be done.
+    var folder: String?
+}
+
 /// A container that an agent found when it started.
 package struct FoundContainer: Sendable, Equatable {
     /// What it is doing.
@@ -173,6 +180,15 @@ package protocol ContainerHost: MigrationHost {
     /// Asks it to end, and makes it end after the grace; returns when it is gone, at once when it is gone already. A
     /// frozen container is thawed first.
     func stop(_ key: ContainerKey, grace: Duration) async throws
+    /// Stores the output of a container that has ended, in folders `names` of its destination; may be repeated.
+    ///
+    /// - Returns: a sentence for each thing that is missing in it.
+    func storeOutput(
+        of key: ContainerKey,
+        _ output: JobOutput,
+        below names: [String],
+        under confinement: Confinement?
+    ) async throws(OutputKept) -> [String]
     /// Deletes everything of a container that has ended, but not the job's logs.
     func remove(_ key: ContainerKey) async throws
     /// Deletes what is left of a job that is forgotten: its logs.

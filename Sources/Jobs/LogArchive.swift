@@ -29,6 +29,15 @@ struct LogArchive: Sendable {
     /// Deletes the output of a job that is forgotten.
     func remove(_ job: JobID) throws { try FileSystem.removeAll("\(folder)/\(job)") }
 
+    /// Whether all that a job has printed is here, with the `logs` of a container that still exists.
+    func isWhole(upTo key: ContainerKey, in logs: String) -> Bool {
+        let earlier = incarnations(of: key.job).filter { $0 < key.incarnation }
+        return earlier.count + 1 >= key.incarnation.rawValue
+            && (earlier.map { "\(folder)/\(key.job)/\($0)" } + [logs]).allSatisfy {
+                (try? FileSystem.list($0))?.first.map { Int($0.prefix(while: \.isNumber)) == 1 } ?? true
+            }
+    }
+
     private func incarnations(of job: JobID) -> [Incarnation] {
         ((try? FileSystem.list("\(folder)/\(job)")) ?? []).compactMap { UInt32($0) }.sorted()
             .map(Incarnation.init(rawValue:))

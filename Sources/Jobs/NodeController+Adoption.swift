@@ -21,7 +21,11 @@ extension NodeController {
                 // Whose it is, only the log can tell: what is known here may be older than what the agent before has
                 // done.
                 if let record, record.node == node { seen.insert(record.id) }
-                let claim = Claim(memory: record?.memoryLimit ?? .zero, devices: container.devices)
+                let claim = Claim(
+                    memory: record?.memoryLimit ?? .zero,
+                    devices: container.devices,
+                    disk: record?.specification.container.disk
+                )
                 claims[container.key.job] = claim
                 watch(container.key, allocation: .zero, cpuLimit: record?.cpuLimit, memoryLimit: record?.memoryLimit)
                 hold(container.key, move: number, record)
@@ -74,7 +78,11 @@ extension NodeController {
 
     private func adopt(_ container: FoundContainer, _ record: JobRecord, stored: [CheckpointRecord]) async {
         let key = container.key
-        claims[key.job] = Claim(memory: record.memoryLimit ?? .zero, devices: container.devices)
+        claims[key.job] = Claim(
+            memory: record.memoryLimit ?? .zero,
+            devices: container.devices,
+            disk: record.specification.container.disk
+        )
         switch container.state {
         case .ended(let exit):
             containers[key.job] = ContainerStatus(key: key, allocation: record.allocation)
@@ -82,7 +90,9 @@ extension NodeController {
             await failInterruptedCheckpoint(record)
             // Its deadline is kept or missed by when it ended, not by when an agent looked.
             let moment = container.endedAt.map { min(max($0, record.incarnationStarted ?? $0), now()) }
-            await ended(key, exit, at: moment)
+            guard record.specification.files.output != nil else { return await ended(key, exit, at: moment) }
+            // Storing may take hours, and the agent answers nobody before this has returned.
+            operate(.report, on: key.job) { [self] in await ended(key, exit, at: moment) }
         case .running:
             // Its memory limit is written with the first look at the job: the agent before may have been refused it.
             watch(key, allocation: .zero, cpuLimit: record.cpuLimit, memoryLimit: nil)

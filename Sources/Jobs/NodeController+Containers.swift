@@ -141,7 +141,9 @@ extension NodeController {
         logger.info("container.ended", metadata: ["container": "\(key)", "exit": "\(cause.sentence)"])
         let moment = time ?? now()
         await rememberEnd(of: key, reading: last?.cpuTime, at: moment)
-        var commands: [Command] = []
+        var commands = await storeOutput(of: key, after: cause)
+        // This agent stops; the next one stores it.
+        if Task.isCancelled { return }
         if let last, let warning = await memoryWarning(key.job, cause, last) { commands.append(.job(.note([warning]))) }
         commands.append(
             .job(

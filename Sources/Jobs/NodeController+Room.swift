@@ -65,7 +65,8 @@ extension NodeController {
     func claim(_ job: JobID, _ specification: JobSpecification, memoryLimit: ByteCount?) -> Claim {
         let claim = Claim(
             memory: memoryLimit ?? .zero,
-            devices: Array(freeDevices(for: specification).prefix(specification.resources.gpus))
+            devices: Array(freeDevices(for: specification).prefix(specification.resources.gpus)),
+            disk: specification.container.disk
         )
         claims[job] = claim
         return claim
@@ -87,6 +88,12 @@ extension NodeController {
             return
                 "Waits for memory: it asks for \(wanted), and \(promised) of \(settings.memory) are promised to other jobs."
         }
+        if let wanted = specification.container.disk, let total = settings.disk {
+            let promised = claims.values.reduce(ByteCount.zero) { $0 + ($1.disk ?? .zero) }
+            guard promised + wanted <= total else {
+                return "Waits for disk: it asks for \(wanted), and \(promised) of \(total) are promised to other jobs."
+            }
+        }
         let free = freeDevices(for: specification).count
         guard specification.resources.gpus <= free else {
             return
@@ -99,6 +106,9 @@ extension NodeController {
     package func impossibility(_ specification: JobSpecification) async -> String? {
         if let memory = specification.resources.memory, memory > settings.memory {
             return "it asks for \(memory) of memory, and the node has \(settings.memory) for jobs; ask for less"
+        }
+        if let wanted = specification.container.disk, let total = settings.disk, wanted > total {
+            return "it asks for \(wanted) of disk, and the node has \(total) for jobs (`limits.disk`); ask for less"
         }
         if specification.resources.gpus > settings.devices.count {
             let wanted = specification.resources.gpus

@@ -20,6 +20,8 @@ package struct NodeControllerSettings: Sendable {
     package var capacity: VCPUCount
     /// Memory that the limits of all containers together may promise.
     package var memory: ByteCount
+    /// What of the disk all containers together may be promised; nil is no bound.
+    package var disk: ByteCount?
     /// Indexes of the GPU devices of this node.
     package var devices: [Int]
     /// What they are, by index.
@@ -189,12 +191,15 @@ package actor NodeController {
         var telling: Task<Void, Never>?
         var exit: ContainerExit?
         var watch: Task<Void, Never>?
+        /// Gives up storing its output, which is kept then.
+        var abandonOutput: (@Sendable () -> Void)?
     }
 
-    /// Memory and devices that are promised to a job.
+    /// Memory, devices and disk that are promised to a job.
     struct Claim: Equatable {
         var memory: ByteCount
         var devices: [Int]
+        var disk: ByteCount?
     }
 
     /// Something that takes time, done for one job.
@@ -317,6 +322,7 @@ package actor NodeController {
             // Before all else: the destination asks as soon as it knows.
             desk.learn(record?.migration.flatMap { $0.source == node ? $0 : nil }, of: job, width: width)
             if let record { setAlarm(record) }
+            if case .cancel = record?.request { containers[job]?.abandonOutput?() }
             if let operation = operations[job] {
                 operation.recordChanged?(record)
                 // Whoever wants the job ended does not wait for its images.

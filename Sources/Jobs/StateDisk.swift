@@ -25,6 +25,11 @@ package final class StateDisk: Sendable {
         (self.folder, self.available) = (folder, available)
     }
 
+    /// What is free now, in whole GiB where it is more than one; nil when nobody can tell.
+    package var room: ByteCount? {
+        available(folder).map { $0 > .gibibytes(1) ? .bytes(($0.rawValue >> 30) << 30) : $0 }
+    }
+
     /// What is wrong, with the remedy; nil when there is room.
     ///
     /// Looks anew each time; that is one call of the kernel.

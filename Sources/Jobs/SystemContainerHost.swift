@@ -15,8 +15,9 @@ import Synchronization
 /// The containers of this node through runc, CRIU and cgroups.
 package final class SystemContainerHost: ContainerHost, LogSource {
     let runtime: ContainerRuntime
-    let images: ImageCache
-    private let archive: LogArchive
+    /// The unpacked images of this node.
+    package let images: ImageCache
+    let archive: LogArchive
     let scratch: String
     private let cacheLimit: ByteCount
     private let devices: GPUInventory
@@ -24,6 +25,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     private let logger: Logger
     private let open = Mutex<[ContainerKey: OpenContainer]>([:])
     let jobImages: JobImages
+    let lateSupplier = Mutex<any JobSupplier>(NoSupplier())
 
     /// Names of what travels with CRIU's images: CRIU leaves files alone that it does not know.
     private static let specificationName = "godwit-container.json"
@@ -158,6 +160,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.network = plan.network
         request.isFenced = plan.isFenced
         request.confinement = plan.confinement
+        try await supply(&request, for: plan)
         do { _ = try await runtime.start(request) } catch let error as ContainerError where error.code == .fenced {
             throw StartFenced()
         }
@@ -175,8 +178,9 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         }
         let root = FileSystem.parent(of: folder)
         let pinned = PinnedImage(text: try FileSystem.readText("\(folder)/\(Self.imageKeyName)"))
-        let image: PreparedImage
+        let (image, files): (PreparedImage, [ContainerFile])
         do {
+            files = try await sharedFiles(of: plan.key.job, plan.specification)
             image =
                 if let pinned { try await prepareImage(plan, pinned: pinned) } else { try await prepareImage(plan) }
         } catch let error as ContainerError {
@@ -198,7 +202,8 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         (request.network, request.staysLocked) = (plan.network, plan.staysLocked)
         request.isFenced = plan.isFenced
         request.pages = pages
-        (request.confinement, request.mounts) = (plan.confinement, plan.specification.mounts)
+        (request.confinement, request.mounts) = (plan.confinement, mounts(of: plan))
+        (request.files, request.keepsMoreLogs) = (files, plan.specification.files.output != nil)
         do { _ = try await runtime.restore(request) } catch let error as ContainerError {
             // It may be quicker with all of its memory in place.
             if pages != nil, error.code == .timedOut { throw RestoreProblem.refused(reason: "\(error)") }
@@ -226,7 +231,13 @@ package final class SystemContainerHost: ContainerHost, LogSource {
 
     /// The image of a checkpoint, which alone fits to it.
     private func prepareImage(_ plan: ContainerPlan, pinned: PinnedImage) async throws -> PreparedImage {
-        let image = try await images.prepare(plan.specification.image, pinned: pinned, under: plan.confinement)
+        let access = await supplier.imageAccess(of: plan.key.job)
+        let image = try await images.prepare(
+            plan.specification.image,
+            pinned: pinned,
+            under: plan.confinement,
+            access: access
+        )
         note(pinned.completed(by: image.pin), of: plan.key.job, isStored: image.size > .zero)
         return image
     }
@@ -241,7 +252,8 @@ package final class SystemContainerHost: ContainerHost, LogSource {
             note(known, of: plan.key.job, isStored: image.size > .zero)
             return image
         }
-        let image = try await images.prepare(plan.specification.image, under: plan.confinement)
+        let access = await supplier.imageAccess(of: plan.key.job)
+        let image = try await images.prepare(plan.specification.image, under: plan.confinement, access: access)
         for job in [plan.key.job, owner] { note(image.pin, of: job, isStored: image.size > .zero) }
         if image.size > .zero { await collectImages() }
         return image
@@ -335,6 +347,9 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         open.withLock { $0[key] = nil }
         do { try archive.keep(runtime.logsFolder(of: id(key)), of: key) } catch {
             logger.warning("container.logs.lost", metadata: ["container": "\(key)", "error": "\(error)"])
+        }
+        if case let output = outputFolder(of: key), FileSystem.exists(output) {
+            await onThread { try? FileSystem.removeAll(output) }
         }
         try await runtime.remove(id(key))
     }

@@ -123,6 +123,17 @@ package enum ProcessRunner {
         return pid
     }
 
+    /// Runs a program of `PATH` with this process's terminal, and waits for it on the calling thread.
+    package static func runInForeground(_ words: [String]) throws(SystemError) -> ProcessExit {
+        let path = try executable(ProgramCommand(words[0]))
+        var pid: Int32 = 0
+        let failure = unsafe withCStrings(words) { arguments in
+            unsafe withEnvironment(nil) { unsafe posix_spawn(&pid, path, nil, nil, arguments, $0) }
+        }
+        guard failure == 0 else { throw SystemError("start", path, code: failure) }
+        return try ProcessControl.waitForChild(pid)
+    }
+
     /// Runs a program to its end on a thread of its own and collects what it wrote.
     ///
     /// - Parameters:

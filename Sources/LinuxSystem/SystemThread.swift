@@ -40,3 +40,8 @@ package func onThread<Result: Sendable>(_ body: @escaping @Sendable () -> Result
         do throws(SystemError) { try SystemThread.start(name: "godwit-wait", run) } catch { run() }
     }
 }
+
+/// As ``onThread(_:)``, for what can fail.
+package func tryOnThread<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) async throws -> Value {
+    try await onThread { Result(catching: body) }.get()
+}

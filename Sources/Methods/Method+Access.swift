@@ -30,3 +30,8 @@ extension Method<WireAccessAddressRequest, WireAccessReply> {
     /// Opens an address for forwarding, or closes it again.
     package static let accessAddress = Self(.accessAddress, place: .leader, right: .user(.admin), since: 8)
 }
+
+extension Method<WireAccessScriptsRequest, WireAccessReply> {
+    /// Says where files run that name no image.
+    package static let accessScripts = Self(.accessScripts, place: .leader, right: .user(.admin), since: 9)
+}

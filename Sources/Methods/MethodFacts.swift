@@ -56,6 +56,8 @@ package enum MethodScope: Sendable, Equatable {
     case anyJob
     /// A job of the caller, or any for `admin`.
     case ownJob
+    /// Secrets and files of the caller; an administrator lists and removes the secrets of others.
+    case own
     /// What a job wrote: it is not in the replicated state, so of the nodes only its holder and voters may ask.
     case output
     /// The node that calls.

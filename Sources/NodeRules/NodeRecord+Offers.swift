@@ -5,6 +5,9 @@ extension NodeRecord {
     /// Of an agent that signs certificates.
     package static let issuerLabel = JobSpecification.Label(key: "godwit-issuer", value: "yes")
 
+    /// Of an agent with output of jobs that could not be stored.
+    package static let keptOutputLabel = JobSpecification.Label(key: "godwit-output", value: "kept")
+
     /// Of an agent that can call a provider.
     package static func label(provider: String) -> JobSpecification.Label {
         .init(key: "godwit-provider-\(provider)", value: "yes")
@@ -15,7 +18,15 @@ extension NodeRecord {
         .init(key: renewalKey, value: renewal.secondsText)
     }
 
-    private static let renewalKey = "godwit-renewal"
+    /// Of an agent whose jobs may be promised so much of its disk.
+    package static func label(disk: ByteCount) -> JobSpecification.Label {
+        .init(key: diskKey, value: disk.documentText)
+    }
+
+    private static let (renewalKey, diskKey) = ("godwit-renewal", "godwit-disk-size")
+
+    /// What of its disk jobs may be promised; nil when it did not say.
+    package var disk: ByteCount? { label(Self.diskKey).flatMap { try? ByteCount(text: $0) } }
 
     /// Whether it has said that it signs certificates.
     package var isIssuer: Bool { labels.contains(Self.issuerLabel) }

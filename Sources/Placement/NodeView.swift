@@ -20,6 +20,8 @@ package struct NodeView: Sendable {
     private(set) var pinned = 0.0
     /// Whether an admitted deadline counts on vCPUs that are held for it, or on its memory limit.
     private var isPromised = (vcpus: false, memory: false)
+    /// What of its disk its jobs are promised.
+    private(set) var disk = ByteCount.zero
     /// Jobs by their labels.
     private(set) var likenesses: [String: Int] = [:]
 
@@ -82,6 +84,7 @@ package struct NodeView: Sendable {
     package mutating func add(_ job: PlacementCandidate) {
         jobCount += 1
         means.add(job)
+        if let wanted = job.specification.container.disk { disk = min(disk + wanted, .bytes(1 << 61)) }
         if let demand = job.demand {
             let place = demands.firstIndex { $0.deadline > demand.deadline } ?? demands.endIndex
             demands.insert(demand, at: place)

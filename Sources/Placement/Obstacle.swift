@@ -29,6 +29,7 @@ package enum Obstacle: Sendable, Equatable {
     /// The vCPUs that are held for the job are more than the node has.
     case pinned(total: VCPUCount, wanted: VCPUCount)
     case memory(free: ByteCount, total: ByteCount, wanted: ByteCount)
+    case disk(free: ByteCount, total: ByteCount, wanted: ByteCount)
     case devices(free: Int, total: Int, wanted: Int)
     /// The job has an address of its own, and the node no bridge for that.
     case bridge
@@ -41,7 +42,7 @@ package enum Obstacle: Sendable, Equatable {
     package var isPassing: Bool {
         switch self {
         case .absent, .suspect, .fullDisk, .addresses, .reserved: true
-        case .memory(_, let total, let wanted): wanted <= total
+        case .memory(_, let total, let wanted), .disk(_, let total, let wanted): wanted <= total
         case .devices(_, let total, let wanted): wanted <= total
         case .cordoned, .draining, .site, .role, .name, .label, .takesNoJobs, .checkpoint, .platform, .vcpus, .pinned,
             .bridge, .subnet, .queue, .gpuKind, .capability:
@@ -75,6 +76,7 @@ package enum Obstacle: Sendable, Equatable {
         case .vcpus: "has no vCPUs for jobs"
         case .pinned(let total, let wanted): "has \(total) vCPUs, \(wanted) are to be held for the job"
         case .memory(let free, _, let wanted): "has \(free) of memory free, \(wanted) asked"
+        case .disk(let free, _, let wanted): "has \(free) of its disk free, \(wanted) asked"
         case .devices(let free, _, let wanted): "has \(free) GPUs free, \(wanted) asked"
         case .bridge: "has no bridge for containers with an address of their own (network.bridge)"
         case .subnet(let subnet, let wanted): "has its bridge in \(subnet), which does not include \(wanted)"
@@ -104,6 +106,7 @@ package enum Obstacle: Sendable, Equatable {
         case .vcpus: "without vCPUs for jobs"
         case .pinned(_, let wanted): "without \(wanted) vCPUs"
         case .memory(_, _, let wanted): "without \(wanted) of free memory"
+        case .disk(_, _, let wanted): "without \(wanted) free on their disk"
         case .devices(_, _, let wanted): "without \(wanted) free GPUs"
         case .bridge: "without a bridge for containers (network.bridge)"
         case .subnet(_, let wanted): "with a bridge whose network does not include \(wanted)"
@@ -114,7 +117,7 @@ package enum Obstacle: Sendable, Equatable {
     /// Whether two obstacles to one job have the same summary.
     func isLike(_ other: Obstacle) -> Bool {
         switch (self, other) {
-        case (.absent, .absent), (.memory, .memory), (.devices, .devices), (.pinned, .pinned),
+        case (.absent, .absent), (.memory, .memory), (.disk, .disk), (.devices, .devices), (.pinned, .pinned),
             (.checkpoint, .checkpoint), (.subnet, .subnet), (.addresses, .addresses):
             true
         case (.platform(let one), .platform(let other)): one.isLike(other)
@@ -160,6 +163,9 @@ package enum Obstacle: Sendable, Equatable {
             return .gpuKind(kind)
         }
         if let name = specification.container.capability(refusedBy: record.labels) { return .capability(name) }
+        if let wanted = specification.container.disk, let total = record.disk, wanted > total {
+            return .disk(free: total, total: total, wanted: wanted)
+        }
         return constraint(
             of: specification.constraints,
             on: record.node,
@@ -203,6 +209,9 @@ package enum Obstacle: Sendable, Equatable {
         let free = record.memory - node.memory
         if job.memory > free, job.memory > .zero {
             return .memory(free: max(.zero, free), total: record.memory, wanted: job.memory)
+        }
+        if let wanted = job.specification.container.disk, let total = record.disk, wanted > total - node.disk {
+            return .disk(free: max(.zero, total - node.disk), total: total, wanted: wanted)
         }
         let devices = record.deviceCount - node.deviceCount
         let wanted = job.specification.resources.gpus

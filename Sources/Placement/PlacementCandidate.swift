@@ -107,7 +107,7 @@ package struct PlacementCandidate: Sendable {
             checkpoint == nil && specification.network == nil
             && specification.constraints == JobSpecification.Constraints()
             && specification.terms.queue == nil && specification.resources.gpuKind == nil
-            && specification.container.addedCapabilities == nil
+            && specification.container.addedCapabilities == nil && specification.container.disk == nil
     }
 
     /// The same job after a time in which it does not run; nil when its deadline passes meanwhile.

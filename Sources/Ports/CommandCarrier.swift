@@ -30,6 +30,10 @@ extension ContainerCommand {
                 program.closeInput()
                 return false
             }
+            tasks.addTask(name: "command.rest") {
+                try await endWhatOutlivesIt()
+                return false
+            }
             tasks.addTask(name: "command.output") {
                 // Its reads end only with it.
                 try await withTaskCancellationHandler {
@@ -37,7 +41,7 @@ extension ContainerCommand {
                     async let errors: Void = pass(program.errors, to: replies, as: \.errorData)
                     try await pass(program.output, to: replies, as: \.data)
                     try await errors
-                    let status = await program.status()
+                    let status = await status()
                     try await replies.send(.with { ($0.exitCode, $0.isLast) = (status, true) })
                     return true
                 } onCancel: {

@@ -53,13 +53,17 @@ final class PortService: Sendable {
     func exec(_ request: WireJobExecRequest, _ call: RPCCall) async throws -> WirePortOpenReply {
         let job = try await replica.resolve(request.job.nameOrID)
         let holder = try holder(of: job, call)
-        guard let program = request.command.first else { throw RPCFailure(.invalid, "name a program") }
+        guard let program = request.isOwn ? "its own program" : request.command.first else {
+            throw RPCFailure(.invalid, "name a program")
+        }
         guard !job.isPaused else {
             throw RPCFailure(.conflict, "the job is paused; let it go on with `godwit job resume \(job.id)`")
         }
         // Its arguments may be secret.
         let what = "Asked to run \(program.prefix(100)) in job '\(job.specification.name)'."
-        let wanted = WirePortPassRequest.with { ($0.jobID, $0.command) = (job.id.rawValue, request.command) }
+        let wanted = WirePortPassRequest.with {
+            ($0.jobID, $0.command, $0.isOwn) = (job.id.rawValue, request.isOwn ? [] : request.command, request.isOwn)
+        }
         return try await allow(wanted, on: holder, ActSubject(job), what, call)
     }
 

@@ -7,6 +7,7 @@ import Transport
 enum PortTarget: Sendable, Equatable {
     case job(JobID, port: UInt16)
     case address(IPv4Address, port: UInt16)
+    /// Without words the job's own program.
     case command(JobID, [String])
 
     /// The job that it belongs to.
@@ -20,7 +21,7 @@ enum PortTarget: Sendable, Equatable {
     /// Reads the fields of a request; throws `RPCFailure`.
     init(_ request: WirePortPassRequest) throws {
         let (job, address, port) = (request.jobID, request.address, request.port)
-        guard request.command.isEmpty else {
+        guard request.command.isEmpty, !request.isOwn else {
             guard request.command.reduce(0, { $0 + $1.utf8.count + 1 }) <= 128 << 10 else {
                 throw RPCFailure(.invalid, "a command has at most 128 KiB; pass more as its input")
             }

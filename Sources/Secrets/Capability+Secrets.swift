@@ -1,4 +1,5 @@
 package import Capabilities
+package import ClusterModel
 import ControlMessages
 package import Logging
 import Methods
@@ -7,8 +8,13 @@ package import Storage
 import Transport
 
 extension Capability {
-    /// Keeps environments and checkpoint keys sealed for the voters, and gives them to the node that runs the job.
-    package static func secrets(_ keeper: SecretKeeper, store: any StateStoring, logger: Logger) -> Capability {
+    /// Keeps secrets, environments and checkpoint keys sealed for the voters, and gives them to the node that runs the job.
+    package static func secrets(
+        _ keeper: SecretKeeper,
+        store: any StateStoring,
+        logger: Logger,
+        now: @escaping @Sendable () -> Timestamp
+    ) -> Capability {
         let service = SealingService(keeper: keeper, store: store, logger: logger)
         return Capability(
             "secrets",
@@ -19,6 +25,10 @@ extension Capability {
                 },
                 Route(.jobEnvironment) { try await keeper.answer($0, of: $1.request.callingNode()) },
                 Route(.checkpointKey) { try await keeper.answer($0, of: $1.request.callingNode()) },
+                Route(.jobSecrets) { try await keeper.answer($0, of: $1.request.callingNode()) },
+                Route(.secretSet) { try await keeper.set($0, $1, at: now()) },
+                Route(.secretRemove) { try await keeper.remove($0, $1, at: now()) },
+                Route(.secretList, keeper.list),
             ],
             duties: [SealingDuty(keys: keeper.keys)],
             services: [service],
@@ -57,6 +67,18 @@ extension Method<WireCheckpointKeyRequest, WireCheckpointKeyReply> {
     /// A key of the checkpoints of a job that the caller runs.
     static let checkpointKey = Self(
         .checkpointKey,
+        place: .here,
+        right: .node,
+        on: .heldJob,
+        lane: .cluster,
+        lineage: .field(\.lineage)
+    )
+}
+
+extension Method<WireJobSecretsRequest, WireJobSecretsReply> {
+    /// The secrets that a job names which the caller runs.
+    static let jobSecrets = Self(
+        .jobSecrets,
         place: .here,
         right: .node,
         on: .heldJob,

@@ -7,7 +7,7 @@ package import Replication
 import TLS
 import Transport
 
-/// Keeps the checkpoint keys sealed for those who vote, and the environments under the newest key.
+/// Keeps the checkpoint keys sealed for those who vote, and environments and secrets under the newest key.
 struct SealingDuty: LeaderDuty {
     let name = "secrets"
     let period = Duration.seconds(1)
@@ -34,7 +34,8 @@ struct SealingDuty: LeaderDuty {
         if state.sealsSecrets { commands = try plan.shares(state, for: recipients, withdraws: withdraws) }
         if next == nil { commands += try plan.environments(state) }
         let made = next.map { [LeaderStep.propose(.sealing($0), notice: "checkpoint.key.made")] } ?? []
-        return made + commands.map { .propose(.sealing($0)) }
+        let resealed = next == nil ? try plan.secrets(state) : []
+        return made + commands.map { .propose(.sealing($0)) } + resealed.map { .propose(.secret($0)) }
     }
 }
 

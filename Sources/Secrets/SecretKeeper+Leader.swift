@@ -73,7 +73,7 @@ extension SecretKeeper {
     }
 
     /// An older state might give a job's secrets to a node that has lost the job.
-    private func leadersState() async throws -> ClusterState {
+    func leadersState() async throws -> ClusterState {
         guard await replica.isUpToDate() else {
             throw RPCFailure(.unavailable, "node \(node) does not lead; try again", wasNotBegun: true)
         }

@@ -26,7 +26,7 @@ package struct SecretKeeper: Sendable {
     let node: NodeID
     let keys: OwnKeys
     let replica: Replica
-    private let link: any PeerLink
+    let link: any PeerLink
     private let directory: PeerDirectory
 
     /// How long a leader is waited for: longer than an election takes.
@@ -114,7 +114,7 @@ package struct SecretKeeper: Sendable {
     }
 
     /// Whom to ask for a key that does not open here.
-    private func leader(opening number: UInt64) async throws -> NodeID {
+    func leader(opening number: UInt64) async throws -> NodeID {
         if await replica.isUpToDate() { throw await failure(toOpen: number) }
         return try await otherLeader()
     }
@@ -127,7 +127,7 @@ package struct SecretKeeper: Sendable {
     }
 
     /// Tries again while no leader answers; the body is told how long one try may take.
-    private func trying<Value>(for patience: Duration, _ body: (Duration) async throws -> Value) async throws -> Value {
+    func trying<Value>(for patience: Duration, _ body: (Duration) async throws -> Value) async throws -> Value {
         let end = ContinuousClock.now + patience
         while true {
             do { return try await body(min(patience, .seconds(3))) } catch let failure as RPCFailure

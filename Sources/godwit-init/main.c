@@ -1,5 +1,5 @@
 /* godwit-init PATH PROGRAM ARGUMENT...: the first process of a container. It runs PATH with the arguments that follow, hands signals on to it, and
-   reaps what others leave behind.
+   reaps what others leave behind. With --attended for PATH it starts nothing: the agent starts the program beside it, on a user's terminal.
 
    The kernel keeps every signal without a handler from the first process of a PID namespace, and gives it all orphans. A program that does not expect
    that cannot be asked to end, calls abort() in vain, and fills the container with zombies.
@@ -65,6 +65,26 @@ static void end(int status) {
     call(EXIT_GROUP, 128 + signal, 0, 0, 0);
 }
 
+/* Signals of the agent: that the program was started, and that it has ended, with its exit code as the value. */
+enum { ATTACHED = 40, ENDED = 41, EAGAIN = 11 };
+
+static void attend(unsigned long *all) {
+    long minute[2] = {60, 0};
+    int information[32];
+    for (int isAttached = 0;;) {
+        long signal = call(SIGTIMEDWAIT, (long)all, (long)information, isAttached ? 0 : (long)minute, sizeof *all);
+        if (signal == -EAGAIN) {
+            say("godwit-init: nobody has attached within a minute\n");
+            call(EXIT_GROUP, 124, 0, 0, 0);
+        }
+        /* si_value, at byte 24 of a siginfo_t. */
+        if (signal == ENDED) call(EXIT_GROUP, information[6] & 0xff, 0, 0, 0);
+        if (signal == ATTACHED) isAttached = 1;
+        else if (signal > 0 && signal != SIGCHLD) isAttached ? (void)call(KILL, -1, signal, 0, 0) : end((int)signal);
+        while (call(WAIT4, -1, 0, WNOHANG, 0) > 0) {}
+    }
+}
+
 __attribute__((used, noreturn)) void begin(long *stack) {
     long count = stack[0];
     char **arguments = (char **)(stack + 1);
@@ -75,6 +95,9 @@ __attribute__((used, noreturn)) void begin(long *stack) {
     }
     unsigned long all = ~0ul, before = 0;
     call(SIGPROCMASK, SIG_SETMASK, (long)&all, (long)&before, sizeof all);
+    const char *word = arguments[1], *flag = "--attended";
+    while (*word && *word == *flag) word++, flag++;
+    if (*word == *flag) attend(&all);
     long program = call(CLONE, SIGCHLD, 0, 0, 0);
     if (program == 0) {
         /* A group of its own: what it sends to its group must not come back through this process. */

@@ -41,7 +41,8 @@ struct Godwit: ParsableCommand {
             """,
         version: version,
         subcommands: [
-            JobGroup.self, RunCommand.self, CheckpointGroup.self, NodeGroup.self, SiteGroup.self, ClusterGroup.self,
+            JobGroup.self, RunCommand.self, SecretGroup.self, CheckpointGroup.self, NodeGroup.self, SiteGroup.self,
+            ClusterGroup.self,
             StatusCommand.self,
             TopCommand.self,
             AccountGroup.self, QueueGroup.self, ScaleGroup.self, AuthorityGroup.self, AccessGroup.self,

@@ -10,14 +10,17 @@ import Transport
 struct RemoteCommand: Sendable {
     private let call: RPCExchange<WirePortConnectRequest, WirePortConnectReply>
 
-    /// Has it started, on a terminal if there is a size.
+    /// Has it started, on a terminal if there is a size; without `words` it is the job's own.
     init(
         _ words: [String],
         in job: String,
         terminal: TerminalSize? = nil,
         through agent: any AgentConnection
     ) async throws {
-        let pass = try await agent.call(.jobExec, .with { ($0.job.nameOrID, $0.command) = (job, words) })
+        let pass = try await agent.call(
+            .jobExec,
+            .with { ($0.job.nameOrID, $0.command, $0.isOwn) = (job, words, words.isEmpty) }
+        )
         var first = Self.message(terminal)
         (first.node, first.pass) = (pass.node, pass.pass)
         call = try agent.exchange(.portConnect, first)
@@ -28,7 +31,8 @@ struct RemoteCommand: Sendable {
         Task(name: "command.input") {
             // A failure is told by the replies.
             while let bytes = await input?.read(), (try? await call.send(.with { $0.data = Data(bytes) })) == true {}
-            if closes { call.finish() }
+            // A terminal has no end but Ctrl-D.
+            if closes { call.finish() } else if input != nil { _ = try? await call.send(.with { $0.data = Data([4]) }) }
         }
     }
 

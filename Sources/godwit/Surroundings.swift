@@ -1,5 +1,6 @@
 import ClusterModel
 import Glibc
+import LinuxSystem
 import Synchronization
 
 /// Everything a command takes from outside.
@@ -22,6 +23,10 @@ struct Surroundings: Sendable {
     var divertInterrupt: @Sendable (AsyncStream<ExitStatus>.Continuation) -> Void = { _ in }
     /// Shows a question and reads the line that is typed; nil when there is no terminal for that.
     var ask: @Sendable (String) -> String? = { _ in nil }
+    /// The same without showing what is typed.
+    var askUnseen: @Sendable (String) -> [UInt8]? = { _ in nil }
+    /// Lets the user change a file; false when the editor failed.
+    var edit: @Sendable (String) -> Bool = { _ in false }
 
     /// The real terminal, clock, environment and cluster.
     static func live() -> Surroundings {
@@ -47,6 +52,26 @@ struct Surroundings: Sendable {
                 guard isatty(STDIN_FILENO) == 1, isatty(STDERR_FILENO) == 1 else { return nil }
                 OutputChannel.standardError().write(question)
                 return readLine() ?? ""
+            },
+            askUnseen: { question in
+                var before = termios()
+                guard unsafe tcgetattr(STDIN_FILENO, &before) == 0 else { return nil }
+                var modes = before
+                // Ctrl-C would leave the terminal without its echo, so it only ends the line.
+                modes.c_lflag &= ~tcflag_t(ECHO | ISIG)
+                modes.c_cc.11 = 3
+                unsafe tcsetattr(STDIN_FILENO, TCSAFLUSH, &modes)
+                defer { unsafe tcsetattr(STDIN_FILENO, TCSAFLUSH, &before) }
+                OutputChannel.standardError().write(question)
+                defer { OutputChannel.standardError().write("\n") }
+                var line = [UInt8](repeating: 0, count: 4096)
+                let count = max(0, unsafe read(STDIN_FILENO, &line, line.count))
+                return line[..<count].last == 3 ? [] : Array(line[..<count])
+            },
+            edit: { path in
+                // In this process's group, or it could not use the terminal.
+                let words = ["sh", "-c", #"${VISUAL:-${EDITOR:-vi}} "$1""#, "sh", path]
+                return (try? ProcessRunner.runInForeground(words))?.isSuccess == true
             }
         )
     }

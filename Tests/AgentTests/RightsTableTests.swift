@@ -42,6 +42,7 @@ struct RightsTableTests {
             case .node: "any node"
             case .anyJob: "any job"
             case .ownJob: "own job; any for `admin`"
+            case .own: "own secrets and files"
             case .output: "any job's output"
             case .caller: "the caller itself"
             case .heldJob: "a job that the caller is given"

@@ -559,6 +559,13 @@ extension ContainerHost {
     }
 
     /// Everything is here.
+    func storeOutput(
+        of key: ContainerKey,
+        _ output: JobOutput,
+        below names: [String],
+        under confinement: Confinement?
+    ) async throws(OutputKept) -> [String] { [] }
+
     func prepareArrival(
         _ specification: JobSpecification,
         of job: JobID,

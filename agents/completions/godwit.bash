@@ -173,13 +173,13 @@ _godwit() {
     unset 'unparsed_words[0]'
     unparsed_words=("${unparsed_words[@]}")
     case "${subcommand}" in
-    job|run|checkpoint|node|site|cluster|status|top|account|queue|scale|ca|access|network|forward|completions|help)
+    job|run|secret|checkpoint|node|site|cluster|status|top|account|queue|scale|ca|access|network|forward|completions|help)
         # Offer subcommand argument completions
         "_godwit_${subcommand}"
         ;;
     *)
         # Offer subcommand completions
-        COMPREPLY+=($(compgen -W 'job run checkpoint node site cluster status top account queue scale ca access network forward completions help' -- "${cur}"))
+        COMPREPLY+=($(compgen -W 'job run secret checkpoint node site cluster status top account queue scale ca access network forward completions help' -- "${cur}"))
         ;;
     esac
 }
@@ -196,13 +196,13 @@ _godwit_job() {
     unset 'unparsed_words[0]'
     unparsed_words=("${unparsed_words[@]}")
     case "${subcommand}" in
-    submit|plan|list|show|watch|wait|explain|logs|exec|cp|hold|release|pause|resume|update|checkpoint|restore|resize|migrate|cancel|restart|graph|convert)
+    submit|plan|list|show|watch|wait|explain|logs|exec|cp|hold|release|pause|resume|update|edit|checkpoint|restore|resize|migrate|cancel|restart|graph|convert)
         # Offer subcommand argument completions
         "_godwit_job_${subcommand}"
         ;;
     *)
         # Offer subcommand completions
-        COMPREPLY+=($(compgen -W 'submit plan list show watch wait explain logs exec cp hold release pause resume update checkpoint restore resize migrate cancel restart graph convert' -- "${cur}"))
+        COMPREPLY+=($(compgen -W 'submit plan list show watch wait explain logs exec cp hold release pause resume update edit checkpoint restore resize migrate cancel restart graph convert' -- "${cur}"))
         ;;
     esac
 }
@@ -870,6 +870,44 @@ _godwit_job_update() {
     esac
 }
 
+_godwit_job_edit() {
+    repeating_flags=()
+    non_repeating_flags=(--yes -y --raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+
+    # Offer positional completions
+    case "${positional_number}" in
+    1)
+        __godwit_add_completions -W "$(eval 'godwit completions jobs 2>/dev/null')"
+        return
+        ;;
+    esac
+}
+
 _godwit_job_checkpoint() {
     repeating_flags=()
     non_repeating_flags=(--stop --raw --version -h --help)
@@ -1196,9 +1234,9 @@ _godwit_job_convert() {
 
 _godwit_run() {
     repeating_flags=()
-    non_repeating_flags=(--detach -d --rm --raw --version -h --help)
-    repeating_options=(--volume -v --env -e --env-file --ulimit --cap-add --cap-drop --agent)
-    non_repeating_options=(--name --memory -m --cpus --gpus --workdir -w --user -u --hostname --shm-size --stop-signal --stop-timeout --deadline --cpu-time --identity --timeout -o --output --color)
+    non_repeating_flags=(--detach -d --rm --interactive -i --tty -t --raw --version -h --help)
+    repeating_options=(--volume -v --env -e --env-file --secret --ulimit --cap-add --cap-drop --agent)
+    non_repeating_options=(--name --pull --memory -m --cpus --gpus --workdir -w --user -u --hostname --shm-size --stop-signal --stop-timeout --deadline --cpu-time --identity --timeout -o --output --color)
     __godwit_offer_flags_options -1
 
     # Offer option value completions
@@ -1214,6 +1252,12 @@ _godwit_run() {
         ;;
     '--env-file')
         __godwit_add_completions -f
+        return
+        ;;
+    '--secret')
+        return
+        ;;
+    '--pull')
         return
         ;;
     '--memory'|'-m')
@@ -1256,6 +1300,126 @@ _godwit_run() {
         return
         ;;
     '--cpu-time')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_secret() {
+    repeating_flags=()
+    non_repeating_flags=(--version -h --help)
+    repeating_options=()
+    non_repeating_options=()
+    __godwit_offer_flags_options 0
+
+    # Offer subcommand / subcommand argument completions
+    local -r subcommand="${unparsed_words[0]}"
+    unset 'unparsed_words[0]'
+    unparsed_words=("${unparsed_words[@]}")
+    case "${subcommand}" in
+    set|list|remove)
+        # Offer subcommand argument completions
+        "_godwit_secret_${subcommand}"
+        ;;
+    *)
+        # Offer subcommand completions
+        COMPREPLY+=($(compgen -W 'set list remove' -- "${cur}"))
+        ;;
+    esac
+}
+
+_godwit_secret_set() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--file --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--file')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_secret_list() {
+    repeating_flags=()
+    non_repeating_flags=(--all --raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options 0
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_secret_remove() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--user --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--user')
         return
         ;;
     '--agent')
@@ -3989,13 +4153,13 @@ _godwit_access() {
     unset 'unparsed_words[0]'
     unparsed_words=("${unparsed_words[@]}")
     case "${subcommand}" in
-    show|close|open|paths|accounts|addresses|voters)
+    show|close|open|paths|accounts|addresses|scripts|voters)
         # Offer subcommand argument completions
         "_godwit_access_${subcommand}"
         ;;
     *)
         # Offer subcommand completions
-        COMPREPLY+=($(compgen -W 'show close open paths accounts addresses voters' -- "${cur}"))
+        COMPREPLY+=($(compgen -W 'show close open paths accounts addresses scripts voters' -- "${cur}"))
         ;;
     esac
 }
@@ -4347,6 +4511,39 @@ _godwit_access_addresses_remove() {
     # Offer option value completions
     case "${prev}" in
     '--node')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_access_scripts() {
+    repeating_flags=()
+    non_repeating_flags=(--on-nodes --no-on-nodes --raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--image --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 0
+
+    # Offer option value completions
+    case "${prev}" in
+    '--image')
         return
         ;;
     '--agent')

@@ -237,6 +237,12 @@ limits:
   jobs: 200000
   # Jobs that have a container on this node at once; more wait. (jobs; 1...100000; default 1000)
   containers: 1000
+  # What `resources.disk` of all jobs may add up to; 0 is what is free when the agent starts.
+  # (bytes; 0...1048576TiB; default 0)
+  disk: 0
+  # Files of jobs that are kept for the next that wants them; the longest unused go first. (bytes;
+  # 0...1048576TiB; default 50GiB)
+  fileCache: 50GiB
   # Linux capabilities that any user's job may add on this node. Many make its root the node's root.
   # (list of names such as IPC_LOCK; default [])
   capabilities: []

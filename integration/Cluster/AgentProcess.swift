@@ -49,7 +49,7 @@ actor AgentProcess {
     private(set) var programs: String
     private var buildSettings: [String] = []
     private var environment: [String] = []
-    private var pid: Int32?
+    private(set) var pid: Int32?
 
     /// Makes certificates and configuration; starts nothing.
     init(

@@ -4,6 +4,7 @@ import Cluster
 import ClusterModel
 import Control
 import Copies
+import Files
 import Gossip
 import Jobs
 import Network
@@ -40,6 +41,8 @@ struct Assembly: Sendable {
     init(_ base: AgentBase, _ boundaries: Boundaries) async throws {
         let (parts, settings) = (Parts(base, boundaries), base.settings)
         let desk = MigrationDesk(bytesPerSecond: settings.rates.migrations.rawValue, facts: boundaries.migrationFacts)
+        let files = parts.files()
+        boundaries.systemHost?.connect(files)
         fence = await parts.fence()
         keeper = parts.keeper()
         controller = parts.controller(keeper, desk, fence)
@@ -57,7 +60,8 @@ struct Assembly: Sendable {
         let listed: [Capability?] = [
             .jobs(controller: controller),
             .migrations(desk: desk, settings: controller.settings),
-            .secrets(parts.secrets, store: base.store, logger: base.logger),
+            .secrets(parts.secrets, store: base.store, logger: base.logger, now: base.now),
+            .files(files),
             .copies(keeper: keeper, sender: parts.sender()),
             .siteSettings(cluster),
             .cluster(cluster, departure: departure, voters: settings.voters, keys: base.keys, refusals: base.refusals),

@@ -4,6 +4,7 @@ import Cluster
 import ClusterModel
 import Control
 import Copies
+import Files
 import Jobs
 import NIO
 import Peers
@@ -43,6 +44,10 @@ struct Boundaries: Sendable {
     var reclaimNotice: (@Sendable () async throws -> Bool)?
     /// Where the output of ended containers lies; nil in memory.
     var outputFolders: OutputFolders?
+    /// Where the files of jobs lie; by default nowhere that can be written.
+    var fileStore = FileStore(folder: "/dev/null/files", limit: .zero)
+    /// The host again, where it is the real one: only that takes files, and lends images.
+    var systemHost: SystemContainerHost?
     /// The links between sites; nil on a network in memory.
     var relay: Relay?
 }

@@ -5,6 +5,7 @@ import ClusterModel
 import ClusterState
 import Control
 import Copies
+import Files
 import Gossip
 import Jobs
 import Peers
@@ -49,6 +50,19 @@ struct Parts: Sendable {
             hub: base.hub,
             settings: settings.copies,
             metrics: copyMetrics,
+            logger: base.logger,
+            now: base.now
+        )
+    }
+
+    func files() -> FileService {
+        FileService(
+            node: base.node,
+            replica: base.replica,
+            link: boundaries.link,
+            secrets: secrets,
+            store: boundaries.fileStore,
+            host: boundaries.systemHost,
             logger: base.logger,
             now: base.now
         )
@@ -119,6 +133,8 @@ struct Parts: Sendable {
             isIssuer: settings.issuerFolder != nil,
             passingLabels: {
                 keeper.labels + machineLabels + LinuxCapability.labels(allowing: node.allowedCapabilities)
+                    + (node.disk.map { [NodeRecord.label(disk: $0)] } ?? [])
+                    + (boundaries.systemHost?.keptOutputProblem == nil ? [] : [NodeRecord.keptOutputLabel])
             }
         )
         offer.gpus = node.gpus

@@ -19,7 +19,7 @@ extension Command {
         case .job(.submit(let submission)): .onJob(submission.id, "Submitted")
         case .flow(.submitTogether(let first, _)): .onJob(first.id, "Submitted")
         case .flow(.restartTasks(let job, _, _, _, _)): .onJob(job, "Restarted tasks of")
-        case .flow(.takeTurn), .flow(.settleNotification): nil
+        case .flow(.takeTurn), .flow(.settleNotification), .flow(.keepOutput): nil
         case .job(.requestCancel(let job, _, _, _)): .onJob(job, "Cancelled")
         case .checkpoint(.requestCheckpoint(let job, let stops, _, _)):
             .onJob(job, stops ? "Asked to checkpoint and stop" : "Asked to checkpoint")
@@ -41,7 +41,8 @@ extension Command {
         case .node(.cordon(let node, _, _)), .node(.drain(let node, _, _, _)), .node(.undrain(let node, _, _)):
             .onNode(node)
         case .node(.nodeLeft(let departure)): .onNode(departure.node)
-        case .trust, .access: .onCluster
+        case .secret(.resealSecret): nil
+        case .trust, .access, .secret: .onCluster
         case .job, .checkpoint, .copy, .migration, .node, .sealing, .attributed: nil
         }
     }

@@ -32,6 +32,7 @@ struct AccessService: Sendable {
         reply.addresses = policy.openAddresses.map { open in
             .with { ($0.network, $0.port, $0.node) = ("\(open.network)", UInt32(open.port), open.node?.rawValue ?? "") }
         }
+        (reply.defaultImage, reply.runsOnNodes) = (policy.scripts?.image ?? "", policy.scripts?.runsOnNodes ?? false)
         reply.allowedVoters = policy.voters.map(\.rawValue)
         let unconfined = state.jobs(in: .live).filter { $0.account == nil && !$0.specification.pathsOnNode.isEmpty }
         reply.unconfinedJobs = unconfined.prefix(1000).map(\.specification.name)
@@ -79,6 +80,19 @@ struct AccessService: Sendable {
         }
         let address = OpenAddress(network, port: port, node: from)
         return try await change(call) { .setAddress(address, isOpen: !request.remove, by: $0, time: $1) }
+    }
+
+    func setScripts(_ request: WireAccessScriptsRequest, _ call: RPCCall) async throws -> WireAccessReply {
+        var rules = await replica.state.access.scripts ?? ScriptRules()
+        if request.hasImage { rules.image = request.image.isEmpty ? nil : request.image }
+        if request.hasRunsOnNodes { rules.runsOnNodes = request.runsOnNodes }
+        if let image = rules.image, !JobSpecification.ImageSource.isAbsolute(image) {
+            throw RPCFailure(
+                .invalid,
+                "write the name of an image, such as debian:12, or an absolute path on the nodes"
+            )
+        }
+        return try await change(call) { .setScripts(rules, by: $0, time: $1) }
     }
 
     func setVoters(_ request: WireAccessVotersRequest, _ call: RPCCall) async throws -> WireAccessReply {

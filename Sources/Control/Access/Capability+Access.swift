@@ -18,6 +18,7 @@ extension Capability {
                 Route(.accessAddress, service.setAddress),
                 Route(.accessGates, service.setGates),
                 Route(.accessPath, service.setPath),
+                Route(.accessScripts, service.setScripts),
                 Route(.accessShow) { _, _ in await service.show() },
                 Route(.accessVoters, service.setVoters),
             ]

@@ -9,7 +9,19 @@ import Transport
 // Where what administrators allow meets the other methods.
 extension ControlService {
     /// Refuses a job that the caller may not run; returns the account that it is bound to, if any.
-    func admit(_ specification: JobSpecification, _ call: RPCCall) async throws -> Account? {
+    ///
+    /// `owner` is whose job it is, if that may be another than the caller.
+    func admit(_ specification: JobSpecification, of owner: UserID? = nil, _ call: RPCCall) async throws -> Account? {
+        let owner = owner ?? user(call)
+        if let path = specification.lackingEnclosure {
+            throw RPCFailure(
+                .invalid,
+                "\(path) of the submitting machine was not sent; submit the job with godwit \(productVersion) or newer"
+            )
+        }
+        if let lack = await replica.state.secrets.lack(of: specification, owner: owner) {
+            throw RPCFailure(.conflict, "job '\(specification.name)': \(lack)")
+        }
         if let refusal = await replica.state.refusal(ofCapabilitiesOf: specification, alone: controller.settings.labels)
         {
             throw RPCFailure(.forbidden, refusal)
@@ -19,8 +31,9 @@ extension ControlService {
                 throw RPCFailure(.forbidden, "job '\(specification.name)': \(refusal)")
             }
         }
-        if call.peer.right == .admin { return nil }
-        do { return try await replica.state.access.admit(specification, of: user(call)) } catch {
+        // Root among the node's own files could read the agent's keys.
+        if call.peer.right == .admin, !specification.runsOnNodeFiles { return nil }
+        do { return try await replica.state.access.admit(specification, of: owner) } catch {
             throw RPCFailure(.forbidden, "\(error)")
         }
     }

@@ -23,7 +23,7 @@ extension ControlService {
             }
             result = try await submit([again(record, after: [], restart)])
         } else if record.tasks != nil {
-            _ = try await admit(record.specification, call)
+            _ = try await admit(record.specification, of: record.submitter, call)
             _ = try await propose(
                 .flow(
                     .restartTasks(
@@ -97,7 +97,7 @@ extension ControlService {
         }
         var result = submission(of: job, by: record.submitter)
         // What the owner may do now counts; an administrator gives the job no more than it had.
-        result.account = try await admit(job, restart.call) ?? record.account
+        result.account = try await admit(job, of: record.submitter, restart.call) ?? record.account
         if record.submitter == user(restart.call) { result.specification = try await settled(job, restart.call) }
         result.flow?.variables = record.flow?.variables
         if record.index == nil { result.flow?.parent = record.parent }

@@ -43,6 +43,7 @@ package enum CheckpointCommand: CapabilityCommand {
         case .importCheckpoint(let imported) where imported.submission?.needsFlows == true: 9
         case .importCheckpoint(let imported) where imported.submission?.specification.hasTerms == true: 9
         case .importCheckpoint(let imported) where imported.submission?.specification.hasContainerSetup == true: 9
+        case .importCheckpoint(let imported) where imported.submission?.specification.hasFiles == true: 9
         case .importCheckpoint(let imported) where imported.submission?.sealedEnvironment != nil: 8
         case .importCheckpoint(let imported) where imported.submission?.specification.arguments.isEmpty == false: 7
         case .requestRestore(_, .some(.beginning), _, _): 7

@@ -1,7 +1,7 @@
 package import ClusterModel
 package import StateCore
 
-/// What workflows, restarts, schedules and notifications need beyond the commands of single jobs.
+/// What workflows, restarts, schedules, notifications and outputs need beyond the commands of single jobs.
 package enum FlowCommand: CapabilityCommand {
     /// Submits all or none; `first` is the workflow, where there is a new one, and has the idempotency key.
     case submitTogether(first: Submission, others: [Submission])
@@ -11,10 +11,12 @@ package enum FlowCommand: CapabilityCommand {
     case takeTurn(job: JobID, due: Timestamp, next: Timestamp?, time: Timestamp)
     /// The end of a job was told, or that is given up.
     case settleNotification(JobNotification, isSent: Bool, sentence: String, time: Timestamp)
+    /// The output of a container that has ended could not be stored, so that end is no success.
+    case keepOutput(job: JobID, incarnation: Incarnation, sentence: String, time: Timestamp)
 
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case submitTogether, restartTasks, takeTurn, settleNotification
+        case submitTogether, restartTasks, takeTurn, settleNotification, keepOutput
     }
 
     package var requiredVersion: Int { 9 }
@@ -22,7 +24,8 @@ package enum FlowCommand: CapabilityCommand {
     package var time: Timestamp? {
         switch self {
         case .submitTogether(let first, _): first.time
-        case .restartTasks(_, _, _, _, let time), .takeTurn(_, _, _, let time), .settleNotification(_, _, _, let time):
+        case .restartTasks(_, _, _, _, let time), .takeTurn(_, _, _, let time), .settleNotification(_, _, _, let time),
+            .keepOutput(_, _, _, let time):
             time
         }
     }
@@ -59,6 +62,15 @@ extension JobTable {
         case .settleNotification(let notification, let isSent, let sentence, let time):
             return try change(notification.job, at: time, in: cluster) { (change) throws(Refusal) in
                 try change.settle(notification, isSent: isSent, sentence)
+            }
+        case .keepOutput(let job, let incarnation, let sentence, let time):
+            return try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.require(incarnation)
+                guard change.record.state.mayHaveContainer else {
+                    throw Refusal(.stale, "Job \(job) has no container.")
+                }
+                change.record.keptOutput = sentence
+                change.decide(.warned, sentence)
             }
         }
     }

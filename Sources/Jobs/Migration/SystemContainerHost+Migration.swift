@@ -121,7 +121,15 @@ extension SystemContainerHost: MigrationHost {
                 remedy: "Free memory, or give checkpoints.tmpfs more room."
             )
         }
-        let prepared = try await images.prepare(specification.image, pinned: facts.image, under: confinement)
+        // Now, while the job still runs.
+        _ = try await sharedFiles(of: job, specification)
+        let access = await supplier.imageAccess(of: job)
+        let prepared = try await images.prepare(
+            specification.image,
+            pinned: facts.image,
+            under: confinement,
+            access: access
+        )
         note(facts.image?.completed(by: prepared.pin) ?? prepared.pin, of: job, isStored: prepared.size > .zero)
     }
 }

@@ -18,6 +18,7 @@ struct Roster: Sendable {
         var gpuKind: GPUKind?
         var gpus: Int
         var capabilities: [String]?
+        var disk: ByteCount?
         var pinned: VCPUCount?
         var network: [String?]?
         /// Where a checkpoint can go is a matter of its own for each.
@@ -124,6 +125,7 @@ struct Roster: Sendable {
             gpuKind: resources.gpuKind,
             gpus: resources.gpuKind == nil ? min(1, resources.gpus) : resources.gpus,
             capabilities: record.specification.container.addedCapabilities,
+            disk: record.specification.container.disk,
             pinned: waits ? record.heldAllocation : nil,
             network: waits ? record.specification.network.map { [$0.text, record.address?.description] } : nil,
             checkpoint: entry.map { ["\(record.id) \($0.generation)"] + $0.holders.map(\.rawValue) }
@@ -149,6 +151,7 @@ struct Roster: Sendable {
             if isLone { return Obstacle.constraint(of: job.specification, on: views[view].record) == nil }
             switch Obstacle.first(to: job, on: views[view]) {
             case nil, .memory, .devices, .addresses: return views[view].means.isOpen
+            case .disk(_, let total, let wanted): return wanted <= total && views[view].means.isOpen
             default: return false
             }
         }.compactMap { partNumbers[Part(view: $0, reservation: wish.reservation)] }

@@ -1,9 +1,14 @@
 /// An access key of AWS.
-struct AWSKey {
-    let id: String
-    let secret: String
+package struct AWSKey: Sendable {
+    /// What a request shows of it.
+    package let id: String
+    /// What it is signed with.
+    package let secret: String
     /// Of temporary keys.
-    let sessionToken: String?
+    package let sessionToken: String?
+
+    /// Takes it from the variables that AWS's programs read; nil when they hold none.
+    package init?(variables: [String: String]) { try? self.init(from: .environment(variables), profile: "") }
 
     init(from source: CredentialSource, profile: String) throws(ProviderError) {
         let values: [String: String]

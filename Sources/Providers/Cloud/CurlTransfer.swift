@@ -7,6 +7,7 @@ final class CurlTransfer {
     private let isAbandoned: () -> Bool
     private var answer = HTTPAnswer(status: 0)
     private var receivedBytes = 0
+    private var request: HTTPRequest?
 
     init(limitBytes: Int, isAbandoned: @escaping () -> Bool) {
         (self.limitBytes, self.isAbandoned) = (limitBytes, isAbandoned)
@@ -14,6 +15,7 @@ final class CurlTransfer {
 
     func run(_ request: HTTPRequest, within time: Duration) throws(ProviderError) -> HTTPAnswer {
         guard !isAbandoned() else { throw .cancelled }
+        self.request = request
         // Zero would mean no limit to libcurl.
         guard time >= .milliseconds(1) else { throw failure(CURLE_OPERATION_TIMEDOUT, request) }
         guard godwit_curl_load(), let handle = unsafe godwit_curl_open() else {
@@ -42,18 +44,26 @@ final class CurlTransfer {
 
     private func describe(_ request: HTTPRequest, within time: Duration, to handle: UnsafeMutableRawPointer) -> Bool {
         var numbers = [
-            (CURLOPT_NOSIGNAL, 1), (CURLOPT_NOPROGRESS, 0), (CURLOPT_FOLLOWLOCATION, 0), (CURLOPT_SSL_VERIFYPEER, 1),
+            (CURLOPT_NOSIGNAL, 1), (CURLOPT_NOPROGRESS, 0), (CURLOPT_FOLLOWLOCATION, request.followsRedirects ? 1 : 0),
+            (CURLOPT_MAXREDIRS, 10), (CURLOPT_SSL_VERIFYPEER, 1),
             (CURLOPT_SSL_VERIFYHOST, 2), (CURLOPT_CONNECTTIMEOUT_MS, 15_000),
             (CURLOPT_TIMEOUT_MS, Int(time.nanoseconds / 1_000_000)),
+            // A long transfer has a long time, and ends when nothing has moved for a minute.
+            (CURLOPT_LOW_SPEED_LIMIT, 1), (CURLOPT_LOW_SPEED_TIME, 60),
         ]
         var texts: [(CURLoption, String?)] = [
             (CURLOPT_PROTOCOLS_STR, "http,https"), (CURLOPT_URL, request.url), (CURLOPT_CUSTOMREQUEST, request.method),
             (CURLOPT_USERAGENT, "godwit"),
+            (CURLOPT_REDIR_PROTOCOLS_STR, request.url.hasPrefix("https") ? "https" : "http,https"),
         ]
         if let body = request.body {
             numbers.append((CURLOPT_POSTFIELDSIZE, body.utf8.count))
             texts.append((CURLOPT_COPYPOSTFIELDS, body))
         }
+        if let source = request.source {
+            numbers += [(CURLOPT_UPLOAD, 1), (CURLOPT_INFILESIZE_LARGE, Int(source.byteCount))]
+        }
+        if let login = request.login { texts.append((CURLOPT_USERPWD, login)) }
         if let signature = request.signature {
             texts.append((CURLOPT_AWS_SIGV4, "aws:amz:\(signature.scope)"))
             texts += [(CURLOPT_USERNAME, signature.key), (CURLOPT_PASSWORD, signature.secret)]
@@ -77,12 +87,19 @@ final class CurlTransfer {
             unsafe CurlTransfer.at(context)?.receive(UnsafeRawBufferPointer(start: bytes, count: count), isHeader: true)
                 ?? 0
         }
+        let source = unsafe godwit_curl_set_receiver(handle, CURLOPT_READFUNCTION) { room, _, count, context in
+            guard let bytes = unsafe CurlTransfer.at(context)?.request?.source?.read(count), bytes.count <= count else {
+                return Int(CURL_READFUNC_ABORT)
+            }
+            unsafe UnsafeMutableRawBufferPointer(start: room, count: count).copyBytes(from: bytes)
+            return bytes.count
+        }
         // Called at least once a second.
         let watcher = unsafe godwit_curl_set_watcher(handle) { context, _, _, _, _ in
             unsafe CurlTransfer.at(context)?.isAbandoned() == false ? 0 : 1
         }
-        return [body, header, watcher].allSatisfy { $0 == CURLE_OK }
-            && [CURLOPT_WRITEDATA, CURLOPT_HEADERDATA, CURLOPT_XFERINFODATA].allSatisfy {
+        return [body, header, source, watcher].allSatisfy { $0 == CURLE_OK }
+            && [CURLOPT_WRITEDATA, CURLOPT_HEADERDATA, CURLOPT_READDATA, CURLOPT_XFERINFODATA].allSatisfy {
                 unsafe godwit_curl_set_pointer(handle, $0, context) == CURLE_OK
             }
     }
@@ -95,10 +112,15 @@ final class CurlTransfer {
     /// How many bytes were taken; fewer than all end the transfer.
     private func receive(_ buffer: UnsafeRawBufferPointer, isHeader: Bool) -> Int {
         let bytes = unsafe [UInt8](buffer)
+        if !isHeader, answer.isSuccess, let sink = request?.sink { return sink(answer, bytes) ? bytes.count : 0 }
         receivedBytes += bytes.count
         guard receivedBytes <= limitBytes else { return 0 }
         if !isHeader {
             answer.body += bytes
+        } else if bytes.starts(with: "HTTP/".utf8) {
+            // Each answer of a chain of redirects begins so.
+            let status = bytes.drop { $0 != UInt8(ascii: " ") }.dropFirst().prefix(3)
+            answer = HTTPAnswer(status: Int(String(decoding: status, as: UTF8.self)) ?? 0)
         } else if let colon = bytes.firstIndex(of: UInt8(ascii: ":")) {
             let name = String(decoding: bytes[..<colon], as: UTF8.self).lowercased()
             answer.headers[name] = trimmed(String(decoding: bytes[(colon + 1)...], as: UTF8.self))
@@ -115,8 +137,14 @@ final class CurlTransfer {
         case CURLE_UNSUPPORTED_PROTOCOL where !request.url.hasPrefix("http"), CURLE_URL_MALFORMAT:
             return ProviderError(.refused, "\(server) is no address with http or https")
         case CURLE_PEER_FAILED_VERIFICATION:
-            let remedy = "check its name, or name its authority in the setting caFile"
+            let remedy =
+                request.sink == nil && request.source == nil
+                ? "check its name, or name its authority in the setting caFile"
+                : "check its name, or have the node trust its authority"
             return ProviderError(.refused, "the certificate of \(server) is not trusted; \(remedy)")
+        case CURLE_TOO_MANY_REDIRECTS,
+            CURLE_UNSUPPORTED_PROTOCOL where request.followsRedirects:
+            return ProviderError(.refused, "\(server) redirects too often, from https to http, or speaks no HTTP")
         case CURLE_SSL_CACERT_BADFILE:
             return ProviderError(.refused, "no certificates can be read from \(request.caFile ?? "the system's file")")
         default: return ProviderError(.uncertain, "\(server): \(unsafe String(cString: godwit_curl_reason(code)))")

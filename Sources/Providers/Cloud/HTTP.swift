@@ -14,6 +14,10 @@ package struct HTTPRequest: Sendable {
         package var key: String
         /// The secret access key.
         package var secret: String
+
+        package init(scope: String, key: String, secret: String) {
+            (self.scope, self.key, self.secret) = (scope, key, secret)
+        }
     }
 
     /// In capitals.
@@ -29,6 +33,14 @@ package struct HTTPRequest: Sendable {
     package var caFile: String?
     /// Whether proxies that the environment names are passed by.
     package var isDirect = false
+    /// `USER:PASSWORD`; no other host gets it after a redirect.
+    package var login: String?
+    /// Whether up to ten redirects are followed, none of them from https to http.
+    package var followsRedirects = false
+    /// In place of `body`: so many bytes, which `read` gives in pieces of at most the size asked for; nil gives up.
+    package var source: (byteCount: Int64, read: @Sendable (Int) -> [UInt8]?)?
+    /// Takes the body of a success piece by piece, which is then neither kept nor bounded; false gives up.
+    package var sink: (@Sendable (HTTPAnswer, [UInt8]) -> Bool)?
 
     package init(_ method: String, _ url: String, headers: [String: String] = [:], body: String? = nil) {
         (self.method, self.url, self.headers, self.body) = (method, url, headers, body)
@@ -48,12 +60,14 @@ package struct HTTPAnswer: Sendable {
         (self.status, self.headers, self.body) = (status, headers, body)
     }
 
-    var isSuccess: Bool { (200..<300).contains(status) }
-    var text: String { String(decoding: body, as: UTF8.self) }
+    /// Whether its status is 2xx.
+    package var isSuccess: Bool { (200..<300).contains(status) }
+    /// The body as UTF-8.
+    package var text: String { String(decoding: body, as: UTF8.self) }
 }
 
 /// The text with all but the unreserved characters of RFC 3986 escaped, as signatures need it.
-func percentEncoded(_ text: String) -> String {
+package func percentEncoded(_ text: String) -> String {
     let digits = Array("0123456789ABCDEF".utf8)
     var result: [UInt8] = []
     for byte in text.utf8 {
@@ -66,7 +80,7 @@ func percentEncoded(_ text: String) -> String {
 }
 
 /// A URL to which paths can be added; nil unless it is http or https without a user, which would show in errors.
-func baseURL(_ text: String) -> String? {
+package func baseURL(_ text: String) -> String? {
     guard let scheme = ["http://", "https://"].first(where: text.hasPrefix),
         text.utf8.allSatisfy({ (33..<127).contains($0) && !"@?#".utf8.contains($0) }),
         let first = text.dropFirst(scheme.count).first, first != "/"

@@ -10,7 +10,7 @@ struct AccessGroup: ParsableCommand {
         abstract: "Say what jobs may use of the nodes, and which nodes may vote.",
         subcommands: [
             AccessShow.self, AccessClose.self, AccessOpen.self, AccessPathsGroup.self, AccessAccountsGroup.self,
-            AccessAddressesGroup.self, AccessVoters.self,
+            AccessAddressesGroup.self, AccessScripts.self, AccessVoters.self,
         ]
     )
 }
@@ -296,6 +296,46 @@ struct AccessAddressRemove: GodwitCommand {
 
     func run(in surroundings: Surroundings) async throws -> ExitStatus {
         try await options.printAccess(.accessAddress, address.request(remove: true), in: surroundings)
+    }
+}
+
+/// `godwit access scripts`.
+struct AccessScripts: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "scripts",
+        abstract: "Say where files of other systems run that name no image.",
+        discussion: """
+            In the default image if there is one, else among the node's own programs if that is allowed: they see its \
+            /usr, /etc and /opt for reading and the paths that are open to their user, and run as that user's account. \
+            Needs the right admin. JSON: AccessReply.
+
+              godwit access scripts --image debian:12
+              godwit access scripts --image none --on-nodes
+            """
+    )
+
+    @Option(
+        help: ArgumentHelp(
+            "An image of a registry, a path on the nodes (a root file system with / at its end), or none.",
+            valueName: "image"
+        )
+    )
+    var image: String?
+
+    @Flag(inversion: .prefixedNo, help: "Whether jobs may run among the node's own programs.")
+    var onNodes: Bool?
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func validate() throws {
+        if image == nil, onNodes == nil { throw ValidationError("give --image, --on-nodes or --no-on-nodes") }
+    }
+
+    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+        var request = WireAccessScriptsRequest()
+        if let image { request.image = image == "none" ? "" : image }
+        if let onNodes { request.runsOnNodes = onNodes }
+        return try await options.printAccess(.accessScripts, request, in: surroundings)
     }
 }
 

@@ -94,7 +94,13 @@ extension ClusterOptions {
     ) async throws -> Reply {
         guard let file else { return try await question(nil) }
         return try await DocumentArgument.parse(["--", file])
-            .ask(outcome: outcome, accepting: Difference.allCases, options: self, in: surroundings) {
+            .ask(
+                outcome: outcome,
+                accepting: Difference.allCases,
+                enclosing: .variables,
+                options: self,
+                in: surroundings
+            ) {
                 try await question($0)
             }
     }

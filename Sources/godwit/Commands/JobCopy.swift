@@ -73,7 +73,7 @@ struct JobCopy: GodwitCommand {
             let there = try await RemoteCommand(["tar"] + (isInward ? unpacking : packing), in: job, through: agent)
             let here = try AttachedProgram(ProgramCommand("tar", isInward ? packing : guarded))
             defer { here.kill() }
-            async let complaint = Self.text(of: here.errors)
+            async let complaint = here.errors?.lastWords() ?? ""
             there.feed(from: isInward ? here.output : nil)
             var said: [UInt8] = []
             let status: Int32
@@ -94,11 +94,5 @@ struct JobCopy: GodwitCommand {
             let words = status == 0 ? "here: \(ownWords)" : "in the container: \(String(decoding: said, as: UTF8.self))"
             throw CommandFailure(.failure, "\(parts.name) was not copied, or only in part; \(words)")
         }
-    }
-
-    private static func text(of stream: BlockingStream?) async -> String {
-        var all: [UInt8] = []
-        while let bytes = await stream?.read() { all = (all + bytes).suffix(2000) }
-        return String(decoding: all, as: UTF8.self)
     }
 }

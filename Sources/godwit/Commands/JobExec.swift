@@ -1,6 +1,4 @@
 import ArgumentParser
-import Glibc
-import LinuxSystem
 
 /// `godwit job exec`.
 struct JobExec: GodwitCommand {
@@ -42,47 +40,11 @@ struct JobExec: GodwitCommand {
 
     func run(in surroundings: Surroundings) async throws -> ExitStatus {
         try await options.withConnection(in: surroundings) { agent in
-            let size = tty ? RawTerminal.size : nil
-            let command = try await RemoteCommand(Array(line.dropFirst()), in: line[0], terminal: size, through: agent)
             let (interruptions, receiver) = AsyncStream<ExitStatus>.makeStream()
             // The terminal has to be restored first.
             surroundings.divertInterrupt(receiver)
-            let terminal = tty && interactive ? RawTerminal() : nil
-            defer { terminal?.restore() }
-            let input = interactive ? BlockingStream(OwnedDescriptor(owning: dup(STDIN_FILENO))) : nil
-            command.feed(from: input, thenClosing: !tty)
-            return try await withThrowingTaskGroup(of: ExitStatus?.self) { tasks in
-                tasks.addTask(name: "exec.output") { try await attach(to: command, in: surroundings) }
-                tasks.addTask(name: "exec.interruption") { await interruptions.first { _ in true } }
-                if let size { tasks.addTask(name: "exec.window") { try await follow(size, for: command) } }
-                defer { tasks.cancelAll() }
-                while let result = try await tasks.next() { if let result { return result } }
-                return .interrupted
-            }
-        }
-    }
-
-    private func attach(to command: RemoteCommand, in surroundings: Surroundings) async throws -> ExitStatus {
-        try await Terminal.$isRaw.withValue(tty || options.outputOptions.raw) {
-            defer { surroundings.output.finish() }
-            return ExitStatus(
-                rawValue: try await command.status {
-                    try surroundings.output.send($0)
-                } errors: {
-                    try? surroundings.diagnostics.send($0)
-                }
-            )
-        }
-    }
-
-    /// Tells the program when the window changes.
-    private func follow(_ first: TerminalSize, for command: RemoteCommand) async throws -> ExitStatus? {
-        var told = first
-        while true {
-            try await Task.sleep(for: .milliseconds(250))
-            guard case let size = RawTerminal.size, size != told else { continue }
-            told = size
-            try? await command.resize(to: size)
+            return try await Session(interactive: interactive, tty: tty, isRaw: options.outputOptions.raw)
+                .run(Array(line.dropFirst()), in: line[0], through: agent, until: interruptions, in: surroundings)
         }
     }
 }

@@ -11,7 +11,7 @@ struct JobGroup: ParsableCommand {
         subcommands: [
             JobSubmit.self, JobPlan.self, JobList.self, JobShow.self, JobWatch.self, JobWait.self, JobExplain.self,
             JobLogs.self, JobExec.self, JobCopy.self,
-            JobHold.self, JobRelease.self, JobPause.self, JobResume.self, JobUpdate.self,
+            JobHold.self, JobRelease.self, JobPause.self, JobResume.self, JobUpdate.self, JobEdit.self,
             JobCheckpoint.self, JobRestore.self, JobResize.self, JobMigrate.self, JobCancel.self,
             JobRestart.self, JobGraph.self, JobConvert.self,
         ]

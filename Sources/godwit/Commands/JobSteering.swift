@@ -161,7 +161,7 @@ struct JobUpdate: GodwitCommand {
 }
 
 extension ClusterOptions {
-    fileprivate func steer(
+    func steer(
         _ request: WireJobSteerRequest,
         _ done: String,
         in surroundings: Surroundings

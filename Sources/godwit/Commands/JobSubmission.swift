@@ -20,7 +20,7 @@ struct DocumentArgument: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "The image for another system's file: python:3.12, ./image.tar, or ./folder with a root file system.",
+            "The image for another system's file: python:3.12, ./image.tar, or ./folder with a root file system. Default: the file's, else the cluster's.",
             valueName: "image"
         )
     )
@@ -37,17 +37,22 @@ struct DocumentArgument: ParsableArguments {
         about loaded: WireDocument? = nil,
         outcome: String,
         accepting accepted: [Difference],
+        enclosing extent: Encloser.Extent,
         options: ClusterOptions,
         in surroundings: Surroundings,
-        _ question: (WireDocument) async throws -> Reply
+        _ plainQuestion: (WireDocument) async throws -> Reply
     ) async throws -> Reply {
+        let encloser = Encloser(extent, options: options, in: surroundings)
+        func question(_ document: WireDocument) async throws -> Reply {
+            try await plainQuestion(encloser.enclose(document))
+        }
         let source = try loaded ?? load(in: surroundings)
         let isExpected = image != nil || !arguments.isEmpty
-        if let job = try translate(
+        if let job = try await translate(
             source,
             isExpected: isExpected,
             outcome: outcome,
-            options: options.outputOptions,
+            asking: options,
             in: surroundings
         ) {
             let submission = ForeignSubmission(
@@ -171,7 +176,8 @@ struct JobSubmit: GodwitCommand {
         commandName: "submit",
         abstract: "Submit jobs.",
         discussion: """
-            What the file can say: godwit help job-file.
+            What the file can say: godwit help job-file. Its `files`, and an image that only this machine has, are sent first; \
+            after a break the same command goes on where it was.
 
             A job whose deadline cannot be met, or whose image or mounted folder is missing, is refused with status 4, unless \
             --allow-infeasible accepts it all the same. With --wait the command follows the job and ends with its fate: 0 when it \
@@ -221,6 +227,8 @@ struct Submission {
     var options: ClusterOptions
     var accepted: [Difference] = []
     var allowInfeasible = false
+    /// Called when all files are sent, and the job itself is next.
+    var willSubmit: () -> Void = {}
 
     /// Submits one document; `outcome` says what became of it when it has problems.
     func submit(
@@ -243,11 +251,13 @@ struct Submission {
             about: source,
             outcome: outcome,
             accepting: accepted,
+            enclosing: .content,
             options: options,
             in: surroundings
         ) { document in
             var request = submission
             request.document = document
+            willSubmit()
             return try await submit(request, in: surroundings)
         }
         if reply.id.isEmpty { throw refusal(reply) }
@@ -319,6 +329,7 @@ struct JobPlan: GodwitCommand {
         let reply = try await document.ask(
             outcome: "there is nothing to plan",
             accepting: accepted.all,
+            enclosing: .digests,
             options: options,
             in: surroundings
         ) { document in

@@ -10,12 +10,13 @@ struct RunCommand: GodwitCommand {
         commandName: "run",
         abstract: "Run a command in a container, print its output, and end with its exit code.",
         discussion: """
-            Options stand before the image. Paths are those of the node; standard input is not passed on. Ctrl-C cancels \
+            Options stand before the image. Mounts are paths of the node; an image that only this machine has is sent. Ctrl-C cancels \
             the job; a second one leaves at once. A container that a signal ended gives 128 and its number. When there is \
             no exit code, the status is one of godwit's own and a line says why. JSON: one LogLine on each line; with \
             --detach, JobSubmitReply.
 
               godwit run debian:12-slim echo hello
+              godwit run -it debian:12-slim bash
               godwit run -v ./data:/data:ro -e N=4 -m 2g --cpus 2 python:3.12 python /data/fit.py
               godwit run -d --name fit --deadline 1h --cpu-time 20m ./image.tar
             """
@@ -29,10 +30,10 @@ struct RunCommand: GodwitCommand {
     @Flag(help: "Changes nothing: a container is always removed, and the job's record and output are always kept.")
     var rm = false
 
-    @Flag(name: .shortAndLong, help: .hidden)
+    @Flag(name: .shortAndLong, help: "Pass standard input on; the output is not kept then.")
     var interactive = false
 
-    @Flag(name: .shortAndLong, help: .hidden)
+    @Flag(name: .shortAndLong, help: "Give the command a terminal; the output is not kept then.")
     var tty = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -47,6 +48,7 @@ struct RunCommand: GodwitCommand {
     var words: [String] = []
 
     private var line: [String] { words.withoutSeparator }
+    private var isAttended: Bool { interactive || tty }
 
     func validate() throws {
         // ArgumentParser leaves here all that it does not know.
@@ -56,9 +58,9 @@ struct RunCommand: GodwitCommand {
         if [".yaml", ".yml", ".json", ".sbatch"].contains(where: image.hasSuffix) {
             throw ValidationError("This takes an image; for a job's file use 'godwit job submit \(image)'")
         }
-        if interactive || tty {
+        if isAttended, detach || options.outputOptions.output == .json {
             throw ValidationError(
-                "Agents give a container neither standard input nor a terminal; leave out -i and -t, or start it with -d and use 'godwit job exec -it JOB sh'"
+                "-i and -t need this command to stay, and give no JSON; to come back later start it with -d, and use 'godwit job exec -it JOB sh'"
             )
         }
     }
@@ -68,8 +70,7 @@ struct RunCommand: GodwitCommand {
         try await Terminal.$isRaw.withValue(options.outputOptions.raw) {
             let (interruptions, receiver) = AsyncStream<ExitStatus>.makeStream()
             // Before the submission: a job that Ctrl-C overtakes is cancelled too.
-            if !detach { surroundings.divertInterrupt(receiver) }
-            let reply = try await submit(in: surroundings)
+            let reply = try await submit(in: surroundings) { if !detach { surroundings.divertInterrupt(receiver) } }
             guard !detach else {
                 try options.print(reply, in: surroundings) { _ in [printable(reply.id)] }
                 return .success
@@ -91,10 +92,18 @@ struct RunCommand: GodwitCommand {
         }
     }
 
-    private func submit(in surroundings: Surroundings) async throws -> WireJobSubmitReply {
-        let source = try job.document(image: line[0], command: Array(line.dropFirst()), in: surroundings)
+    private func submit(
+        in surroundings: Surroundings,
+        after prepare: @escaping () -> Void
+    ) async throws -> WireJobSubmitReply {
+        let source = try job.document(
+            image: line[0],
+            command: Array(line.dropFirst()),
+            isAttended: isAttended,
+            in: surroundings
+        )
         do {
-            return try await Submission(options: options).submit(
+            return try await Submission(options: options, willSubmit: prepare).submit(
                 source,
                 as: .only(source.name),
                 outcome: "",
@@ -116,13 +125,30 @@ struct RunCommand: GodwitCommand {
             surroundings.diagnostics.write("godwit: \(printable(job.name)) waits: \(oneLine(job.waitsFor))\n")
             _ = try await follower.wait(for: job.id, in: surroundings) { $0.state != JobState.queued.rawValue }
         }
-        try await LogReader(request: .with { $0.follow = true }, options: options, isJobKnown: true).print(
-            job.id,
-            in: surroundings
-        )
+        if isAttended {
+            try await attend(job.id, in: surroundings)
+        } else {
+            try await LogReader(request: .with { $0.follow = true }, options: options, isJobKnown: true).print(
+                job.id,
+                in: surroundings
+            )
+        }
         _ = try await follower.wait(for: job.id, in: surroundings) { $0.hasEnded }
         return try await options.withConnection(in: surroundings) {
             try await $0.call(.jobShow, .with { $0.job.nameOrID = job.id })
+        }
+    }
+
+    /// Starts the job's program on the user's input and terminal; the job ends with it.
+    private func attend(_ id: String, in surroundings: Surroundings) async throws {
+        let follower = JobFollower(options: options)
+        let waiting = [JobState.queued, .starting].map(\.rawValue)
+        if try await follower.wait(for: id, in: surroundings, until: { !waiting.contains($0.state) }).hasEnded {
+            return
+        }
+        let session = Session(interactive: interactive, tty: tty, isRaw: options.outputOptions.raw)
+        _ = try await options.withConnection(in: surroundings) {
+            try await session.run([], in: id, through: $0, in: surroundings)
         }
     }
 

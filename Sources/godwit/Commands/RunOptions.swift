@@ -1,7 +1,6 @@
 import ArgumentParser
 import ClusterModel
 import ControlMessages
-import ForeignJobs
 import FoundationEssentials
 import SwiftProtobuf
 
@@ -27,6 +26,17 @@ struct RunOptions: ParsableArguments {
         completion: .file()
     )
     var envFile: [String] = []
+
+    @Option(
+        help: ArgumentHelp(
+            "A secret of yours, as a file in /run/secrets or as a variable; may be repeated.",
+            valueName: "[variable=]name"
+        )
+    )
+    var secret: [String] = []
+
+    @Option(help: ArgumentHelp("When the registry is asked: newer, always or missing.", valueName: "when"))
+    var pull: String?
 
     @Option(
         name: .shortAndLong,
@@ -81,20 +91,32 @@ struct RunOptions: ParsableArguments {
     }
 
     /// The job as a document, which the agent checks as any other.
-    func document(image: String, command: [String], in surroundings: Surroundings) throws -> WireDocument {
+    func document(
+        image: String,
+        command: [String],
+        isAttended: Bool,
+        in surroundings: Surroundings
+    ) throws -> WireDocument {
         var job = Job(name: name ?? "run-\(Int.random(in: 100_000...999_999))", workingDirectory: workdir, user: user)
         job.arguments = command.isEmpty ? nil : command
         let isPath = image == "." || ["/", "./", "../"].contains(where: image.hasPrefix)
         let isRoot = isPath && File.exists(image + "/") && !File.exists(image + "/oci-layout")
         job.image = isRoot ? .rootFolder(image) : .named(image)
         job.mounts = try volume.map(Job.Mount.init)
-        for text in try envFile.flatMap({ try Self.variables(in: $0) }) + env {
+        for text in try envFile.flatMap({ try File.variables(in: $0, calledBy: "--env-file") }) + env {
             let key = String(text.prefix { $0 != "=" })
             job.env[key] = key == text ? surroundings.environment(key) : String(text.dropFirst(key.count + 1))
         }
         job.resources = .init(cpus: cpus, cpuLimit: cpus, memory: memory?.rawValue, gpus: gpus)
         job.resources.sharedMemory = shmSize?.rawValue
-        job.hostname = hostname
+        (job.hostname, job.attended, job.pull) = (hostname, isAttended ? true : nil, pull)
+        job.secrets =
+            secret.isEmpty
+            ? nil
+            : secret.map { text in
+                let name = String(text.prefix { $0 != "=" })
+                return name == text ? ["name": name] : ["env": name, "name": String(text.dropFirst(name.count + 1))]
+            }
         if !capAdd.isEmpty || !capDrop.isEmpty { job.capabilities = ["add": capAdd, "drop": capDrop] }
         var stop: [String: String] = [:]
         stop["signal"] = stopSignal
@@ -111,13 +133,6 @@ struct RunOptions: ParsableArguments {
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         let (content, folder) = (try encoder.encode(job), try File.workingDirectory())
         return .with { ($0.name, $0.content, $0.workingDirectory) = ("<run>", content, folder) }
-    }
-
-    private static func variables(in path: String) throws -> [String] {
-        let bytes = try File.read(path)
-        do { return try EnvironmentFile.lines(bytes) } catch {
-            throw CommandFailure(.usage, "--env-file \(path), line \(error.place.line): \(error.message)")
-        }
     }
 }
 
@@ -176,6 +191,9 @@ private struct Job: Encodable {
     var resources = Resources()
     var objective: [String: String]?
     var hostname: String?
+    var attended: Bool?
+    var pull: String?
+    var secrets: [[String: String]]?
     var capabilities: [String: [String]]?
     var stop: [String: String]?
     var ulimits: [String: String]?

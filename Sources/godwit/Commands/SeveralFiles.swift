@@ -33,6 +33,8 @@ extension DocumentArgument {
                 isExpected: false,
                 outcome: "nothing was submitted",
                 options: .parse([]),
+                // Only its kind is wanted.
+                place: ScriptPlace(image: .rootFolder("/")),
                 in: surroundings
             )
             if job?.isScript == true {

@@ -25,6 +25,8 @@ extension Presentation {
             "\($0.network):\($0.port) (from \($0.node.isEmpty ? "any node" : $0.node))"
         }
         if !addresses.isEmpty { add("addresses", lines: addresses) }
+        fields.add("default image", reply.defaultImage)
+        fields.add("nodes' programs", reply.runsOnNodes ? "open to jobs" : "")
         add("may vote", names: reply.allowedVoters.isEmpty ? ["any node"] : reply.allowedVoters, .plain)
         add("unconfined jobs", names: reply.unconfinedJobs, .plain)
         return fields.lines(self)

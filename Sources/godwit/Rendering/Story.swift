@@ -248,7 +248,7 @@ extension StoryStep {
         case .failed, .refused, .deadlineMissed, .deadlineAtRisk: .bad
         case .warned, .retried, .restarted: .warning
         case .completed, .deadlineMet, .deadlineSafe: .good
-        case .checkpointed, .restored, .suspended, .adopted, .migrated, .preempted, .notified: .notice
+        case .checkpointed, .restored, .suspended, .adopted, .migrated, .preempted, .notified, .transferred: .notice
         default: .plain
         }
     }

@@ -1,0 +1,48 @@
+extension JobFiles {
+    var documentPairs: [(String, DocumentNode?)] {
+        [
+            ("files", inputs.map { .list($0.map(\.document)) }),
+            ("envFile", environmentFiles.map { .list($0.map(DocumentNode.text)) }),
+            ("secrets", secrets.map { .list($0.map(\.document)) }), ("output", output?.document),
+            ("pull", pull.map { .text($0.rawValue) }), ("registryLogin", registryLogin.map(DocumentNode.text)),
+        ]
+    }
+}
+
+extension InputFile {
+    fileprivate var document: DocumentNode {
+        let origin: (String, DocumentNode?) =
+            switch source {
+            case .upload(let text), .url(let text): ("from", .text(text))
+            case .storage(let place): ("from", .text(place.description))
+            case .text(let text): ("text", .text(text))
+            case .folder: ("folder", .flag(true))
+            }
+        let flags = [("unpack", unpacks), ("executable", isExecutable), ("template", isTemplate)]
+        return .mapping(
+            [
+                origin, ("to", .text(target)), ("sha256", digest.map(DocumentNode.text)),
+                ("login", login.map(DocumentNode.text)),
+            ]
+                + flags.map { ($0, $1 ? .flag(true) : nil) }
+        )
+    }
+}
+
+extension SecretUse {
+    fileprivate var document: DocumentNode {
+        .mapping([
+            ("name", .text(name)), ("env", variable.map(DocumentNode.text)), ("to", target.map(DocumentNode.text)),
+        ])
+    }
+}
+
+extension JobOutput {
+    fileprivate var document: DocumentNode {
+        .mapping([
+            ("to", .text(destination.description)),
+            ("paths", paths.isEmpty ? nil : .list(paths.map(DocumentNode.text))),
+            ("login", login.map(DocumentNode.text)),
+        ])
+    }
+}

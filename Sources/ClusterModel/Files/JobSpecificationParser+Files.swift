@@ -1,0 +1,216 @@
+// Files in and out, secrets, and how the image is fetched.
+extension JobSpecificationParser {
+    /// `job` has its image and its mounts already.
+    mutating func files(_ root: DocumentMapping, of job: JobSpecification) -> JobFiles {
+        var files = JobFiles()
+        let mounts = job.mounts.map(\.target)
+        files.inputs = entries(root["files"], "files") { $0.input($1, $2, mounts) }
+        files.secrets = entries(root["secrets"], "secrets") { $0.secret($1, $2, mounts) }
+        files.environmentFiles = entries(root["envFile"], "envFile") { $0.nodePath($1, $2) }
+        files.output = root["output"].flatMap { output($0, mounts) }
+        files.pull = root["pull"].flatMap { reader.choice($0, path: "pull") }.flatMap { $0 == .newer ? nil : $0 }
+        files.registryLogin = root["registryLogin"].flatMap { secretName($0, "registryLogin") }
+        if case .mapping(let pairs) = root["image"]?.content, let node = pairs.first(where: { $0.key.text == "sha256" })
+        {
+            files.imageDigest = digest(node.value, "image.sha256")
+            switch job.image {
+            case .ociArchive, .rootArchive: break
+            default: reader.report(node.key.place, "image.sha256", "only an archive has it; remove it")
+            }
+        }
+        let targets =
+            (files.inputs ?? []).filter { !$0.unpacks }.map(\.target) + (files.secrets ?? []).compactMap(\.target)
+        if let twice = targets.first(where: { target in targets.count { $0 == target } > 1 }) {
+            reader.report(
+                (root["files"] ?? root["secrets"])?.place ?? root.place,
+                "files",
+                "two are to be \(twice); keep one"
+            )
+        }
+        let stored = files.output?.paths ?? []
+        for path in stored + (files.secrets ?? []).compactMap(\.target) {
+            guard
+                let outer = stored.first(where: {
+                    path.hasPrefix($0 + "/") || path == $0 && files.secrets?.contains { $0.target == path } == true
+                })
+            else { continue }
+            let remedy =
+                stored.contains(path) && path != outer
+                ? "leave it out" : "a secret would be stored in the open; put it elsewhere"
+            reader.report(root["output"]?.place ?? root.place, "output.paths", "\(path) is part of \(outer); \(remedy)")
+        }
+        return files
+    }
+
+    /// A list, or one entry that stands for a list of itself; nil when it is empty.
+    private mutating func entries<Entry>(
+        _ node: DocumentNode?,
+        _ path: String,
+        _ read: (inout Self, DocumentNode, String) -> Entry?
+    ) -> [Entry]? {
+        guard let node else { return nil }
+        var elements = [node]
+        if case .sequence(let nodes) = node.content { elements = nodes }
+        if elements.count > JobFiles.entryLimit {
+            reader.report(
+                node.place,
+                path,
+                "there are more than \(JobFiles.entryLimit); name a folder in place of several"
+            )
+        }
+        let all = elements.prefix(JobFiles.entryLimit).enumerated().compactMap { read(&self, $1, "\(path)[\($0)]") }
+        return all.isEmpty ? nil : all
+    }
+
+    private mutating func input(_ node: DocumentNode, _ path: String, _ mounts: [String]) -> InputFile? {
+        guard let mapping = reader.mapping(node, path: path) else { return nil }
+        func flag(_ key: String, _ reader: inout DocumentReader) -> Bool {
+            mapping[key].flatMap { reader.flag($0, path: "\(path).\(key)") } ?? false
+        }
+        let isFolder = flag("folder", &reader)
+        guard [mapping["from"] != nil, mapping["text"] != nil, isFolder].count(where: \.self) == 1,
+            let place = mapping["to"]
+        else {
+            reader.report(
+                node.place,
+                path,
+                "write `to` and one of from, text and folder, as in {from: ./a.csv, to: /in/a.csv}"
+            )
+            return nil
+        }
+        var source: InputFile.Source? = .folder
+        if let node = mapping["from"] { source = self.source(node, "\(path).from") }
+        if let node = mapping["text"] {
+            let text = reader.text(node, path: "\(path).text") ?? ""
+            if text.utf8.count > InputFile.textLimit {
+                reader.report(node.place, "\(path).text", "it is longer than 64 KiB; name a file in `from`")
+            }
+            source = .text(text)
+        }
+        guard let target = ownPath(place, "\(path).to", mounts), let source else { return nil }
+        var input = InputFile(source, target: target)
+        input.digest = mapping["sha256"].flatMap { digest($0, "\(path).sha256") }
+        input.login = mapping["login"].flatMap { secretName($0, "\(path).login") }
+        (input.unpacks, input.isTemplate) = (flag("unpack", &reader), flag("template", &reader))
+        input.isExecutable = flag("executable", &reader)
+        var idle = input.unpacks ? ["template", "executable"] : []
+        switch source {
+        case .folder: idle = ["sha256", "login", "unpack", "template", "executable"]
+        case .text: idle = ["sha256", "login", "unpack"]
+        case .upload: idle.append("login")
+        case .storage where mapping["login"] == nil: reader.report(node.place, "\(path).login", Self.storageNeedsLogin)
+        case .storage, .url: break
+        }
+        for key in idle {
+            if let node = mapping[key] {
+                reader.report(node.place, "\(path).\(key)", "it means nothing here; remove it")
+            }
+        }
+        return input
+    }
+
+    private static let storageNeedsLogin = "storage needs `login`, the name of a secret; see `godwit secret set --help`"
+
+    private mutating func source(_ node: DocumentNode, _ path: String) -> InputFile.Source? {
+        guard let text = reader.text(node, path: path, expected: "a path or a URL") else { return nil }
+        guard text.contains("://") else { return nodePath(node, path).map { .upload(path: $0) } }
+        if let place = StoragePlace(text: text), !place.key.isEmpty, !text.hasSuffix("/") { return .storage(place) }
+        let host = text.split(separator: "/", omittingEmptySubsequences: false).dropFirst(2).first ?? ""
+        if ["http://", "https://"].contains(where: text.hasPrefix), !host.isEmpty, !host.contains("@"),
+            text.utf8.count <= 4096, text.utf8.allSatisfy({ (33..<127).contains($0) })
+        {
+            return .url(text)
+        }
+        // Not quoted: it may hold a password.
+        reader.report(
+            node.place,
+            path,
+            "write s3://BUCKET/KEY of one object, or https://HOST/PATH without spaces and with a user only in `login`"
+        )
+        return nil
+    }
+
+    private mutating func secret(_ node: DocumentNode, _ path: String, _ mounts: [String]) -> SecretUse? {
+        var (name, variable, place): (DocumentNode?, String?, DocumentNode?) = (node, nil, nil)
+        if case .mapping = node.content, let mapping = reader.mapping(node, path: path) {
+            (name, place) = (mapping["name"], mapping["to"])
+            variable = mapping["env"].flatMap { reader.text($0, path: "\(path).env") }
+            if let variable, variable.isEmpty || variable.contains("=") || variable.utf8.contains(0) {
+                reader.report(node.place, "\(path).env", "a variable's name is not empty and has no =")
+            }
+            if name == nil { reader.report(node.place, "\(path).name", "say which, as in {name: db, env: PGPASSWORD}") }
+        }
+        guard let text = name.flatMap({ secretName($0, path) }) else { return nil }
+        let usual = DocumentNode(content: .scalar(text: "/run/secrets/\(text)", isQuoted: true), place: node.place)
+        let target = (place ?? (variable == nil ? usual : nil)).flatMap { ownPath($0, "\(path).to", mounts) }
+        return SecretUse(text, variable: variable, target: target)
+    }
+
+    private mutating func output(_ node: DocumentNode, _ mounts: [String]) -> JobOutput? {
+        var (place, paths, login): (DocumentNode?, DocumentNode?, DocumentNode?) = (node, nil, nil)
+        if case .mapping = node.content, let mapping = reader.mapping(node, path: "output") {
+            (place, paths, login) = (mapping["to"], mapping["paths"], mapping["login"])
+            if place == nil { reader.report(node.place, "output.to", "say where it goes, as in {to: ./results}") }
+        }
+        guard let place, let text = reader.text(place, path: "output.to", expected: "a folder") else { return nil }
+        var output: JobOutput
+        if let storage = StoragePlace(text: text) {
+            output = JobOutput(.storage(storage))
+            if login == nil { reader.report(place.place, "output.login", Self.storageNeedsLogin) }
+        } else if text.contains("://") {
+            reader.report(place.place, "output.to", "write a folder, or s3://BUCKET/PREFIX")
+            return nil
+        } else {
+            guard let folder = nodePath(place, "output.to") else { return nil }
+            output = JobOutput(.folder(path: folder))
+            if let login { reader.report(login.place, "output.login", "a folder needs none; remove it") }
+        }
+        output.login = login.flatMap { secretName($0, "output.login") }
+        output.paths = entries(paths, "output.paths") { $0.ownPath($1, $2, mounts) } ?? []
+        var names: Set = [JobOutput.streamNames.output[...], JobOutput.streamNames.errors[...]]
+        for case let name? in output.paths.map({ $0.split(separator: "/").last }) where !names.insert(name).inserted {
+            reader.report(
+                paths?.place ?? node.place,
+                "output.paths",
+                "two would be stored as '\(name)'; name the folder above one"
+            )
+        }
+        return output
+    }
+
+    /// A path among the container's own files: nothing is mounted over it.
+    private mutating func ownPath(_ node: DocumentNode, _ path: String, _ mounts: [String]) -> String? {
+        guard let text = containerPath(node, path) else { return nil }
+        let covered = mounts + ["/proc", "/sys", "/dev", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf"]
+        if let mount = covered.first(where: { text == $0 || text.hasPrefix($0 + "/") }) {
+            reader.report(
+                node.place,
+                path,
+                "\(mount) is mounted over the container's own files; choose a path outside of it"
+            )
+        } else if text == "/" {
+            reader.report(node.place, path, "it cannot be the whole container; name a folder in it")
+        }
+        return text
+    }
+
+    private mutating func secretName(_ node: DocumentNode, _ path: String) -> String? {
+        guard let text = reader.text(node, path: path, expected: "the name of a secret") else { return nil }
+        if SecretUse.isName(text) { return text }
+        // Not quoted: it may be the secret itself.
+        reader.report(
+            node.place,
+            path,
+            "write the name of a secret, of letters, digits and -_.; `godwit secret set NAME` stores one"
+        )
+        return nil
+    }
+
+    private mutating func digest(_ node: DocumentNode, _ path: String) -> String? {
+        guard let text = reader.text(node, path: path)?.lowercased() else { return nil }
+        let digest = String(text.trimmingPrefix("sha256:"))
+        if JobFiles.isDigest(digest) { return digest }
+        reader.report(node.place, path, "write the 64 digits that `sha256sum` prints")
+        return nil
+    }
+}

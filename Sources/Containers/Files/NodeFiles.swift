@@ -1,0 +1,34 @@
+internal import LinuxSystem
+
+/// The node's own programs as an image: a few links, with folders of the node mounted between them for reading.
+///
+/// `/` itself cannot be a layer, since the writable one lies below it.
+enum NodeFiles {
+    private static let places = ["/bin", "/etc", "/lib", "/lib32", "/lib64", "/libx32", "/opt", "/sbin", "/usr"]
+
+    /// Those that are links into another one, as with a merged `/usr`.
+    private static var links: [(path: String, target: String)] {
+        places.compactMap { path in
+            FileSystem.linkTarget(path).flatMap { $0.trimmingPrefix("/").hasPrefix("usr/") ? (path, $0) : nil }
+        }
+    }
+
+    /// The same on nodes that are laid out alike.
+    static var key: ImageKey { ImageKey(rawValue: "node-" + fingerprint(links.map { "\($0)>\($1)" }.joined())) }
+
+    /// Without what is mounted below them, which would stay writable.
+    static var mounts: [RuntimeSpecification.Mount] {
+        let linked = links.map(\.path)
+        return places.filter { !linked.contains($0) && FileSystem.exists($0) }.map {
+            .init(destination: $0, type: "bind", source: $0, options: ["bind", "rprivate", "nosuid", "nodev", "ro"])
+        }
+    }
+
+    static func makeRoot(_ root: String) throws(SystemError) {
+        for (folder, mode) in [("", 0o755), ("/tmp", 0o1777), ("/var", 0o755), ("/var/tmp", 0o1777)] {
+            try FileSystem.createFolder(root + folder)
+            try FileSystem.setMode(root + folder, UInt32(mode))
+        }
+        for link in links { try FileSystem.link(root + link.path, to: link.target) }
+    }
+}

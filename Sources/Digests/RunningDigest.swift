@@ -1,0 +1,48 @@
+internal import COpenSSL
+internal import Glibc
+package import LinuxSystem
+
+/// SHA-256 of bytes that come piece by piece.
+@safe package final class RunningDigest {
+    private let context: OpaquePointer
+
+    /// Has seen no bytes yet.
+    package init() throws(SystemError) {
+        guard let context = unsafe EVP_MD_CTX_new() else { throw SystemError("begin", "a digest", code: ENOMEM) }
+        unsafe self.context = context
+        guard unsafe EVP_DigestInit_ex(context, EVP_sha256(), nil) == 1 else {
+            throw SystemError("begin", "a digest", code: ENOTSUP)
+        }
+    }
+
+    deinit { unsafe EVP_MD_CTX_free(context) }
+
+    /// Takes the next bytes in.
+    package func update(_ bytes: [UInt8]) {
+        unsafe bytes.withUnsafeBytes { _ = unsafe EVP_DigestUpdate(context, $0.baseAddress, $0.count) }
+    }
+
+    /// In lower-case hexadecimal digits; nothing more may be added after it.
+    package func text() -> String {
+        var hash = [UInt8](repeating: 0, count: 32)
+        var count: UInt32 = 0
+        _ = unsafe EVP_DigestFinal_ex(context, &hash, &count)
+        let digits = Array("0123456789abcdef".utf8)
+        return String(decoding: hash.flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] }, as: UTF8.self)
+    }
+
+    /// Of a text.
+    package static func of(text: String) throws(SystemError) -> String {
+        let digest = try RunningDigest()
+        digest.update(Array(text.utf8))
+        return digest.text()
+    }
+
+    /// Of a file; it blocks its thread.
+    package static func of(file path: String) throws(SystemError) -> String {
+        let digest = try RunningDigest()
+        let file = try OwnedDescriptor(opening: path, O_RDONLY)
+        while case let bytes = try file.read(upTo: 1 << 20), !bytes.isEmpty { digest.update(bytes) }
+        return digest.text()
+    }
+}

@@ -1,0 +1,147 @@
+package import ClusterModel
+package import ClusterState
+package import Containers
+import ControlMessages
+import FoundationEssentials
+import Glibc
+import LinuxSystem
+import Synchronization
+
+// What containers are given, and what is kept of them.
+extension SystemContainerHost {
+    var supplier: any JobSupplier { lateSupplier.withLock { $0 } }
+
+    /// Lets it use what only the assembled agent has; before any container is started.
+    package func connect(_ supplier: any JobSupplier) { lateSupplier.withLock { $0 = supplier } }
+
+    /// The job's own, and for one among the node's programs the folders that are open to its user.
+    func mounts(of plan: ContainerPlan) -> [JobSpecification.Mount] {
+        let own = plan.specification.mounts
+        guard plan.specification.runsOnNodeFiles, let confinement = plan.confinement else { return own }
+        // One that this node lacks, or that the account cannot reach, is not the job's fault.
+        return own
+            + confinement.openFolders(beside: own).filter {
+                FileSystem.exists($0.source) && (try? runtime.requireMounts([$0], under: confinement)) != nil
+            }
+    }
+
+    func supply(_ request: inout StartRequest, for plan: ContainerPlan) async throws {
+        request.mounts = mounts(of: plan)
+        guard plan.specification.hasFiles else { return }
+        request.keepsMoreLogs = plan.specification.files.output != nil
+        // Better now than after hours of work.
+        if let folder = plan.specification.outputFolder {
+            try await runtime.deliver(nil, to: folder, under: plan.confinement)
+        }
+        (request.files, request.environment) = try await supplier.supplies(
+            of: plan.key.job,
+            environment: request.environment
+        )
+    }
+
+    func sharedFiles(of job: JobID, _ specification: JobSpecification) async throws -> [ContainerFile] {
+        specification.files.inputs == nil ? [] : try await supplier.sharedFiles(of: job)
+    }
+
+    // MARK: Output
+
+    /// Where the output of a container lies until that is removed.
+    func outputFolder(of key: ContainerKey) -> String { "\(runtime.configuration.stateFolder)/output/\(key)" }
+
+    private var keptFolder: String { runtime.configuration.stateFolder + "/kept-output" }
+
+    package func storeOutput(
+        of key: ContainerKey,
+        _ output: JobOutput,
+        below names: [String],
+        under confinement: Confinement?
+    ) async throws(OutputKept) -> [String] {
+        let (folder, kept) = (outputFolder(of: key), "\(keptFolder)/\(key)")
+        var gaps: [String] = []
+        do {
+            try FileSystem.createFolder(folder, mode: 0o700)
+            // An agent before this one may have come so far.
+            if FileSystem.exists(kept) { try FileSystem.move(kept, to: folder) }
+            for path in output.paths {
+                let place = "\(folder)/\(path.split(separator: "/").last ?? "")"
+                guard FileSystem.status(place) == nil, try !runtime.takeOut(path, of: id(key), to: place) else {
+                    continue
+                }
+                gaps.append("It has written nothing at \(path).")
+            }
+            try await writeStreams(of: key.job, into: folder)
+            if !archive.isWhole(upTo: key, in: runtime.logsFolder(of: id(key))) {
+                gaps.append("What it printed before it came to this node, or long before its end, is not in it.")
+            }
+            switch output.destination {
+            case .folder(let path): try await runtime.deliver(folder, to: path, below: names, under: confinement)
+            case .storage(let place):
+                let links = try await supplier.store(
+                    folder,
+                    at: place.appending(names.joined(separator: "/")),
+                    for: key.job
+                )
+                if let first = links.first {
+                    gaps.append("Storage has no links, such as \(first) (\(links.count) in all).")
+                }
+            }
+            return gaps
+        } catch {
+            try? FileSystem.createFolder(keptFolder, mode: 0o700)
+            let isMoved = (try? FileSystem.move(folder, to: kept)) != nil || FileSystem.exists(kept)
+            throw OutputKept(
+                reason: error is CancellationError ? "it was cancelled meanwhile" : "\(error)",
+                folder: isMoved ? kept : nil
+            )
+        }
+    }
+
+    /// For `godwit status`: that output lies here which only an administrator can take away.
+    package var keptOutputProblem: String? {
+        guard FileSystem.exists(keptFolder), let count = try? FileSystem.list(keptFolder).count, count > 0 else {
+            return nil
+        }
+        return
+            "Output that could not be stored lies in \(keptFolder) (\(count)). Give it to the jobs' owners, and delete it there."
+    }
+
+    private func writeStreams(of job: JobID, into folder: String) async throws {
+        for isErrors in [false, true] {
+            let path = "\(folder)/\(isErrors ? JobOutput.streamNames.errors : JobOutput.streamNames.output)"
+            try FileSystem.removeAll(path)
+            let file = BlockingStream(try FileSystem.create(path, mode: 0o644))
+            var query = LogQuery(job: job)
+            (query.includesOutput, query.includesErrors) = (!isErrors, isErrors)
+            try await read(query, isOver: { true }) { lines in
+                var bytes: [UInt8] = []
+                for line in lines { bytes += line.isPartial ? line.text : line.text + [UInt8(ascii: "\n")] }
+                guard await file.write(bytes) else { throw SystemError("write", path, code: ENOSPC) }
+            }
+        }
+    }
+
+    // MARK: Images for other nodes
+
+    /// The image that a job has here, or could have without a registry unless `mayFetch`; nil when there is none.
+    package func lendImage(
+        of job: JobRecord,
+        under confinement: Confinement?,
+        mayFetch: Bool
+    ) async throws -> PreparedImage? {
+        let source = job.specification.image
+        if case .rootFolder = source { return nil }
+        if let known = jobImages.image(of: job.id), let image = await images.image(known.key) { return image }
+        guard mayFetch else { return nil }
+        var access = await supplier.imageAccess(of: job.id)
+        access.borrow = nil
+        let image = try await images.prepare(source, under: confinement, access: access)
+        note(image.pin, of: job.id, isStored: true)
+        return image
+    }
+
+    /// Whether this node has a job's image or its file.
+    package func hasImage(of job: JobRecord, under confinement: Confinement?) async -> Bool {
+        if (try? await lendImage(of: job, under: confinement, mayFetch: false)) != nil { return true }
+        return await images.has(job.specification.image, under: confinement, supplier.imageAccess(of: job.id))
+    }
+}

@@ -1,0 +1,58 @@
+import Glibc
+import LinuxSystem
+
+/// The user's input, output and terminal, given to a program in the container of a job.
+struct Session: Sendable {
+    let interactive: Bool
+    let tty: Bool
+    /// Whether control characters pass without a terminal too.
+    let isRaw: Bool
+
+    /// Runs it to its end or to the first of `interruptions`; without `words` it is the job's own.
+    func run(
+        _ words: [String],
+        in job: String,
+        through agent: any AgentConnection,
+        until interruptions: AsyncStream<ExitStatus>? = nil,
+        in surroundings: Surroundings
+    ) async throws -> ExitStatus {
+        let size = tty ? RawTerminal.size : nil
+        let command = try await RemoteCommand(words, in: job, terminal: size, through: agent)
+        let terminal = tty && interactive ? RawTerminal() : nil
+        defer { terminal?.restore() }
+        let input = interactive ? BlockingStream(OwnedDescriptor(owning: dup(STDIN_FILENO))) : nil
+        command.feed(from: input, thenClosing: !tty)
+        return try await withThrowingTaskGroup(of: ExitStatus?.self) { tasks in
+            tasks.addTask(name: "exec.output") { try await attach(to: command, in: surroundings) }
+            tasks.addTask(name: "exec.interruption") { await interruptions?.first { _ in true } }
+            if let size { tasks.addTask(name: "exec.window") { try await follow(size, for: command) } }
+            defer { tasks.cancelAll() }
+            while let result = try await tasks.next() { if let result { return result } }
+            return .interrupted
+        }
+    }
+
+    private func attach(to command: RemoteCommand, in surroundings: Surroundings) async throws -> ExitStatus {
+        try await Terminal.$isRaw.withValue(tty || isRaw) {
+            defer { surroundings.output.finish() }
+            return ExitStatus(
+                rawValue: try await command.status {
+                    try surroundings.output.send($0)
+                } errors: {
+                    try? surroundings.diagnostics.send($0)
+                }
+            )
+        }
+    }
+
+    /// Tells the program when the window changes.
+    private func follow(_ first: TerminalSize, for command: RemoteCommand) async throws -> ExitStatus? {
+        var told = first
+        while true {
+            try await Task.sleep(for: .milliseconds(250))
+            guard case let size = RawTerminal.size, size != told else { continue }
+            told = size
+            try? await command.resize(to: size)
+        }
+    }
+}
