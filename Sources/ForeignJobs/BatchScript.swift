@@ -57,12 +57,9 @@ final class BatchScript {
 
     // MARK: Folders
 
-    /// Whether an absolute path is the node's, not the container's.
-    func sees(_ path: String) -> Bool { draft.mounts.contains { path == $0.target || path.hasPrefix($0.target + "/") } }
-
     /// Mounts a folder of the node under its own name.
     func see(_ path: String) {
-        if !sees(path), path != "/dev" { draft.mount(path, at: path) }
+        if !draft.sees(path), path != "/dev" { draft.mount(path, at: path) }
     }
 
     /// Mounts the folder of a file, as far as its name is known before the start.
@@ -125,7 +122,8 @@ final class BatchScript {
         draft.reasons["arguments"] = (["the script"] + programs.map(\.name) + ["its arguments"]).joined(separator: ", ")
         draft.reasons["mounts"] = "the node must have these folders, as a shared file system gives them"
         draft.set("workingDirectory", .text(folder))
-        draft.set("user", .text(submitter.user), because: "the submitter")
+        // Among the node's programs the cluster chooses the account.
+        if !draft.runsOnNodeFiles { draft.set("user", .text(submitter.user), because: "the submitter") }
     }
 
     /// Limits the run; a script that sets a trap hears of the end before it comes, as it would there.

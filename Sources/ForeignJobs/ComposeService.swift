@@ -7,7 +7,7 @@ struct ComposeService {
     private static let omissions = [
         Omission("version .name container_name expose init", nil, Reason.bookkeeping),
         Omission(".volumes .networks .secrets .configs", nil, "it is left out; what uses it is named by itself"),
-        Omission("pull_policy", nil, Reason.pull),
+        Omission("uid gid", nil, "the file is there for the container's user"),
         Omission("logging", nil, Reason.logs),
         Omission("mem_reservation reservations.memory", nil, "memory is set aside only as far as it is limited"),
         Omission("healthcheck", nil, Reason.health),
@@ -15,8 +15,7 @@ struct ComposeService {
         Omission("domainname extra_hosts dns dns_search links external_links", .network, Reason.network),
         Omission("ports", .ports, Reason.ports),
         Omission("extends include", .files, "other files are not read; write what they say into this one"),
-        Omission("secrets configs", .secrets, Reason.secrets),
-        Omission("tmpfs volumes_from", .volumes, Reason.volumes),
+        Omission("volumes_from", .volumes, Reason.volumes),
         Omission("depends_on", .dependency, "the job waits for nothing, and no other service is started"),
         Omission("build", .files, "nothing is built; the image must exist"),
         Omission("tty stdin_open", .unknown, "the program has no terminal and no input"),
@@ -48,6 +47,13 @@ struct ComposeService {
         }
         if let environment = service["environment"] { read(environment: environment) }
         for volume in service["volumes"]?.elements ?? [] { read(volume: volume) }
+        for field in service["tmpfs"]?.elements ?? [] {
+            if let path = text(field)?.cut(at: ":").head { draft.placeScratch(at: path, for: field) }
+        }
+        readFiles(of: service, root: root)
+        if let field = service["pull_policy"], let word = text(field), !draft.setPull(word, from: field) {
+            field.remark(word == "build" ? .files : nil, "the registry is asked at the first start of each job")
+        }
         service["labels"]?.copyAsLabels()
         if let restart = service["restart"], let (policy, count) = text(restart)?.cut(at: ":") {
             if policy == "on-failure" {
@@ -132,7 +138,17 @@ struct ComposeService {
 
     private func read(volume: Field) {
         var parts = volume.node.scalar == nil ? [] : text(volume)?.parts(between: ":") ?? []
-        if volume.node.scalar == nil, volume["type"]?.text == "bind" {
+        let type = volume.node.scalar == nil ? volume["type"]?.text : nil
+        if type == "tmpfs", let target = volume["target"].flatMap(text) {
+            volume["tmpfs"]?.settle()
+            return draft.placeScratch(at: target, for: volume)
+        }
+        // A volume without a name begins as the image's folder, and no later container finds it.
+        if type == "volume", volume["source"] == nil, let target = volume["target"].flatMap(text) { parts = [target] }
+        if parts.count == 1, parts[0].hasPrefix("/") {
+            return draft.place(Placement(.folder, at: parts[0], for: volume))
+        }
+        if type == "bind" {
             parts = [volume["source"], volume["target"]].compactMap { $0.flatMap(text) }
             if parts.first?.first.map({ "/~".contains($0) }) == false { parts[0] = "./" + parts[0] }
             if parts.count == 2, volume["read_only"]?.flag == true { parts.append("ro") }
@@ -184,7 +200,7 @@ struct ComposeService {
     }
 
     /// The text with the submitter's variables in it, as compose puts them there.
-    private func text(_ field: Field) -> String? {
+    func text(_ field: Field) -> String? {
         guard var rest = field.text?[...] else { return nil }
         var result = ""
         while let character = rest.popFirst() {

@@ -17,13 +17,17 @@ final class Draft {
     var reasons: [String: String] = [:]
     /// Those that are added and those that are dropped.
     var capabilities: [String: Set<String>] = [:]
+    /// Files, folders and secrets, in the order in which they are put into the container.
+    var placements: [Placement] = []
+    /// The names of secrets by the variables that hold them.
+    private(set) var secretVariables: [String: String] = [:]
     private var values: [(path: String, node: DocumentNode)] = []
     private var expansionBytes = 0
     private var variablePositions: [String: Int] = [:]
 
     private static let order = """
-        name image user workingDirectory hostname capabilities mounts resources ulimits longestRun stop retries \
-        checkpoint array schedule constraints labels env command arguments
+        name image pull registryLogin user workingDirectory hostname capabilities mounts files secrets resources \
+        ulimits longestRun stop retries checkpoint array schedule notify constraints labels env command arguments
         """.fields
 
     init(_ submitter: Submitter) { self.submitter = submitter }
@@ -39,13 +43,26 @@ final class Draft {
 
     func has(_ key: String) -> Bool { values.contains { $0.path == key || $0.path.hasPrefix(key + ".") } }
 
+    func text(of path: String) -> String? { values.first { $0.path == path }?.node.scalar }
+
+    /// Takes a key out again, and returns what it was.
+    func remove(_ path: String) -> DocumentNode? {
+        values.firstIndex { $0.path == path }.map { values.remove(at: $0).node }
+    }
+
+    func setVariable(_ name: String, toSecret secret: String) { secretVariables[name] = secret }
+
     func setVariable(_ name: String, _ value: String) {
+        secretVariables[name] = nil
         if let position = variablePositions[name] { return variables[position].value = value }
         variablePositions[name] = variables.count
         variables.append((name, value))
     }
 
-    func variable(_ name: String) -> String? { variablePositions[name].map { variables[$0].value } }
+    /// Nil also of one that a secret holds.
+    func variable(_ name: String) -> String? {
+        secretVariables[name] == nil ? variablePositions[name].map { variables[$0].value } : nil
+    }
 
     /// Adds the value of a variable to a text; false when all of them together have grown too long.
     func append(_ value: String, to text: inout String) -> Bool {
@@ -79,7 +96,7 @@ final class Draft {
 
     /// Remarks on variables of the other system that the command reads and that are not set here.
     func remarkOnVariables(beginningWith prefixes: [String]) {
-        let names = Set((command + arguments).flatMap(variableNames)).sorted()
+        let names = Set((command + arguments).flatMap(variableNames)).subtracting(secretVariables.keys).sorted()
         for name in names where variable(name) == nil && prefixes.contains(where: { name.hasPrefix($0) }) {
             remark(0, "$" + name, .variables, "this variable is not set here")
         }
@@ -92,12 +109,15 @@ final class Draft {
         let written = name
         name = label(from: written)
         set("name", .text(name), because: name == written ? nil : "a name has 1 to 63 of a-z, 0-9 and -")
+        finishFiles()
+        let isOnNode = runsOnNodeFiles
         chooseImage()
         if !has("checkpoint.recovery") {
             let reason = "as there, a lost job begins anew; with restore it goes on from a checkpoint"
             set("checkpoint.recovery", .bare("restart"), because: reason)
         }
-        handOverIndex()
+        variables.removeAll { secretVariables[$0.name] != nil }
+        handOverIndex(isOnNode: isOnNode)
         if !command.isEmpty { set("command", .list(command.map { .text($0) }), because: reasons["command"]) }
         if !arguments.isEmpty { set("arguments", .list(arguments.map { .text($0) }), because: reasons["arguments"]) }
         if !variables.isEmpty { set("env", .mapping(variables.map { ($0.name, .text($0.value)) })) }
@@ -118,18 +138,6 @@ final class Draft {
         return parts.isEmpty ? nil : .mapping(parts.map { (String($0.path.dropFirst(key.count + 1)), $0.node) })
     }
 
-    private func chooseImage() {
-        if has("image"), submitter.image != nil { remark(0, "--image", nil, "it takes the place of the file's image") }
-        switch submitter.image {
-        case .named(let text): set("image", .text(text), because: "from --image")
-        case .rootFolder(let path): set("image", .mapping([("rootfs", .text(path))]), because: "from --image")
-        case nil:
-            guard !has("image"), problems.isEmpty else { return }
-            let remedy = "name one that has its programs, as in --image python:3.12 or --image ./folder"
-            refuse(.nowhere, "", "the file names no image, and every job runs in one; \(remedy)")
-        }
-    }
-
     /// A text that may hold ``index`` as one word of shell.
     static func word(_ text: String) -> String {
         let parts = text.parts(between: "\0").map { $0.isEmpty && !text.isEmpty ? "" : shellWord($0) }
@@ -137,11 +145,12 @@ final class Draft {
     }
 
     /// Puts the index where the other system has it: a container learns it only as it starts, so a shell must do that.
-    private func handOverIndex() {
+    private func handOverIndex(isOnNode: Bool) {
         let indexed = variables.filter { $0.value.contains(Self.index) }
         guard !indexed.isEmpty || (command + arguments).contains(where: { $0.contains(Self.index) }) else { return }
         variables.removeAll { $0.value.contains(Self.index) }
-        guard !command.isEmpty, (indexed + variables).allSatisfy({ isVariableName($0.name) }) else {
+        guard !command.isEmpty, ((indexed + variables).map(\.name) + secretVariables.keys).allSatisfy(isVariableName)
+        else {
             let names = indexed.map(\.name).joined(separator: ", ")
             let lack =
                 command.isEmpty ? "the file must name the program" : "all variables must have names that it takes"
@@ -154,7 +163,7 @@ final class Draft {
         let program = (command + arguments).map(Self.word).joined(separator: " ")
         (command, arguments) = (["/bin/sh", "-c", exports + "exec \(program)\n"], [])
         reasons["command"] = "a shell hands the index of the task to the program"
-        remark(0, "", nil, "the image needs /bin/sh, which hands the index of the task to the program")
+        if !isOnNode { remark(0, "", nil, "the image needs /bin/sh, which hands the index of the task to the program") }
     }
 }
 
@@ -197,6 +206,9 @@ extension DocumentNode {
     static func seconds(_ count: Int, at place: DocumentPlace = .nowhere) -> DocumentNode {
         .bare(Duration.seconds(count).documentText, at: place)
     }
+
+    /// Looks at a key without counting it as read.
+    subscript(key: String) -> DocumentNode? { pairs.first { $0.key.text == key }?.value }
 
     var pairs: [(key: DocumentKey, value: DocumentNode)] { if case .mapping(let all) = content { all } else { [] } }
     var scalar: String? { if case .scalar(let text, _) = content { text } else { nil } }

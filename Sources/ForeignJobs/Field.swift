@@ -5,7 +5,8 @@ final class Field {
     let key: String
     let path: String
     let node: DocumentNode
-    private let line: Int
+    /// That of its key.
+    let line: Int
     private let draft: Draft
     /// Nomad writes `work_dir` in HCL and `WorkDir` in JSON.
     private let ignoresSpelling: Bool

@@ -28,7 +28,8 @@ package struct ForeignJob: Sendable {
 
     /// Translates a file; nil when it is of no other system.
     ///
-    /// - Throws: what is wrong with the file, or keeps it from becoming a job at all.
+    /// - Throws: what is wrong with the file, or keeps it from becoming a job at all. When it lacks nothing but an
+    ///   image, that is one problem with the path `image` and line 0.
     package init?(text: String, by submitter: Submitter, reader: Reader) throws(DocumentProblems) {
         let draft = Draft(submitter)
         guard let kind = try draft.translate(text, reader: reader) else { return nil }
@@ -42,8 +43,11 @@ package struct ForeignJob: Sendable {
     /// Whether the file is a script, which runs as its submitter.
     package var isScript: Bool { kind == .slurm || kind == .pbs }
 
+    /// Whether the job has a top-level key such as `user` or `notify`.
+    package func has(_ key: String) -> Bool { document[key] != nil }
+
     /// Whether the job runs in turns, so that a second one would double each of them.
-    package var isScheduled: Bool { document.pairs.contains { $0.key.text == "schedule" } }
+    package var isScheduled: Bool { has("schedule") }
 
     /// What would change the result and is not among `accepted`, each once, in the order of the file.
     package func differences(beyond accepted: [Difference]) -> [Difference] {
@@ -69,7 +73,7 @@ package struct Submitter {
     package enum Image: Sendable, Equatable {
         /// What `image:` takes; a path is absolute.
         case named(String)
-        /// The absolute path of a root file system.
+        /// The absolute path of a root file system; `/` stands for the node's own programs.
         case rootFolder(String)
     }
 
@@ -81,6 +85,10 @@ package struct Submitter {
     package var folder = "/"
     /// Takes the place of the file's own.
     package var image: Image?
+    /// The cluster's, for a file that names none.
+    package var defaultImage: Image?
+    /// The absolute paths that a node mounts by itself for a job among its own programs.
+    package var openFolders: [String] = []
     /// For a script.
     package var arguments: [String] = []
     /// As `uid:gid`.

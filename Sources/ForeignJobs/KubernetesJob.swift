@@ -17,14 +17,10 @@ struct KubernetesJob {
         ),
         Omission("namespace tolerations schedulerName", nil, Reason.foreignName),
         Omission("priorityClassName priority preemptionPolicy", nil, Reason.order),
-        Omission("ephemeral-storage", nil, Reason.disk),
         Omission("requests.memory", nil, "memory is set aside only as far as it is limited"),
-        Omission("imagePullPolicy", nil, Reason.pull),
-        Omission("imagePullSecrets", nil, "the image is pulled with the node's login"),
         Omission("dnsPolicy hostNetwork enableServiceLinks", nil, Reason.network),
         Omission("hostAliases dnsConfig subdomain", .network, Reason.network),
         Omission("ports", .ports, Reason.ports),
-        Omission("envFrom", .secrets, Reason.secrets),
         Omission(
             "serviceAccountName serviceAccount automountServiceAccountToken",
             .secrets,
@@ -56,9 +52,6 @@ struct KubernetesJob {
             let message = "of Kubernetes only a Job or a CronJob can run here, and this is '\(kinds[0].prefix(63))'"
             return draft.refuse(documents[0]["kind"]?.place ?? .nowhere, "kind", message)
         }
-        for (other, kind) in zip(documents, kinds) where other !== documents[position] {
-            draft.remark(other.place.line, kind, .documents, "only the first job of a file is read; this is left out")
-        }
         let root = documents[position]
         if let version = root["apiVersion"], version.text?.hasPrefix("batch/") == false {
             version.remark(.unknown, "the file is read as batch/v1")
@@ -75,8 +68,24 @@ struct KubernetesJob {
         else { return draft.refuse(root.place, "spec", "the job has no container; add template.spec.containers") }
         for other in containers.dropFirst() { other.remark(.containers, Reason.containers) }
         read(job: job)
+        let data = KubernetesData(draft: draft, documents: documents)
+        readVariables(of: container, data: data, facts: facts(root: root, job: job))
         read(container: container)
         read(pod: pod, container: container)
+        let (mounts, volumes) = (container["volumeMounts"]?.elements ?? [], pod["volumes"]?.elements ?? [])
+        data.read(mounts: mounts, volumes: volumes, quantity: quantity)
+        for (other, kind) in zip(documents, kinds) where other !== root {
+            if !data.used.contains(ObjectIdentifier(other)) {
+                draft.remark(
+                    other.place.line,
+                    kind,
+                    .documents,
+                    "only the first job and the data that it names are read"
+                )
+            } else if kind == "Secret" {
+                draft.remark(other.place.line, kind, nil, "only its keys are read; no value gets into the job")
+            }
+        }
         draft.remarkOnVariables(beginningWith: ["KUBERNETES_"])
         draft.remark(0, "", nil, Reason.network + "; it knows no services of Kubernetes")
         root.remarkOnRest(Self.omissions)
@@ -138,6 +147,48 @@ struct KubernetesJob {
         }
     }
 
+    /// What a `fieldRef` can name that the file itself says, by its `fieldPath`.
+    private func facts(root: Field, job: Field) -> [String: String] {
+        var facts: [String: String] = [:]
+        facts["metadata.namespace"] = root.node["metadata"]?["namespace"]?.scalar
+        for kind in ["labels", "annotations"] {
+            for (key, value) in job.node["template"]?["metadata"]?[kind]?.pairs ?? [] {
+                facts["metadata.\(kind)['\(key.text)']"] = value.scalar
+            }
+            facts["metadata.\(kind)['batch.kubernetes.io/job-completion-index']"] = draft.variable(
+                "JOB_COMPLETION_INDEX"
+            )
+        }
+        // The jobs of a CronJob and of generateName get names of their own.
+        if root.node["kind"]?.scalar == "Job", let name = root.node["metadata"]?["name"]?.scalar {
+            for key in ["job-name", "batch.kubernetes.io/job-name"] { facts["metadata.labels['\(key)']"] = name }
+        }
+        return facts
+    }
+
+    private func readVariables(of container: Field, data: KubernetesData, facts: [String: String]) {
+        for entry in container["envFrom"]?.elements ?? [] { data.setVariables(from: entry) }
+        for entry in container["env"]?.elements ?? [] {
+            guard let name = entry["name"]?.text ?? entry.wrong("a name and a value") else { continue }
+            guard let source = entry["valueFrom"] else {
+                draft.setVariable(name, expanded(entry["value"]?.text ?? ""))
+                continue
+            }
+            let path = source["fieldRef"]?["fieldPath"]?.text
+            if let reference = source["secretKeyRef", "configMapKeyRef"] {
+                data.setVariable(name, from: reference)
+            } else if let value = path.flatMap({ facts[$0] }) {
+                draft.setVariable(name, value)
+                source.settle()
+            } else if path == "metadata.namespace" {
+                draft.setVariable(name, "default")
+                source.remark(nil, "the file names no namespace, so \(name) is 'default'")
+            } else {
+                source.remark(.variables, "\(name) is not set: there is no pod to take it from")
+            }
+        }
+    }
+
     private func read(container: Field) {
         container["name"]?.settle()
         container["image"]?.copy(to: "image")
@@ -148,20 +199,8 @@ struct KubernetesJob {
                 draft.listCapability(field, under: key)
             }
         }
-        for entry in container["env"]?.elements ?? [] {
-            guard let name = entry["name"]?.text ?? entry.wrong("a name and a value") else { continue }
-            guard let source = entry["valueFrom"] else {
-                draft.setVariable(name, expanded(entry["value"]?.text ?? ""))
-                continue
-            }
-            let field = source["fieldRef"]?["fieldPath"]?.text
-            if field?.contains("job-completion-index") == true, let index = draft.variable("JOB_COMPLETION_INDEX") {
-                draft.setVariable(name, index)
-            } else if field != nil || source["resourceFieldRef"] != nil {
-                source.remark(.variables, "\(name) is not set: there is no pod to take it from")
-            } else {
-                source.remark(.secrets, "\(name) is not set: \(Reason.secrets)")
-            }
+        if let field = container["imagePullPolicy"], let word = field.text, !draft.setPull(word, from: field) {
+            let _: Bool? = field.wrong("Always, IfNotPresent or Never")
         }
         draft.command = container["command"]?.texts.map(expanded) ?? []
         draft.arguments = container["args"]?.texts.map(expanded) ?? []
@@ -172,6 +211,11 @@ struct KubernetesJob {
         if let field = limits?["memory"], let bytes = quantity(field) {
             draft.set("resources.memory", .memory(bytes, at: field.place))
         }
+        // A request wins; a limit alone is also the request.
+        for case let field? in [limits, requests].map({ $0?["ephemeral-storage"] }) {
+            if let bytes = quantity(field) { draft.setDisk(bytes, at: field.place) }
+        }
+        limits?["ephemeral-storage"]?.remark(nil, "the job is not kept from writing more")
         for case let field? in [requests, limits].map({ $0?["nvidia.com/gpu", "amd.com/gpu"] }) {
             if let count = field.count { draft.set("resources.gpus", .bare("\(count)", at: field.place)) }
         }
@@ -200,30 +244,12 @@ struct KubernetesJob {
             entry.remark(nil, "the job waits for a node with this label; see 'godwit node label'")
         }
         if !labels.isEmpty { draft.set("constraints.labels", .mapping(labels)) }
-        var folders: [String: String] = [:]
-        let mounts = container["volumeMounts"]?.elements ?? []
-        let shared = mounts.first { $0["mountPath"]?.text.map { absolute($0, from: "/") } == "/dev/shm" }
-        var isSharedRead = false
-        for volume in pod["volumes"]?.elements ?? [] {
-            let name = volume["name"]?.text ?? ""
-            // The way in which pods enlarge /dev/shm; without a limit it is as large as their memory, as here.
-            if name == shared?["name"]?.text, let empty = volume["emptyDir"], empty["medium"]?.text == "Memory" {
-                if let field = empty["sizeLimit"], let bytes = quantity(field) {
-                    draft.set("resources.sharedMemory", .memory(bytes, at: field.place))
-                }
-                isSharedRead = true
+        for (index, entry) in (pod["imagePullSecrets"]?.elements ?? []).enumerated() {
+            guard index == 0, let name = entry["name"]?.text else {
+                entry.remark(nil, "a job has one login; this one is left out")
                 continue
             }
-            folders[name] = volume["hostPath"]?["path"]?.text
-            if folders[name] == nil { volume.remark(nil, "it is no folder of the node, and is left out") }
-        }
-        for mount in mounts where !isSharedRead || mount !== shared {
-            guard let folder = folders[mount["name"]?.text ?? ""], let target = mount["mountPath"]?.text else {
-                mount.remark(.volumes, "this folder is the image's or is missing: " + Reason.volumes)
-                continue
-            }
-            let source = absolute(mount["subPath"]?.text ?? "", from: folder)
-            draft.mount(source, at: target, isReadOnly: mount["readOnly"]?.flag ?? false)
+            draft.setRegistryLogin(name, for: entry)
         }
     }
 
@@ -233,6 +259,9 @@ struct KubernetesJob {
         while let character = rest.popFirst() {
             let name = character == "$" && rest.first == "(" ? rest.dropFirst().prefix(256).prefix { $0 != ")" } : ""
             if !name.isEmpty, rest.dropFirst(name.count + 1).first == ")" {
+                if draft.secretVariables[String(name)] != nil {
+                    draft.remark(0, "$(\(name))", .secrets, "a secret is not put into other texts; let a shell read it")
+                }
                 guard draft.append(draft.variable(String(name)) ?? "$(\(name))", to: &result) else { break }
                 rest = rest.dropFirst(name.count + 2)
             } else {

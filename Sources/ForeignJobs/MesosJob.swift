@@ -9,23 +9,19 @@ struct MesosJob {
             """
             description version versionInfo upgradeStrategy killSelection unreachableStrategy successCount errorCount \
             lastSuccess lastError errorsSinceLastSuccess softError dataProcessingJobType container.type \
-            docker.type backoffSeconds backoffFactor maxLaunchDelaySeconds
+            docker.type backoffSeconds backoffFactor maxLaunchDelaySeconds ownerName secrets
             """,
             nil,
             Reason.bookkeeping
         ),
         Omission("acceptedResourceRoles role", nil, Reason.foreignName),
-        Omission("owner ownerName", nil, Reason.mail),
-        Omission("disk", nil, Reason.disk),
         Omission("highPriority", nil, Reason.order),
         Omission("network networks", nil, Reason.network),
         Omission("ipAddress networkName networkInfos", .network, Reason.network),
         Omission("ports portDefinitions portMappings requirePorts", .ports, Reason.ports),
-        Omission("uris fetch storeUrls", .files, Reason.files),
-        Omission("secrets", .secrets, Reason.secrets),
+        Omission("storeUrls", .files, "they are not fetched; name them in fetch"),
         Omission("healthChecks readinessChecks", .health, Reason.health),
         Omission("constraints", .placement, Reason.placement),
-        Omission("forcePullImage", nil, Reason.pull),
         Omission("privileged", .privileges, Reason.privileges),
         Omission("dependencies parents", .dependency, "the job does not wait for them; convert the file and add after"),
         Omission("disabled", .start, "the job is not held; hold it with 'godwit job hold'"),
@@ -44,14 +40,15 @@ struct MesosJob {
         }
         for entry in root["env"]?.entries ?? [] {
             if entry.node.scalar == nil {
-                entry.remark(.secrets, Reason.secrets)
+                let secret = MesosSandbox(draft: draft, root: root).secret(of: entry)
+                if let secret { draft.setVariable(entry.key, toSecret: secret) }
             } else if let text = entry.text {
                 draft.setVariable(entry.key, text)
             }
         }
         root["user"]?.copy(to: "user")
         root["labels"]?.copyAsLabels()
-        readTask(root)
+        readTask(root, isChronos: false)
     }
 
     func readChronos(_ root: Field) {
@@ -83,7 +80,12 @@ struct MesosJob {
         } else {
             for key in ["scheduleTimeZone", "epsilon", "concurrent"] { root[key]?.remark(nil, "there is no schedule") }
         }
-        readTask(root)
+        if let owner = root["owner"], let list = owner.text, !list.isEmpty,
+            let reason = draft.setMail(to: list, onlyOnFailure: true)
+        {
+            owner.remark(nil, reason)
+        }
+        readTask(root, isChronos: true)
     }
 
     /// An option of `docker run`.
@@ -102,7 +104,7 @@ struct MesosJob {
         }
     }
 
-    private func readTask(_ root: Field) {
+    private func readTask(_ root: Field, isChronos: Bool) {
         if let field = root["cpus"], let count = field.number {
             draft.set("resources.cpus", .cpus(count, at: field.place))
         }
@@ -112,6 +114,7 @@ struct MesosJob {
         if let field = root["gpus"], let count = field.count, count > 0 {
             draft.set("resources.gpus", .bare("\(count)", at: field.place))
         }
+        if let field = root["disk"], let size = field.number { draft.setDisk(size * 0x1p20, at: field.place) }
         let container = root["container"]
         (container?["docker"]?["image"] ?? container?["image"])?.copy(to: "image")
         for parameter in (container?["docker"]?["parameters"] ?? container?["parameters"])?.elements ?? [] {
@@ -120,12 +123,24 @@ struct MesosJob {
         if let field = root["taskKillGracePeriodSeconds"], let seconds = field.count {
             draft.setStopGrace(.seconds(seconds), from: field)
         }
-        if !draft.has("image") {
-            // Without an image there is no entry point that the arguments could follow.
-            if draft.command.isEmpty { swap(&draft.command, &draft.arguments) }
-            draft.remark(0, "", .paths, "there it runs among the files of the node; here it sees only the image")
+        if let field = container?["docker"]?["forcePullImage"] ?? container?["forcePullImage"], let flag = field.flag {
+            draft.setPull(flag ? "always" : "missing", from: field)
+        }
+        // Without an image there is no entry point that the arguments could follow.
+        if !draft.has("image"), draft.command.isEmpty { swap(&draft.command, &draft.arguments) }
+        let sandbox = MesosSandbox(draft: draft, root: root)
+        sandbox.read(isChronos: isChronos)
+        if let login = container?["docker"]?["pullConfig"], let source = sandbox.source(of: login) {
+            draft.setRegistryLogin(source, for: login)
         }
         for volume in container?["volumes"]?.elements ?? [] {
+            if volume["secret"] != nil, let path = volume["containerPath"]?.text {
+                let target = absolute(path, from: MesosSandbox.folder)
+                if let name = sandbox.secret(of: volume) {
+                    draft.place(Placement(.secret(name), at: target, for: volume))
+                }
+                continue
+            }
             guard let source = volume["hostPath"]?.text, let target = volume["containerPath"]?.text,
                 source.hasPrefix("/"), target.hasPrefix("/")
             else {
@@ -134,6 +149,7 @@ struct MesosJob {
             }
             draft.mount(source, at: target, isReadOnly: volume["mode"]?.text?.uppercased() == "RO")
         }
+        if !draft.has("image") { draft.remarkOnSight(line: 0, subject: "") }
         draft.remarkOnVariables(beginningWith: ["MESOS_", "mesos_", "MARATHON_", "CHRONOS_", "PORT"])
         root.remarkOnRest(Self.omissions + [Omission("args", .unknown, "they are left out; add them to cmd")])
     }

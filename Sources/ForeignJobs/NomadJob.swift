@@ -10,25 +10,27 @@ struct NomadJob {
             job.name update migrate version status status_description stable submit_time create_index modify_index \
             job_modify_index all_at_once leader spec_type restart.interval restart_policy.interval reschedule.interval \
             reschedule.delay delay_function max_delay reschedule_policy.interval reschedule_policy.delay \
-            render_templates variable variables locals
+            render_templates variable variables locals change_mode change_signal change_script splay wait once \
+            vault_grace error_on_missing_key err_missing_key chown auth_soft_fail
             """,
             nil,
             Reason.bookkeeping
         ),
         Omission("datacenters region namespace node_pool", nil, Reason.foreignName),
         Omission("priority affinity affinities spread spreads", nil, Reason.order),
-        Omission("ephemeral_disk disk disk_mb", nil, Reason.disk),
+        Omission("sticky ephemeral_disk.migrate", .volumes, "every try begins with empty folders"),
+        Omission("template.source source_path", .files, "only the data of a template is written"),
+        Omission("uid gid", nil, "the file is there for the container's user"),
+        Omission("headers getter_headers insecure getter_insecure", .files, "a URL is fetched without this"),
         Omission("logs log_config logging", nil, Reason.logs),
         Omission("shutdown_delay", nil, "a job that is to stop gets its signal at once"),
-        Omission("auth auth_soft_fail", nil, "the image is pulled with the node's login"),
         Omission("network_mode", nil, Reason.network),
         Omission("dns_servers extra_hosts", .network, Reason.network),
         Omission("network networks ports port_map service services", .ports, Reason.ports),
-        Omission("artifact artifacts template templates dispatch_payload", .files, Reason.files),
-        Omission("vault identity consul", .secrets, Reason.secrets),
+        Omission("dispatch_payload", .files, "the job is not dispatched, so there is no payload"),
+        Omission("vault identity consul", .secrets, "the job gets no token; convert the file and add secrets"),
         Omission("volume volumes volume_mount volume_mounts mount mounts", .volumes, Reason.volumes),
         Omission("constraint constraints", .placement, Reason.placement),
-        Omission("force_pull", nil, Reason.pull),
         Omission("privileged devices device", .privileges, Reason.privileges),
         Omission("sysctl", .limits, Reason.limits),
         Omission("parameterized parameterized_job", .start, "the job is not dispatched; it runs at once, and once"),
@@ -57,6 +59,7 @@ struct NomadJob {
         for (level, field) in names { draft.setVariable("NOMAD_\(level)_NAME", field["name"]?.text ?? draft.name) }
         draft.setVariable("NOMAD_JOB_ID", draft.name)
         draft.setVariable("NOMAD_ALLOC_INDEX", count > 1 ? Draft.index : "0")
+        let files = NomadFiles(self, driver: task["driver"]?.text ?? "")
         for entry in [job, group, task].flatMap({ $0["meta"]?.elements.flatMap(\.entries) ?? [] }) {
             let (key, value) = (String(entry.key.map { $0.isOfName ? $0 : "_" }), text(entry))
             for name in [key, key.uppercased()] { draft.setVariable("NOMAD_META_" + name, value) }
@@ -69,7 +72,11 @@ struct NomadJob {
         if let periodic = job["periodic"] { read(periodic: periodic) }
         readRetries(job: job, group: group, task: task)
         if let resources = task["resources"] { read(resources: resources) }
-        read(task: task)
+        // Older files ask for it among the resources.
+        for case let field? in [task["resources"]?["disk", "disk_mb"], group["ephemeral_disk"]?["size", "size_mb"]] {
+            if let size = field.number { draft.setDisk(size * 0x1p20, at: field.place) }
+        }
+        read(task: task, files: files)
         draft.remarkOnVariables(beginningWith: ["NOMAD_"])
         root.remarkOnRest(Self.omissions)
     }
@@ -129,34 +136,33 @@ struct NomadJob {
         }
     }
 
-    private func read(task: Field) {
+    private func read(task: Field, files: NomadFiles) {
         for entry in task["env"]?.elements.flatMap(\.entries) ?? [] { draft.setVariable(entry.key, text(entry)) }
+        files.read(task: task)
         task["user"]?.copy(to: "user")
         let config = task["config"]
         readContainer(task: task, config: config)
         func words(_ key: String) -> [String] { config?[key]?.elements.map(text) ?? [] }
         if let folder = words("work_dir").first { draft.set("workingDirectory", .text(folder, at: task.place)) }
-        guard ["docker", "podman"].contains(task["driver"]?.text) else {
+        let driver = task["driver"]
+        guard ["docker", "podman"].contains(driver?.text) else {
             draft.command = words("command") + words("args")
-            task["driver"]?.remark(.paths, "there it runs among the files of the node; here it sees only the image")
+            if let field = config?["command"], let name = draft.command.first {
+                draft.command[0] = files.program(name, for: field)
+            }
+            if !draft.has("workingDirectory") { draft.set("workingDirectory", .text(files.root)) }
+            if ["exec", "raw_exec"].contains(driver?.text) {
+                draft.remarkOnSight(line: driver?.line ?? 0, subject: driver?.path ?? "")
+            } else {
+                (driver ?? task).remark(.unknown, "of drivers docker, podman, exec and raw_exec are known")
+            }
             return
         }
         if let image = config?["image"] { draft.set("image", .text(text(image), at: image.place)) }
         draft.command = words("entrypoint")
         draft.arguments = words("command") + words("args")
-        let folders = ["/local", "/alloc", "/secrets", "local/", "alloc/", "secrets/"]
-        let named = (draft.command + draft.arguments).flatMap(\.fields).first { word in
-            folders.contains { word == $0 || word.hasPrefix($0.hasSuffix("/") ? $0 : $0 + "/") }
-        }
-        if let named { draft.remark(0, named, .paths, "the folders of an allocation do not exist here") }
-        for volume in config?["volumes"]?.elements ?? [] {
-            let parts = text(volume).parts(between: ":")
-            if parts.count > 1, parts[0].hasPrefix("/"), [[], ["ro"], ["rw"]].contains(Array(parts.dropFirst(2))) {
-                draft.mount(parts[0], at: parts[1], isReadOnly: parts.last == "ro")
-            } else {
-                volume.remark(.volumes, Reason.volumes)
-            }
-        }
+        if let field = config?["force_pull"], field.flag == true { draft.setPull("always", from: field) }
+        if let field = config?["auth"] { draft.setRegistryLogin(for: field) }
     }
 
     private func readContainer(task: Field, config: Field?) {
@@ -174,7 +180,7 @@ struct NomadJob {
     }
 
     /// The text with `${NAME}` replaced where the variable is set; as in Nomad, others stay for a shell.
-    private func text(_ field: Field) -> String {
+    func text(_ field: Field) -> String {
         let parts = (field.text ?? "").split(separator: "${", omittingEmptySubsequences: false)
         var result = String(parts[0])
         for part in parts.dropFirst() {

@@ -11,21 +11,21 @@ struct PBSScript {
 
     private static let omissions = [
         Omission("q A P", nil, Reason.foreignName),
-        Omission("m M", nil, Reason.mail),
         Omission("p", nil, Reason.order),
         Omission("k z c", nil, Reason.bookkeeping),
         Omission("a h", .start, Reason.start),
         Omission("I X", .unknown, "the program has no terminal and no input"),
-        Omission("file scratch_local jobfs", nil, Reason.disk),
+        Omission("file", nil, "the size of a file is not limited"),
         Omission("vmem pvmem", nil, "virtual memory is not limited"),
         Omission("place naccesspolicy", nil, "the job gets what it asks for, beside other jobs"),
         Omission("qos partition group_list", nil, Reason.foreignName),
         Omission("cput pcput", .limits, "CPU time is not limited"),
         Omission("depend", .dependency, "the job waits for nothing; convert the file and add after"),
-        Omission("stagein stageout", .files, Reason.files),
+        Omission("stagein stageout", .files, "nothing is copied; convert the file and add files or output"),
         Omission("host vnode feature arch model", .placement, Reason.placement),
     ]
-    private static let carried = "walltime mem pmem ncpus ppn procs gpus ngpus mpiprocs ompthreads".fields
+    private static let disks = "scratch_local jobfs".fields
+    private static let carried = "walltime mem pmem ncpus ppn procs gpus ngpus mpiprocs ompthreads".fields + disks
 
     init(_ script: BatchScript) {
         self.script = script
@@ -41,7 +41,7 @@ struct PBSScript {
     }
 
     private mutating func take(_ option: ScriptOption, letter: Character) {
-        guard "lWvNoejdwStJrV".contains(letter) else { return omit(option, key: String(letter)) }
+        guard "lWvNoejdwStJrVmM".contains(letter) else { return omit(option, key: String(letter)) }
         guard letter == "V" || !option.value.isEmpty else { return option.refuse("a value") }
         if letter == "v" { return script.export(option.value) }
         guard letter == "l" || letter == "W" else { return options[letter] = option }
@@ -93,6 +93,7 @@ struct PBSScript {
             script.set("PBS_JOBID", to: "\(submitter.number).godwit")
         }
         readResources()
+        readMail()
         readFiles(name: name)
         readFolder()
         script.launch(exportsAll: options["V"] != nil)
@@ -117,6 +118,8 @@ struct PBSScript {
         if let gpus = resources["ngpus"] ?? resources["gpus"], gpus.value != "0", let count = gpus.count {
             draft.set("resources.gpus", .bare("\(count)", at: gpus.place))
         }
+        let disks = Self.disks.compactMap { resources[$0] }
+        draft.setDisk(disks.compactMap { $0.bytes(unit: 1) }.max() ?? 0, at: disks.first?.place ?? .nowhere)
         guard let time = resources["walltime"] else { return }
         let parts = time.value.parts(between: ":")
         let numbers = parts.compactMap(wholeNumber)
@@ -125,6 +128,20 @@ struct PBSScript {
             to: zip(numbers.reversed(), [1, 60, 3600, 86400]).reduce(0) { $0 + $1.0 * $1.1 },
             at: time.place
         )
+    }
+
+    /// Without `-m` PBS tells of jobs that it has aborted.
+    private func readMail() {
+        guard let option = options["m"] ?? options["M"], case let events = options["m"]?.value ?? "a", events != "n"
+        else { return }
+        if events.contains(where: "aef".contains) {
+            if let reason = draft.setMail(to: options["M"]?.value, onlyOnFailure: !events.contains("e")) {
+                option.remark(nil, reason)
+            }
+            guard draft.has("notify") else { return }
+            if !events.contains(where: "ef".contains) { option.remark(nil, "every failure is told, not only an abort") }
+        }
+        if events.contains(where: "bj".contains) { option.remark(nil, Reason.mail) }
     }
 
     /// PBS starts a script in the home folder, which is why nearly all of them go elsewhere first.

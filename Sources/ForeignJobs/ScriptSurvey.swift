@@ -7,7 +7,6 @@ struct ScriptSurvey {
     let script: BatchScript
     let exportsAll: Bool
 
-    private static let ofTheImage = "bin sbin lib lib64 usr etc dev proc sys tmp var opt run".fields
     /// They describe the submitter's machine, and would mislead the programs of the image.
     private static let ofTheMachine = """
         PATH LD_LIBRARY_PATH LD_PRELOAD LIBRARY_PATH CPATH MANPATH MODULEPATH PWD OLDPWD SHELL SHLVL HOSTNAME TERM \
@@ -67,10 +66,10 @@ struct ScriptSurvey {
                         line,
                         words.joined(separator: " "),
                         nil,
-                        "there are no modules; the image must have the software"
+                        "no module is loaded; \(draft.software) must have the software in PATH"
                     )
                 } else if ["conda", "mamba", "source"].contains(words[0]), words.dropFirst().first == "activate" {
-                    say(line, words.joined(separator: " "), nil, "the image must have this environment")
+                    say(line, words.joined(separator: " "), nil, "\(draft.software) must have this environment")
                 } else if ["source", "[[", "declare", "function"].contains(words[0]), script.shell == "sh" {
                     say(line, "#!/bin/sh", .shell, Self.needsBash)
                 } else if Self.ofSchedulers.contains(words[0]) {
@@ -81,22 +80,12 @@ struct ScriptSurvey {
             }
         }
         for (line, text) in code + given {
-            for path in paths(in: text, assigned: assigned) where !script.sees(path.resolved) {
-                say(
-                    line,
-                    path.written,
-                    .paths,
-                    "the container does not see this path; convert the file and add a mount"
-                )
+            for path in paths(in: text, assigned: assigned) where !draft.sees(path.resolved) {
+                say(line, path.written, .paths, Reason.unseen)
             }
         }
         let passed = exportsAll ? "; of your variables only those that it names go along" : ""
-        draft.remark(
-            0,
-            "",
-            nil,
-            "the script sees the image and \(draft.mounts.map(\.source).joined(separator: ", "))\(passed)"
-        )
+        draft.remark(0, "", nil, "the script sees \(draft.sight)\(passed)")
     }
 
     /// The words of each command of a line, and once more without each word that only opens it.
@@ -122,12 +111,9 @@ struct ScriptSurvey {
         text.fields.filter { $0.contains("=") }.map { $0.cut(at: "=").head }
     }
 
-    /// Words that look like a path of the node: above the script's folder, or absolute and none that images have.
+    /// Words that look like a path of the node: above the script's folder, or absolute and none that containers have.
     private func paths(in text: String, assigned: Set<String>) -> [(written: String, resolved: String)] {
-        let words = text.filter { !"\"'".contains($0) }.split { $0.isWhitespace || "=<>();|&,`".contains($0) }
-        return words.flatMap { $0.contains("://") ? [] : $0.split(separator: ":") }.compactMap { part in
-            // As in ${DATA:-/scratch}.
-            let word = String(part.trimmingPrefix("-"))
+        pathWords(in: text).compactMap { word in
             var path = word
             if word == "~" || word.hasPrefix("~/") {
                 path = (draft.variable("HOME") ?? "/home") + word.dropFirst()
@@ -139,7 +125,7 @@ struct ScriptSurvey {
             if path == ".." || path.hasPrefix("../") { return (word, absolute(path, from: script.folder)) }
             guard path.hasPrefix("/"), path.dropFirst().first?.isLetter == true else { return nil }
             let resolved = absolute(path, from: "/")
-            return Self.ofTheImage.contains(resolved.parts(between: "/")[1]) ? nil : (word, resolved)
+            return draft.brings(resolved) ? nil : (word, resolved)
         }
     }
 }

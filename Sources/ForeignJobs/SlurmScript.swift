@@ -17,13 +17,11 @@ struct SlurmScript {
     private static let carried = """
         job-name output error input chdir open-mode export array time signal nodes ntasks ntasks-per-node \
         tasks-per-node cpus-per-task cpus-per-gpu mem mem-per-cpu mem-per-gpu gres gpus gpus-per-node gpus-per-task \
-        requeue no-requeue
+        requeue no-requeue tmp mail-type mail-user
         """.fields
     private static let omissions = [
         Omission("partition account qos reservation clusters wckey licenses exclude", nil, Reason.foreignName),
-        Omission("mail-type mail-user", nil, Reason.mail),
         Omission("nice priority time-min", nil, Reason.order),
-        Omission("tmp", nil, Reason.disk),
         Omission("comment parsable quiet verbose profile kill-on-invalid-dep no-kill", nil, Reason.bookkeeping),
         Omission("exclusive oversubscribe overcommit", nil, "the job gets what it asks for, beside other jobs"),
         Omission(
@@ -106,6 +104,7 @@ struct SlurmScript {
         readArray()
         OneTaskRun(script: script, taskCount: readResources()).provide()
         readEnds()
+        readMail()
         readFiles(name: name)
         script.launch(exportsAll: exports.contains { $0.uppercased() == "ALL" })
     }
@@ -149,6 +148,10 @@ struct SlurmScript {
             guard let option = options[key], let bytes = option.bytes(unit: 0x1p20), bytes > 0 else { continue }
             draft.set("resources.memory", .memory(bytes * Double(max(1, count)), at: option.place))
             script.set("SLURM_MEM_PER_\(unit)", to: Int(min(bytes / 0x1p20, 1e15)))
+        }
+        if let disk = options["tmp"], let bytes = disk.bytes(unit: 0x1p20) {
+            draft.setDisk(bytes, at: disk.place)
+            disk.remark(nil, "there the node must only have so much; here it is set aside for each task")
         }
         return tasks
     }
@@ -202,6 +205,19 @@ struct SlurmScript {
         else { return signal.remark(.signal, "it is not sent; only the script can be told (B:), within its time") }
         draft.set("longestRun.signal", .bare(name))
         draft.set("longestRun.grace", .seconds(grace, at: signal.place))
+    }
+
+    private func readMail() {
+        guard let option = options["mail-type"] else { return }
+        let events = Set(option.value.uppercased().parts(between: ",")).subtracting(["NONE"])
+        if !events.isDisjoint(with: ["END", "FAIL", "ALL"]) {
+            let onlyOnFailure = events.isDisjoint(with: ["END", "ALL"])
+            if let reason = draft.setMail(to: options["mail-user"]?.value, onlyOnFailure: onlyOnFailure) {
+                option.remark(nil, reason)
+            }
+            guard draft.has("notify") else { return }
+        }
+        if !events.isSubset(of: ["END", "FAIL"]) { option.remark(nil, Reason.mail) }
     }
 
     /// Of `M`, `M:S`, `H:M:S`, `D-H`, `D-H:M` and `D-H:M:S`, rounded up.

@@ -65,6 +65,19 @@ func binaryBytes(_ text: String, unit: Double) -> Double? {
     return power.map { number * Double(1024 << (10 * $0)) }
 }
 
+/// The words of a line of shell that could be paths.
+func pathWords(in text: String) -> [String] {
+    let words = text.filter { !"\"'".contains($0) }.split { $0.isWhitespace || "=<>();|&,`".contains($0) }
+    // As in ${DATA:-/scratch}.
+    return words.flatMap { $0.contains("://") ? [] : $0.split(separator: ":") }.map { String($0.trimmingPrefix("-")) }
+}
+
+/// Whether a mode of YAML, which is octal only behind a zero, lets anyone run the file.
+func isExecutable(mode: String?) -> Bool {
+    guard let mode else { return false }
+    return (Int(mode.trimmingPrefix("0o"), radix: mode.hasPrefix("0") ? 8 : 10) ?? 0) & 0o111 != 0
+}
+
 extension Character {
     var isOfName: Bool { isASCII && (isLetter || isNumber || self == "_") }
 }
@@ -72,6 +85,9 @@ extension Character {
 extension String {
     /// What stands between spaces.
     var fields: [String] { split(whereSeparator: \.isWhitespace).map(String.init) }
+
+    /// Whether an absolute path is a folder or below it.
+    func lies(in folder: String) -> Bool { self == folder || hasPrefix(folder == "/" ? folder : folder + "/") }
 
     /// At least one, empty ones too.
     func parts(between separator: Unicode.Scalar) -> [String] {

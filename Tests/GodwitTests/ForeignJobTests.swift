@@ -39,7 +39,8 @@ struct ForeignJobTests {
     }
 
     static func nomad(job: String = "type = \"batch\"", group: String = "", _ config: String = "") -> String {
-        "job \"sum\" {\n\(job)\ngroup \"g\" {\n\(group)\ntask \"t\" {\ndriver = \"docker\"\nconfig {\n\(config)\n}\n}\n}\n}\n"
+        "job \"sum\" {\n\(job)\ngroup \"g\" {\n\(group)\n"
+            + "task \"t\" {\ndriver = \"docker\"\nconfig {\n\(config)\n}\n}\n}\n}\n"
     }
 
     static func compose(_ service: String) -> String { "services:\n  sum: {image: alpine, \(service)}\n" }
@@ -108,14 +109,14 @@ struct ForeignJobTests {
         Case(kubernetes(job: "completions: 3, completionMode: Indexed,"), "differs (index)"),
         Case(
             kubernetes(
-                pod: "volumes: [{name: v, emptyDir: {}}],",
+                pod: "volumes: [{name: v, nfs: {}}],",
                 "volumeMounts: [{name: v, mountPath: /v}], colour: 1"
             ),
             "line 4: differs (volumes)",
             "(unknown): spec.template.spec.containers[0].colour"
         ),
         Case(
-            "apiVersion: v1\nkind: Secret\n---\n" + kubernetes("envFrom: [a]"),
+            "apiVersion: v1\nkind: Secret\n---\n" + kubernetes("envFrom: [{secretRef: {name: a}}]"),
             "(documents): Secret",
             "line 7: differs (secrets)"
         ),
@@ -147,7 +148,8 @@ struct ForeignJobTests {
         ),
         Case(
             #"{"Job": {"ID": "sum", "Type": "batch", "TaskGroups": [{"Tasks": [{"Driver": "docker", "#
-                + #""Resources": {"MemoryMB": 64}, "Templates": null}], "RestartPolicy": {"Attempts": 0, "Delay": 2000000000}}]}}"#,
+                + #""Resources": {"MemoryMB": 64}, "Templates": null}], "#
+                + #""RestartPolicy": {"Attempts": 0, "Delay": 2000000000}}]}}"#,
             "memory: 64MiB",
             "limit: 1",
             "backoff: 2s",
@@ -161,7 +163,8 @@ struct ForeignJobTests {
             "$PORT0:"
         ),
         Case(
-            #"{"name": "n", "command": "a", "schedule": "R//PT1H", "epsilon": "PT5M", "container": {"image": "alpine"}}"#,
+            #"{"name": "n", "command": "a", "schedule": "R//PT1H", "epsilon": "PT5M", "#
+                + #""container": {"image": "alpine"}}"#,
             "missedAfter: PT5M",
             "limit: 2",
             "!differs"
@@ -196,7 +199,8 @@ struct ForeignJobTests {
         Case(
             kubernetes(
                 pod:
-                    "terminationGracePeriodSeconds: 5, volumes: [{name: s, emptyDir: {medium: Memory, sizeLimit: 2Gi}}],",
+                    "terminationGracePeriodSeconds: 5, "
+                    + "volumes: [{name: s, emptyDir: {medium: Memory, sizeLimit: 2Gi}}],",
                 "volumeMounts: [{name: s, mountPath: /dev/shm}], securityContext: {capabilities: {drop: [ALL]}}"
             ),
             "sharedMemory: 2GiB",

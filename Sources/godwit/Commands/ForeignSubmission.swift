@@ -33,21 +33,26 @@ struct ForeignSubmission {
     /// Asks about the job under the first name that is free.
     func ask<Reply>(_ question: (WireDocument) async throws -> Reply) async throws -> Reply {
         var taken = job.isScheduled ? [] : try await takenNames()
-        var (namesUser, attemptCount) = (true, 0)
+        var (leftOut, attemptCount) = (Set<String>(), 0)
         while true {
             let name = job.name(beside: taken)
             var document = source
             document.name += " (converted)"
-            document.content = Data(job.text(named: name, namesUser: namesUser).utf8)
+            document.content = Data(job.text(named: name, without: leftOut).utf8)
             do { return try await question(document) } catch let failure as CommandFailure {
                 attemptCount += 1
                 // The failure has no code of its own.
                 let isTaken = failure.message.contains("The name '\(name)' belongs to job")
                 if isTaken, !job.isScheduled, attemptCount < Self.attemptLimit {
                     taken.insert(name)
-                } else if failure.status == .forbidden, job.isScript, namesUser {
+                } else if failure.status == .forbidden, failure.message.contains("`notify."),
+                    leftOut.insert("notify").inserted
+                {
+                    let note = "\(source.name): note: no mail is sent: administrators do not allow its address here"
+                    surroundings.diagnostics.write(printable(note) + "\n")
+                } else if failure.status == .forbidden, job.isScript, job.has("user"), leftOut.insert("user").inserted {
                     // Where administrators gave the user an account, the script runs as that, whatever its number.
-                    namesUser = false
+                    continue
                 } else {
                     throw failure.located(
                         in: document,

@@ -3,6 +3,7 @@ import ClusterModel
 import ControlMessages
 import ForeignJobs
 import Glibc
+import Methods
 import YAML
 
 /// `godwit job convert`.
@@ -68,8 +69,56 @@ struct AcceptedDifferences: ParsableArguments {
     }
 }
 
+/// Where a cluster runs a file that names no image.
+struct ScriptPlace {
+    var image: Submitter.Image?
+    /// What the user's jobs see among the node's own programs.
+    var openFolders: [String] = []
+}
+
+extension ScriptPlace {
+    init(_ access: WireAccessReply, user: String?) {
+        openFolders = access.paths.filter { $0.user.isEmpty || $0.user == user }.map(\.path).filter { $0 != "/" }
+        if access.runsOnNodes { image = .rootFolder("/") }
+        guard case let text = access.defaultImage, !text.isEmpty else { return }
+        image = text.hasSuffix("/") ? .rootFolder(text) : .named(text)
+    }
+}
+
 // Files of other systems.
 extension DocumentArgument {
+    /// The file as a job of Godwit, in the cluster's default image if it names none; nil when it is of no other system.
+    func translate(
+        _ source: WireDocument,
+        isExpected: Bool,
+        outcome: String,
+        asking cluster: ClusterOptions,
+        in surroundings: Surroundings
+    ) async throws -> ForeignJob? {
+        func translated(in place: ScriptPlace) throws -> ForeignJob? {
+            try translate(
+                source,
+                isExpected: isExpected,
+                outcome: outcome,
+                options: cluster.outputOptions,
+                place: place,
+                in: surroundings
+            )
+        }
+        do { if image != "/" { return try translated(in: ScriptPlace()) } } catch let failure as CommandFailure
+            where image == nil && failure.problems.map({ $0.path == "image" && $0.line == 0 }) == [true]
+        {}
+        let place = try await cluster.withConnection(in: surroundings) {
+            do { return ScriptPlace(try await $0.call(.accessShow), user: $0.user) } catch let failure as CommandFailure
+                where failure.status == .failure
+            {
+                // An older agent has no default.
+                return ScriptPlace()
+            }
+        }
+        return try translated(in: place)
+    }
+
     /// The file as a job of Godwit; nil when it is of no other system.
     ///
     /// What cannot be read at all is left to the agent, unless another system's file `isExpected`.
@@ -78,12 +127,14 @@ extension DocumentArgument {
         isExpected: Bool,
         outcome: String,
         options: OutputOptions,
+        place: ScriptPlace = ScriptPlace(),
         in surroundings: Surroundings
     ) throws -> ForeignJob? {
         let bytes = Array(source.content)
         do throws(DocumentProblems) {
             if let text = try? SavedText.read(bytes) {
-                let submitter = submitter(of: source, in: surroundings)
+                var submitter = submitter(of: source, in: surroundings)
+                (submitter.defaultImage, submitter.openFolders) = (place.image, place.openFolders)
                 if let job = try ForeignJob(text: text, by: submitter, reader: Self.readYAML) { return job }
             }
             if isExpected { _ = try YAMLDocument.read(bytes) }
