@@ -20,6 +20,7 @@ import Transport
 @testable import Agent
 @testable import Cluster
 @testable import Control
+@testable import Files
 @testable import Jobs
 @testable import Peers
 @testable import Replication
@@ -128,6 +129,45 @@ struct SecretsTests {
         }
     }
 
+    private static func store(_ value: String, as name: String, with agent: ClusterAgent) async throws {
+        let request = WireSecretSetRequest.with { ($0.name, $0.value) = (name, Data(value.utf8)) }
+        _ = try await ClusterBench.oncePossible { try await agent.ask(.secretSet, request) }
+    }
+
+    @Test func `A stored secret goes only to the node of a job that names it, and only its owner has a say`()
+        async throws
+    {
+        try await Self.with { bench in
+            let a = try await bench.agent("a")
+            let (b, c) = (try await bench.agent("b", seeds: ["a"]), try await bench.agent("c", seeds: ["a"]))
+            for name in ["word", "other"] { try await Self.store(Self.value, as: name, with: a) }
+            let request = WireJobSubmitRequest.with {
+                $0.document.content = Data(
+                    "{name: a, image: {rootfs: /r}, command: [work], secrets: [word], constraints: {node: b}}".utf8
+                )
+            }
+            let job = try await ClusterBench.oncePossible { try await a.ask(.jobSubmit, request).id }
+            try await ClusterBench.until { await a.replica.state.job(JobID(rawValue: job))?.state == .running }
+            let question = WireJobSecretsRequest.with { $0.job = job }
+            #expect(try await a.ask(.jobSecrets, question, as: Self.node(b)).values == ["word": Data(Self.value.utf8)])
+            for caller in [Self.node(c), ClusterAgent.user] {
+                #expect(await failure { _ = try await a.ask(.jobSecrets, question, as: caller) }?.code == .forbidden)
+            }
+            let file = WireFileFetchRequest.with { ($0.job, $0.sha256) = (job, String(repeating: "a", count: 64)) }
+            #expect(await failure { _ = try await a.ask(.fileFind, file, as: Self.node(b)) }?.code == .notFound)
+            #expect(await failure { _ = try await a.ask(.fileFetch, file, as: Self.node(c)) }?.code == .forbidden)
+
+            let (bo, removal) = (Self.user("bo", .submit), WireSecretRemoveRequest.with { $0.name = "word" })
+            #expect(try await a.ask(.secretList, .init(), as: bo).secrets.isEmpty)
+            #expect(await failure { _ = try await a.ask(.secretRemove, removal, as: bo) }?.code == .notFound)
+            let theft = WireSecretRemoveRequest.with { ($0.name, $0.user) = ("word", "ada") }
+            #expect(await failure { _ = try await a.ask(.secretRemove, theft, as: bo) }?.code == .forbidden)
+            let large = String(repeating: "x", count: SecretUse.byteLimit + 1)
+            #expect(await failure { try await Self.store(large, as: "large", with: a) }?.code == .invalid)
+            #expect(try await a.ask(.secretRemove, removal).secrets.map(\.name) == ["other"])
+        }
+    }
+
     @Test func `A start waits for a leader to give the environment, and fails when no voter has it`() async throws {
         let bench = try await Bench.started()
         await bench.stop()
@@ -229,11 +269,15 @@ struct SecretsTests {
         try await Self.with { bench in
             let a = try await bench.agent("a")
             let job = try await Self.submit("one", to: a, on: "a")
+            try await Self.store(Self.value, as: "word", with: a)
             let b = try await bench.agent("b", seeds: ["a"], store: Self.disk("b", bench))
             // Two nodes need one voter, so the plan takes this vote back.
             try await bench.settle([a, b])
             try await ClusterBench.until { try await b.store.lastErasure() > 0 }
             try await ClusterBench.until { await b.replica.state.job(job)?.sealedEnvironment?.key ?? 0 > 1 }
+            try await ClusterBench.until { await b.replica.state.secrets.all.first?.key ?? 0 > 1 }
+            let state = await b.replica.state
+            #expect(state.secrets.all.map { a.base.keys.value(of: $0, in: state) } == [Array(Self.value.utf8)])
             #expect(await b.replica.state.checkpointKeys.allSatisfy { b.base.keys.open($0) == nil })
             #expect(try Self.files(of: "b", bench, hold: #""recipient":"\#(a.base.keys.publicKey)"#))
             #expect(try !Self.files(of: "b", bench, hold: #""recipient":"\#(b.base.keys.publicKey)"#))

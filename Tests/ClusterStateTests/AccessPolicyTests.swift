@@ -49,7 +49,7 @@ struct AccessPolicyTests {
             .ociArchive(path: path, reference: nil),
         ]
         for job in images.map({ job($0) }) + [job(mounting: path)] {
-            #expect(denial(job)?.contains("may not use") == true)
+            #expect(denial(job)?.contains(job.runsOnNodeFiles ? "may not run among" : "may not use") == true)
         }
     }
 
@@ -107,5 +107,28 @@ struct AccessPolicyTests {
         #expect(refusal(.setAccount(Account(uid: .max, gid: 1), user: bob, by: ada, time: .epoch)) == .invalid)
         #expect(refusal(.withdrawPath("/data", user: bob, by: ada, time: .epoch)) == .notFound)
         #expect(state == before)
+    }
+
+    @Test mutating func `The node's own programs need leave, a closed gate and an account that is not root`() {
+        let script = job(.rootFolder(path: "/"))
+        #expect(denial(script)?.contains("access scripts --on-nodes") == true)
+        change(.setScripts(ScriptRules(runsOnNodes: true), by: ada, time: .epoch))
+        #expect(denial(script) == nil)
+        let folders = state.access.confinement(of: bob, boundTo: account).openFolders(beside: [])
+        #expect(folders.filter { !$0.isReadOnly }.map(\.source) == ["/data/bob"])
+        #expect(!folders.contains { $0.source == "/ada" })
+        change(.setGates([.paths], closed: false, by: ada, time: .epoch))
+        #expect(denial(script) != nil)
+        change(.setGates([.paths], closed: true, by: ada, time: .epoch))
+        change(.setAccount(Account(uid: 0, gid: 0), user: bob, by: ada, time: .epoch))
+        #expect(denial(script) != nil)
+    }
+
+    @Test func `Output goes only where its user may write`() {
+        for (folder, words) in [("/data/bob/out", nil), ("/data/out", "not write"), ("/etc", "may not use")] {
+            var job = job()
+            job.files.output = JobOutput(.folder(path: folder))
+            #expect(words.map { denial(job)?.contains($0) == true } ?? (denial(job) == nil), "\(folder)")
+        }
     }
 }

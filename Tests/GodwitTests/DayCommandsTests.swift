@@ -73,7 +73,7 @@ struct DayCommandsTests {
             ("job logs a --since 5min", 0, "new", ""),
             ("job logs a bad", 0, "a   | old\na   | new\nbad | old\nbad | new\n", ""),
             ("run alpine false", 3, "old\nnew", "looking for it again"), ("run -d alpine", 0, "bad\n", ""),
-            ("run -it alpine", 2, "", "neither standard input nor a terminal"),
+            ("run -d -it alpine", 2, "", "job exec"),
             ("run --privileged alpine", 2, "", "unknown option '--privileged'"),
             ("run -v data:/data alpine", 2, "", "write /path:/target"),
             ("run --deadline 1h alpine", 2, "", "--cpu-time"),

@@ -342,4 +342,15 @@ struct PlanTests {
             }
         }
     }
+
+    @Test func diskIsNotPromisedTwice() {
+        var bench = Bench()
+        bench.node(1) { $0.labels = [NodeRecord.label(disk: .gibibytes(10))] }
+        for (number, size) in [(1, 11), (2, 6), (3, 6), (4, 4)] as [(Int, Int64)] {
+            bench.job(number) { $0.container.disk = .gibibytes(size) }
+        }
+        bench.plan()
+        #expect((1...4).filter { bench.place(of: $0) != nil } == [2, 4])
+        #expect(bench.choice { $0.container.disk = .gibibytes(1) }.refusals.first?.description.contains("disk") == true)
+    }
 }

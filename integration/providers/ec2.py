@@ -1,9 +1,10 @@
-"""EC2's Query API as moto answers it, with checked signatures. with-clouds starts this with a folder to write into."""
+"""EC2's Query API and S3 as moto answers them, with checked signatures. with-clouds starts this with a folder to write into."""
 import json
 import os
 import pathlib
 import subprocess
 import sys
+import threading
 
 # moto reads these when it is imported.
 os.environ.update(
@@ -19,6 +20,7 @@ from moto.core import DEFAULT_ACCOUNT_ID
 from moto.ec2.models import ec2_backends
 from moto.iam.models import iam_backends
 from moto.moto_server.werkzeug_app import create_backend_app
+from moto.s3.models import s3_backends
 from werkzeug.serving import make_server
 
 # No more than the manual asks for.
@@ -42,5 +44,17 @@ server = make_server('127.0.0.1', 0, create_backend_app('ec2'), ssl_context=(cer
 (folder / 'ec2-endpoint').write_text(f'https://127.0.0.1:{server.server_port}')
 (folder / 'ec2-credentials').write_text(
     f'[default]\naws_access_key_id = {key.access_key_id}\naws_secret_access_key = {key.secret_access_key}\n')
+
+iam.create_user('us-east-1', 'ada')
+statement = {'Effect': 'Allow', 'Action': 's3:*', 'Resource': '*'}
+iam.put_user_policy('ada', 'objects', json.dumps({'Version': '2012-10-17', 'Statement': [statement]}))
+key = iam.create_access_key('ada')
+s3_backends[DEFAULT_ACCOUNT_ID]['aws'].create_bucket('results', 'us-east-1')
+storage = make_server('127.0.0.1', 0, create_backend_app('s3'))
+threading.Thread(target=storage.serve_forever, daemon=True).start()
+(folder / 's3-login').write_text(
+    f'AWS_ACCESS_KEY_ID={key.access_key_id}\nAWS_SECRET_ACCESS_KEY={key.secret_access_key}\n'
+    f'AWS_ENDPOINT_URL=http://127.0.0.1:{storage.server_port}\n')
+
 (folder / 'ec2.ready').touch()
 server.serve_forever()

@@ -1,0 +1,59 @@
+import ClusterModel
+import LinuxSystem
+import Providers
+import Testing
+
+@testable import Files
+
+/// Against the S3 of `integration/providers/with-clouds`, which checks signatures; `integration/test providers` runs these.
+@Suite(.timeLimit(.minutes(5)))
+struct RealStorageTests {
+    private let scratch = ScratchStore()
+    private let http = CurlClient(timeLimit: .seconds(120), answerLimitBytes: 1 << 20)
+    private let login: [UInt8]
+
+    init() throws {
+        let folder = try #require(ProcessRunner.environmentVariable("GODWIT_CLOUDS"), "run integration/test providers")
+        login = try FileSystem.read("\(folder)/s3-login")
+    }
+
+    private func put(_ bytes: [UInt8], at place: StoragePlace, with storage: ObjectStorage) async throws -> [Int64] {
+        var pieces: [Int64] = []
+        try await storage.put(scratch.add(bytes).content, at: place, through: http, Persistence(pauses: [])) {
+            if $0 > 0 { pieces.append($0) }
+        }
+        return pieces
+    }
+
+    private func get(_ place: StoragePlace, with storage: ObjectStorage) async throws -> [UInt8] {
+        let download = Download(store: scratch.store, http: http, persistence: Persistence(pauses: []))
+        let digest = try await download.fetch("\(place)", for: ScratchStore.owner, expecting: nil, Progress()) {
+            storage.request("GET", place)
+        }
+        return try FileSystem.read(scratch.store.entry(digest, of: ScratchStore.owner).content)
+    }
+
+    @Test(arguments: [("empty", 0, 0), ("deep/a b+c=\u{E9}%", 1000, 1), ("parts", 11 << 20, 3)])
+    func `An object comes back as it went`(key: String, size: Int, parts: Int) async throws {
+        var storage = try ObjectStorage(secret: login, named: "s3")
+        storage.partBytes = 5 << 20
+        let place = try #require(StoragePlace(text: "s3://results/\(key)"))
+        let bytes = Array(repeatElement((0..<251).map(UInt8.init), count: size / 251).joined())
+        #expect(try await put(bytes, at: place, with: storage).count == parts)
+        for _ in 0..<2 { #expect(try await get(place, with: storage).elementsEqual(bytes) as Bool) }
+        _ = try await put([1], at: place, with: storage)
+        #expect(try await get(place, with: storage) == [1], "the node's copy is outdated")
+    }
+
+    @Test func `A refusal is told with its code`() async throws {
+        for (line, text, code) in [
+            ("AWS_SECRET_ACCESS_KEY=wrong", "s3://results/a", "SignatureDoesNotMatch"),
+            ("", "s3://absent/a", "NoSuchBucket"),
+        ] {
+            let storage = try ObjectStorage(secret: login + line.utf8, named: "s3")
+            let place = try #require(StoragePlace(text: text))
+            let problem = await #expect(throws: FileProblem.self) { try await put([1], at: place, with: storage) }
+            #expect(problem?.description.contains(code) == true)
+        }
+    }
+}
