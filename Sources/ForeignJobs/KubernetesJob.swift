@@ -20,7 +20,6 @@ struct KubernetesJob {
         Omission("requests.memory", nil, "memory is set aside only as far as it is limited"),
         Omission("dnsPolicy hostNetwork enableServiceLinks", nil, Reason.network),
         Omission("hostAliases dnsConfig subdomain", .network, Reason.network),
-        Omission("ports", .ports, Reason.ports),
         Omission(
             "serviceAccountName serviceAccount automountServiceAccountToken",
             .secrets,
@@ -191,6 +190,10 @@ struct KubernetesJob {
 
     private func read(container: Field) {
         container["name"]?.settle()
+        // Kubernetes only lists a port that is not the host's.
+        for port in container["ports"]?.elements ?? [] {
+            port.remark(port["hostPort"] == nil ? nil : .ports, Reason.ports)
+        }
         container["image"]?.copy(to: "image")
         container["workingDir"]?.copy(to: "workingDirectory")
         container["lifecycle"]?["stopSignal"]?.copy(to: "stop.signal")

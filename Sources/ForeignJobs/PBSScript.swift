@@ -155,7 +155,10 @@ struct PBSScript {
         guard script.folder != draft.submitter.environment("HOME"),
             target?.first(where: { $0 != "\"" }).map({ "$/~".contains($0) }) != true
         else { return }
-        draft.remark(0, "", .paths, "there the script starts in your home folder; here in that of the submission")
+        if let home = draft.submitter.environment("HOME"), draft.sees(home) { return script.folder = home }
+        let reason =
+            "there the script starts in your home folder, which it does not see here; add #PBS -d with a folder"
+        draft.remark(0, "", .paths, reason)
     }
 
     private func readFiles(name: String) {

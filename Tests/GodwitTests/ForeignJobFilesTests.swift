@@ -13,6 +13,8 @@ struct ForeignJobFilesTests {
     static let digest = String(repeating: "a", count: 64)
 
     static let withImage: [Case] = [
+        Case(Files.kubernetes("ports: [{containerPort: 80}]"), "no port is mapped", "!differs"),
+        Case(Files.kubernetes("ports: [{containerPort: 80, hostPort: 8080}]"), "(ports)"),
         Case(
             nomad(
                 """
@@ -93,7 +95,7 @@ struct ForeignJobFilesTests {
             "{text: e, to: /d}",
             "to: /t}",
             "pull: missing",
-            "!differs"
+            "not sealed as an external secret is"
         ),
         Case(Files.compose("volumes: ['/a:/a', /a/b, /c]"), "/a/b is left out", "{folder: true, to: /c}"),
     ]
@@ -109,7 +111,7 @@ struct ForeignJobFilesTests {
             "!\nuser:",
             "!the image"
         ),
-        Case(Files.pbs("-m a -M a@b.c -l file=1gb"), ": failure", "disk: 1GiB", "!differs"),
+        Case(Files.pbs("-m a -M a@b.c -l file=1gb"), ": failure", "size of a file is not limited", "!differs"),
         Case(
             nomad(#"template { data = "a", destination = "local/a" }"#, driver: "raw_exec", config: "command = \"a\""),
             "command: [/task/local/a]",
@@ -131,5 +133,12 @@ struct ForeignJobFilesTests {
                 one.check(run.output + run.diagnostics)
             }
         }
+    }
+
+    @Test(arguments: ["-o /home/ada/out", "-d /home/ada"])
+    func aScriptOfPBSStartsInTheHomeFolderWhereItSeesThat(option: String) async {
+        let file = Files.pbs(option, "ls")
+        let run = await execute(["job", "convert", "-", "--image", "a"], input: file, variables: ["HOME": "/home/ada"])
+        Case(file, "workingDirectory: /home/ada", "!differs").check(run.output + run.diagnostics)
     }
 }
