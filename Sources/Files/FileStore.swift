@@ -16,7 +16,7 @@ struct FileProblem: Error, CustomStringConvertible {
 
 /// The files that this node has for jobs, each under its owner and its SHA-256.
 ///
-/// To know a digest is no right to the content, so users share nothing. What has its name is complete and never changes.
+/// To know a digest is no right to the content, so users share nothing. What has its name is whole and never changes.
 package final class FileStore: Sendable {
     /// A folder of the store.
     struct Entry: Sendable, Hashable {

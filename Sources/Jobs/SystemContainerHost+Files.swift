@@ -50,6 +50,7 @@ extension SystemContainerHost {
 
     private var keptFolder: String { runtime.configuration.stateFolder + "/kept-output" }
 
+    /// What cannot be stored is moved to `kept-output`, from where a repetition takes it.
     package func storeOutput(
         of key: ContainerKey,
         _ output: JobOutput,

@@ -8,7 +8,7 @@ package import Storage
 import Transport
 
 extension Capability {
-    /// Keeps secrets, environments and checkpoint keys sealed for the voters, and gives them to the node that runs the job.
+    /// Keeps secrets, environments and checkpoint keys sealed for the voters, and gives them to the job's node.
     package static func secrets(
         _ keeper: SecretKeeper,
         store: any StateStoring,

@@ -42,10 +42,12 @@ struct FileStoreTests {
         var entries: [FileStore.Entry] = []
         for byte in 0..<4 as Range<UInt8> {
             entries.append(try await scratch.add([UInt8](repeating: byte, count: 100 << 10)))
-            // Longer than a tick of the file system's clock.
-            try await Task.sleep(for: .milliseconds(20))
         }
         let now = try #require(FileSystem.status(entries[3].content)?.modified)
+        for (rank, entry) in entries.enumerated() {
+            let used = timeval(tv_sec: Int(now.seconds) - 10 + rank, tv_usec: 0)
+            #expect(unsafe utimes(FileSystem.parent(of: entry.content), [used, used]) == 0)
+        }
         for (hours, left) in [(0, [0, 1, 2, 3]), (2, [0, 2, 3]), (8 * 24, [0])] {
             scratch.store.collect(keeping: [entries[0]], now: now + .seconds(hours * 3600))
             #expect(entries.indices.filter { entries[$0].hasContent } == left, "after \(hours) h")
@@ -64,7 +66,7 @@ struct FileStoreTests {
         let root = "\(scratch.folder)/root"
         try FileSystem.createFolder(root)
         try FileSystem.writeAtomically(String(repeating: "x", count: 20_000), to: "\(root)/tool")
-        try FileSystem.setMode("\(root)/tool", 0o4700)
+        #expect(unsafe chmod("\(root)/tool", 0o4700) == 0)
         let tar = ProgramCommand("tar", ["-cC", root, "--owner=7", "tool"])
         let archive = try await ProcessRunner.run(tar, timeout: .seconds(60)).output
         let tool = try #require(FileSystem.status(await scratch.store.unpacked(scratch.add(archive)) + "/tool"))

@@ -48,6 +48,7 @@ struct MethodsTests {
     private static let forSubmitters = forReaders.union([
         .jobSubmit, .jobCheckpoint, .jobRestore, .jobResize, .jobCancel, .jobMigrate, .jobSteer, .checkpointVerify,
         .checkpointExport, .checkpointImport, .checkpointRemove, .portOpen, .portConnect, .jobRestart, .jobExec,
+        .secretSet, .secretList, .secretRemove, .fileUpload, .imageFind,
     ])
 
     @Test(arguments: UserRight.allCases)

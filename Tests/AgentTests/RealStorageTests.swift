@@ -5,7 +5,7 @@ import Testing
 
 @testable import Files
 
-/// Against the S3 of `integration/providers/with-clouds`, which checks signatures; `integration/test providers` runs these.
+/// Against the S3 of `with-clouds`, which checks signatures; `integration/test providers` runs these.
 @Suite(.timeLimit(.minutes(5)))
 struct RealStorageTests {
     private let scratch = ScratchStore()
@@ -30,7 +30,7 @@ struct RealStorageTests {
         let digest = try await download.fetch("\(place)", for: ScratchStore.owner, expecting: nil, Progress()) {
             storage.request("GET", place)
         }
-        return try FileSystem.read(scratch.store.entry(digest, of: ScratchStore.owner).content)
+        return try FileSystem.read(scratch.store.entry(digest, of: ScratchStore.owner).content, limit: 16 << 20)
     }
 
     @Test(arguments: [("empty", 0, 0), ("deep/a b+c=\u{E9}%", 1000, 1), ("parts", 11 << 20, 3)])
@@ -38,7 +38,7 @@ struct RealStorageTests {
         var storage = try ObjectStorage(secret: login, named: "s3")
         storage.partBytes = 5 << 20
         let place = try #require(StoragePlace(text: "s3://results/\(key)"))
-        let bytes = Array(repeatElement((0..<251).map(UInt8.init), count: size / 251).joined())
+        let bytes = Array(String(repeating: "a prime: 11", count: size / 11).utf8)
         #expect(try await put(bytes, at: place, with: storage).count == parts)
         for _ in 0..<2 { #expect(try await get(place, with: storage).elementsEqual(bytes) as Bool) }
         _ = try await put([1], at: place, with: storage)

@@ -41,7 +41,7 @@ struct JobFilesTests {
             ("files", ["from": "a"], "write `to` and one of"),
             ("files", ["from": "a", "text": "b", "to": "/a"], "write `to` and one of"),
             ("files", ["from": "a", "to": "/data/a"], "/data"),
-            ("files", [["from": "a", "to": "/a"], ["text": "", "to": "/a"]], "two are to be /a"),
+            ("files", [["from": "a", "to": "/a"], ["text": "b", "to": "/a"]], "two are to be /a"),
             ("files", ["from": "ftp://example.org/a", "to": "/a"], "https://HOST/PATH"),
             ("files", ["from": "https://ada:hunter2@example.org/a", "to": "/a"], "a user only in `login`"),
             ("files", ["from": "s3://bucket/folder/", "to": "/a", "login": "s3"], "of one object"),
@@ -52,7 +52,7 @@ struct JobFilesTests {
             ("secrets", [["name": "a", "to": "/work/key"]], "stored in the open"),
             ("output", ["to": "out", "paths": ["/a/x", "/b/x"]], "two would be stored"),
             ("output", ["to": "out", "paths": ["/a", "/a/b"]], "leave it out"),
-            ("output", "https://example.org", "write a folder"), ("pull", "never", "missing"),
+            ("output", "https://example.org", "write a folder"), ("pull", "sometimes", "missing"),
         ]
         for (key, value, words) in cases {
             let error = #expect(throws: DocumentProblems.self) { try parse(Self.whole.with(key, value).node) }
