@@ -5,14 +5,12 @@ import PackageDescription
 // `Tests/TidyTests` checks from the sources that this is so, and that the pure targets stay pure.
 
 let argumentParser = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
-let grdb = Target.Dependency.product(name: "GRDB", package: "GRDB.swift")
 let http = Target.Dependency.product(name: "NIOHTTP1", package: "swift-nio")
 let lifecycle = Target.Dependency.product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let metrics = Target.Dependency.product(name: "Metrics", package: "swift-metrics")
 let nio = Target.Dependency.product(name: "NIO", package: "swift-nio")
 let protobuf = Target.Dependency.product(name: "SwiftProtobuf", package: "swift-protobuf")
-let sqlite = Target.Dependency.product(name: "GRDBSQLite", package: "GRDB.swift")
 let unixSignals = Target.Dependency.product(name: "UnixSignals", package: "swift-service-lifecycle")
 
 let package = Package(
@@ -33,7 +31,6 @@ let package = Package(
         // Nothing here uses its traits, and their order changes from build to build, for which all of it was compiled
         // again.
         .package(url: "https://github.com/apple/swift-protobuf", from: "1.39.0", traits: []),
-        .package(url: "https://github.com/groue/GRDB.swift", from: "7.10.0"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
     ],
     targets: [
@@ -76,6 +73,7 @@ let package = Package(
         // MARK: System: the only code that touches the kernel or a C library
         .systemLibrary(name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
         .systemLibrary(name: "CLZ4", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"])]),
+        .systemLibrary(name: "CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
         .systemLibrary(name: "CYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
         .target(name: "CLinux"),
         .target(name: "CNVML"),
@@ -91,7 +89,7 @@ let package = Package(
             name: "Transport",
             dependencies: ["TLS", "WireFormat", "ClusterModel", "ControlMessages", nio, protobuf]
         ),
-        .target(name: "Storage", dependencies: ["CLZ4", "ClusterModel", grdb]),
+        .target(name: "Storage", dependencies: ["CLZ4", "CSQLite", "ClusterModel"]),
         .target(
             name: "Containers",
             dependencies: ["LinuxSystem", "AccessRules", "Checkpointing", "ClusterModel", "ResourceSamples", "YAML"]
@@ -344,7 +342,7 @@ let package = Package(
                 protobuf,
             ]
         ),
-        .testTarget(name: "StorageTests", dependencies: ["Storage", "ClusterModel", grdb, sqlite]),
+        .testTarget(name: "StorageTests", dependencies: ["Storage", "ClusterModel", "CSQLite"]),
         .testTarget(
             name: "ContainersTests",
             dependencies: ["Containers", "AccessRules", "LinuxSystem", "Checkpointing", "ClusterModel", "godwit-shim"],
@@ -442,6 +440,8 @@ if let names = Context.environment["GODWIT_TARGETS"] {
 // What protoc generates is not ours to make memory-safe by annotation; it is a target of its own so that all else is.
 let generated: Set = ["ControlMessages"]
 
+let shipped: Set = ["godwit", "godwitd", "godwit-init", "godwit-shim"]
+
 // These mostly wait for others. Optimised for size, they are compiled sooner.
 let waiting: Set = [
     "godwit", "Agent", "AgentConfiguration", "Certificates", "Cluster", "Containers", "Files", "ForeignJobs", "Network",
@@ -473,6 +473,16 @@ for target in package.targets where target.type != .system {
     }
     if simulated.contains(target.name) {
         target.swiftSettings?.append(.unsafeFlags(["-Osize", "-assert-config", "Debug"], .when(configuration: .debug)))
+    }
+    // No table of symbols that nobody looks up, and equal functions once: a smaller file that starts sooner.
+    // Swift's runtime finds its sections by their bounds, so those stay.
+    if shipped.contains(target.name) {
+        let loader = target.name == "godwit-init" ? ["--no-dynamic-linker"] : []
+        let options = (["--no-export-dynamic", "--icf=safe", "-znostart-stop-gc"] + loader).flatMap {
+            ["-Xlinker", $0]
+        }
+        target.linkerSettings =
+            (target.linkerSettings ?? []) + [.unsafeFlags(["-use-ld=lld"] + options, .when(configuration: .release))]
     }
     if waiting.contains(target.name) {
         target.swiftSettings?.append(.unsafeFlags(["-Osize"], .when(configuration: .release)))

@@ -1,6 +1,6 @@
 import ClusterModel
 import ClusterState
-import Foundation
+import FoundationEssentials
 import TLS
 
 /// A checkpoint key in the hands of a voter, and all that is derived from it.

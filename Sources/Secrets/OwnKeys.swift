@@ -1,6 +1,6 @@
 import ClusterModel
 package import ClusterState
-import Foundation
+import FoundationEssentials
 import LinuxSystem
 import TLS
 

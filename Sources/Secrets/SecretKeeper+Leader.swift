@@ -1,7 +1,7 @@
 import ClusterModel
 import ClusterState
 import ControlMessages
-import Foundation
+import FoundationEssentials
 import Peers
 import Raft
 import Replication

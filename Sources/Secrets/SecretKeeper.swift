@@ -1,7 +1,7 @@
 package import ClusterModel
 package import ClusterState
 import ControlMessages
-import Foundation
+import FoundationEssentials
 import Methods
 package import Peers
 import Raft

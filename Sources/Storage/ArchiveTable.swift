@@ -1,6 +1,5 @@
 import ClusterModel
-import Foundation
-import GRDB
+import FoundationEssentials
 
 /// Ended jobs on disk.
 struct ArchiveTable: JobArchive {
@@ -30,53 +29,67 @@ struct ArchiveTable: JobArchive {
     static func write(_ batch: StateBatch, to database: Database) throws {
         guard !batch.archived.isEmpty || !batch.settled.isEmpty else { return }
         for job in batch.archived {
-            try database.cachedStatement(sql: "INSERT OR REPLACE INTO archive VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)")
-                .execute(arguments: [
-                    Int64(clamping: job.number), job.id.rawValue, job.name, job.array?.rawValue, job.submission,
-                    job.state.rawValue, job.submitted.rawValue, job.ended.rawValue, job.summary, job.record,
-                ])
+            try database.execute(
+                "INSERT OR REPLACE INTO archive VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+                value(job.number),
+                .text(job.id.rawValue),
+                .text(job.name),
+                .text(job.array?.rawValue),
+                .text(job.submission),
+                .text(job.state.rawValue),
+                .integer(job.submitted.rawValue),
+                .integer(job.ended.rawValue),
+                .bytes(Array(job.summary)),
+                .bytes(Array(job.record))
+            )
         }
         let settled = try settledNumbers(database).union(batch.settledNumbers)
-        try database.execute(sql: "DELETE FROM archiveSettled")
+        try database.execute("DELETE FROM archiveSettled")
         for range in settled.ranges {
-            try database.execute(sql: "INSERT INTO archiveSettled VALUES (?, ?)", arguments: bounds(range))
+            try database.execute(
+                "INSERT INTO archiveSettled VALUES (?, ?)",
+                value(range.lowerBound),
+                value(range.upperBound)
+            )
         }
     }
 
-    private static func bounds(_ range: Range<UInt64>) -> StatementArguments {
-        [Int64(clamping: range.lowerBound), Int64(clamping: range.upperBound)]
-    }
+    private static func value(_ number: some BinaryInteger) -> Database.Value { .integer(Int64(clamping: number)) }
 
     private static func settledNumbers(_ database: Database) throws -> RangeSet<UInt64> {
-        let rows = try Row.fetchAll(database, sql: "SELECT * FROM archiveSettled WHERE 0 < first AND first < beyond")
-        return RangeSet(rows.map { ($0[0] as UInt64)..<($0[1] as UInt64) })
+        let sql = "SELECT * FROM archiveSettled WHERE 0 < first AND first < beyond"
+        return RangeSet(try database.rows(sql) { UInt64($0.integer(0))..<UInt64($0.integer(1)) })
     }
 
     func settledNumbers() async throws -> RangeSet<UInt64> { try await store.reading(Self.settledNumbers) }
 
     func jobs(_ query: ArchiveQuery, limit: Int) async throws -> [ArchivedJob] {
         try await store.reading { database in
-            let (condition, arguments): (String, StatementArguments) =
+            let (condition, values): (String, [Database.Value]) =
                 switch query {
-                case .id(let id): ("id = ?", [id.rawValue])
-                case .name(let name): ("name = ? ORDER BY submitted DESC, number DESC", [name])
+                case .id(let id): ("id = ?", [.text(id.rawValue)])
+                case .name(let name): ("name = ? ORDER BY submitted DESC, number DESC", [.text(name)])
                 // The identities of tasks begin with that of their array.
                 case .idBeginning(let text):
-                    ("id >= ? AND id < ? AND id NOT LIKE '%-%' ORDER BY id", [text, text + "~"])
-                case .submission(let text): ("submission = ?", [text])
-                case .numbers(let range): ("number >= ? AND number < ? ORDER BY number", Self.bounds(range))
+                    ("id >= ? AND id < ? AND id NOT LIKE '%-%' ORDER BY id", [.text(text), .text(text + "~")])
+                case .submission(let text): ("submission = ?", [.text(text)])
+                case .numbers(let range):
+                    (
+                        "number >= ? AND number < ? ORDER BY number",
+                        [range.lowerBound, range.upperBound].map(Self.value)
+                    )
                 }
-            let statement = try database.cachedStatement(sql: "SELECT * FROM archive WHERE \(condition) LIMIT ?")
-            return try Row.fetchAll(statement, arguments: arguments + [limit]).map { row in
-                var job = ArchivedJob(number: row[0], id: JobID(rawValue: row[1]))
-                job.name = row[2]
-                job.array = (row[3] as String?).map(JobID.init(rawValue:))
-                job.submission = row[4]
-                job.state = JobState(rawValue: row[5]) ?? .failed
-                job.submitted = Timestamp(rawValue: row[6])
-                job.ended = Timestamp(rawValue: row[7])
-                job.summary = row[8]
-                job.record = row[9]
+            let sql = "SELECT * FROM archive WHERE \(condition) LIMIT ?"
+            return try database.rows(sql, values + [Self.value(limit)]) { row in
+                var job = ArchivedJob(number: UInt64(row.integer(0)), id: JobID(rawValue: row.text(1)))
+                job.name = row.text(2)
+                job.array = row.isNull(3) ? nil : JobID(rawValue: row.text(3))
+                job.submission = row.isNull(4) ? nil : row.text(4)
+                job.state = JobState(rawValue: row.text(5)) ?? .failed
+                job.submitted = Timestamp(rawValue: row.integer(6))
+                job.ended = Timestamp(rawValue: row.integer(7))
+                job.summary = row.data(8)
+                job.record = row.data(9)
                 return job
             }
         }
@@ -95,19 +108,18 @@ struct ArchiveTable: JobArchive {
         let (time, id) = (mark?.time.rawValue ?? .min, mark?.id.rawValue ?? "")
         let names = states.map(\.rawValue).joined(separator: " ")
         return try await store.reading { database in
-            let rows = try Row.fetchCursor(database, sql: sql, arguments: [array?.rawValue, time, id, names, limit])
-            var found: [(mark: JobMark, summary: Data)] = []
-            while let row = try rows.next() {
-                found.append((JobMark(time: Timestamp(rawValue: row[0]), id: JobID(rawValue: row[1])), row[2]))
+            try database.rows(
+                sql,
+                [.text(array?.rawValue), .integer(time), .text(id), .text(names), Self.value(limit)]
+            ) {
+                (JobMark(time: Timestamp(rawValue: $0.integer(0)), id: JobID(rawValue: $0.text(1))), $0.data(2))
             }
-            return found
         }
     }
 
     func unknown(among jobs: [JobID]) async throws -> [JobID] {
         try await store.reading { database in
-            let statement = try database.cachedStatement(sql: "SELECT 1 FROM archive WHERE id = ?")
-            return try jobs.filter { try Int.fetchOne(statement, arguments: [$0.rawValue]) == nil }
+            try jobs.filter { try database.integer("SELECT 1 FROM archive WHERE id = ?", .text($0.rawValue)) == nil }
         }
     }
 
@@ -117,7 +129,7 @@ struct ArchiveTable: JobArchive {
             SELECT id FROM archive WHERE ended <= ?1 AND +number >= ?2 LIMIT ?3
             """
         return try await store.reading {
-            try String.fetchAll($0, sql: sql, arguments: [time.rawValue, Int64(clamping: number), limit])
+            try $0.rows(sql, [.integer(time.rawValue), Self.value(number), Self.value(limit)]) { $0.text(0) }
         }.map(JobID.init(rawValue:))
     }
 }

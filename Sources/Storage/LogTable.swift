@@ -1,6 +1,4 @@
 import ClusterModel
-import Foundation
-import GRDB
 
 /// The replicated state: member, hard state, snapshot and log.
 ///
@@ -20,19 +18,21 @@ enum LogTable {
         if let through = deletion.through { try delete("position <= ?", through, from: database) }
         if let from = deletion.from { try delete("position >= ?", from, from: database) }
         for entry in batch.entries {
-            try database.cachedStatement(sql: "INSERT INTO log (position, term, checksum, command) VALUES (?, ?, ?, ?)")
-                .execute(arguments: [
-                    Int64(entry.index), Int64(bitPattern: entry.term.rawValue), Int64(Checksum.crc32c(entry.command)),
-                    Data(entry.command),
-                ])
+            try database.execute(
+                "INSERT INTO log (position, term, checksum, command) VALUES (?, ?, ?, ?)",
+                .integer(Int64(entry.index)),
+                .integer(Int64(bitPattern: entry.term.rawValue)),
+                checksum(entry.command),
+                .bytes(entry.command)
+            )
         }
         for numbered in batch.decisions { try DecisionTable.write(numbered, to: database) }
         for sample in batch.samples { try SampleTable.write(sample, to: database) }
         try ArchiveTable.write(batch, to: database)
         for job in batch.forgotten {
-            try database.execute(sql: "DELETE FROM archive WHERE id = ?", arguments: [job.rawValue])
-            try database.execute(sql: "DELETE FROM decision WHERE job = ?", arguments: [job.rawValue])
-            try database.execute(sql: "DELETE FROM sample WHERE job = ?", arguments: [job.rawValue])
+            try database.execute("DELETE FROM archive WHERE id = ?", .text(job.rawValue))
+            try database.execute("DELETE FROM decision WHERE job = ?", .text(job.rawValue))
+            try database.execute("DELETE FROM sample WHERE job = ?", .text(job.rawValue))
         }
     }
 
@@ -48,45 +48,47 @@ enum LogTable {
     static func trim(through: UInt64, in database: Database) throws -> Bool {
         let limit = 2000
         try delete("position <= min(?, (SELECT min(position) FROM log) + \(limit - 1))", through, from: database)
-        return database.changesCount == limit
+        return database.changedRowCount == limit
     }
 
     private static func write(_ snapshot: StoredSnapshot, to database: Database) throws {
-        try database.execute(sql: "DELETE FROM snapshot")
+        try database.execute("DELETE FROM snapshot")
         try database.execute(
-            sql: """
-                INSERT INTO snapshot (position, term, checksum, state, metadataChecksum, metadata) VALUES (?, ?, ?, ?, ?, ?)
-                """,
-            arguments: [
-                Int64(snapshot.index), Int64(bitPattern: snapshot.term.rawValue),
-                Int64(Checksum.crc32c(snapshot.state)), Data(snapshot.state),
-                Int64(Checksum.crc32c(snapshot.metadata)), Data(snapshot.metadata),
-            ]
+            "INSERT INTO snapshot (position, term, checksum, state, metadataChecksum, metadata) VALUES (?, ?, ?, ?, ?, ?)",
+            .integer(Int64(snapshot.index)),
+            .integer(Int64(bitPattern: snapshot.term.rawValue)),
+            checksum(snapshot.state),
+            .bytes(snapshot.state),
+            checksum(snapshot.metadata),
+            .bytes(snapshot.metadata)
         )
     }
 
     private static func writeOnly(_ columns: String, _ bytes: [UInt8], to database: Database) throws {
-        try database.cachedStatement(sql: "INSERT OR REPLACE INTO \(columns) VALUES (1, ?, ?)")
-            .execute(arguments: [Int64(Checksum.crc32c(bytes)), Data(bytes)])
+        try database.execute("INSERT OR REPLACE INTO \(columns) VALUES (1, ?, ?)", checksum(bytes), .bytes(bytes))
     }
 
     private static func delete(_ condition: String, _ index: UInt64, from database: Database) throws {
-        try database.cachedStatement(sql: "DELETE FROM log WHERE \(condition)").execute(arguments: [Int64(index)])
+        try database.execute("DELETE FROM log WHERE \(condition)", .integer(Int64(index)))
     }
+
+    private static func checksum(_ bytes: [UInt8]) -> Database.Value { .integer(Int64(Checksum.crc32c(bytes))) }
 
     // MARK: Reading
 
     static func load(_ database: Database, file: String) throws -> StoredState {
         var stored = StoredState()
-        let member = try Row.fetchOne(database, sql: "SELECT checksum, number FROM member")
-        stored.member = try member.map { try number(of: checked($0, 0, 1, what: "the member number", file: file)) }
-        let hardState = try Row.fetchOne(database, sql: "SELECT checksum, bytes FROM hardState")
-        stored.hardState = try hardState.map { try checked($0, 0, 1, what: "the hard state", file: file) }
+        try database.forEachRow("SELECT checksum, number FROM member") {
+            stored.member = number(of: try checked($0, 0, 1, what: "the member number", file: file))
+        }
+        try database.forEachRow("SELECT checksum, bytes FROM hardState") {
+            stored.hardState = try checked($0, 0, 1, what: "the hard state", file: file)
+        }
         let newest = """
             SELECT position, term, checksum, state, metadataChecksum, metadata FROM snapshot ORDER BY position DESC LIMIT 1
             """
-        if let row = try Row.fetchOne(database, sql: newest) {
-            let position: Int64 = row[0]
+        try database.forEachRow(newest) { row in
+            let position = row.integer(0)
             let what = "the snapshot of log index \(position)"
             stored.snapshot = StoredSnapshot(
                 index: UInt64(position),
@@ -97,10 +99,8 @@ enum LogTable {
         }
         let snapshotIndex = stored.snapshot?.index ?? 0
         var expected: UInt64?
-        let log = "SELECT position, term, checksum, command FROM log ORDER BY position"
-        let rows = try Row.fetchCursor(database, sql: log)
-        while let row = try rows.next() {
-            let index = UInt64(row[0] as Int64)
+        try database.forEachRow("SELECT position, term, checksum, command FROM log ORDER BY position") { row in
+            let index = UInt64(row.integer(0))
             // What was kept of the log before the snapshot may begin anywhere.
             let isFollowing = index == expected ?? min(index, snapshotIndex + 1)
             guard isFollowing else {
@@ -121,22 +121,23 @@ enum LogTable {
 
     /// The term of a stored entry; nil when there is none.
     static func term(of index: UInt64, in database: Database) throws -> Term? {
-        try Int64.fetchOne(database, sql: "SELECT term FROM log WHERE position = ?", arguments: [Int64(index)])
+        try database.integer("SELECT term FROM log WHERE position = ?", .integer(Int64(index)))
             .map { Term(rawValue: UInt64(bitPattern: $0)) }
     }
 
-    private static func term(_ row: Row) -> Term { Term(rawValue: UInt64(bitPattern: row[1] as Int64)) }
+    private static func term(_ row: borrowing Database.Row) -> Term {
+        Term(rawValue: UInt64(bitPattern: row.integer(1)))
+    }
 
     private static func checked(
-        _ row: Row,
-        _ checksumColumn: Int,
-        _ bytesColumn: Int,
+        _ row: borrowing Database.Row,
+        _ checksumColumn: Int32,
+        _ bytesColumn: Int32,
         what: String,
         file: String
     ) throws -> [UInt8] {
-        let (checksum, data): (Int64, Data) = (row[checksumColumn], row[bytesColumn])
-        let bytes = [UInt8](data)
-        guard Int64(Checksum.crc32c(bytes)) == checksum else {
+        let bytes = row.bytes(bytesColumn)
+        guard Int64(Checksum.crc32c(bytes)) == row.integer(checksumColumn) else {
             throw StorageError.damaged(file: file, detail: "\(what) does not match its checksum")
         }
         return bytes

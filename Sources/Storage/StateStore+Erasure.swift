@@ -1,14 +1,12 @@
-import GRDB
-
 // What is deleted stays in free pages and in the WAL. The number stands in the file's header, as the version does.
 extension StateStore {
     /// Needs the size of the file once more, on the disk and in memory; writes wait meanwhile.
     package func erase(noting number: Int) async throws {
         do {
             try await pool.writeWithoutTransaction { [file] database in
-                try database.execute(sql: "VACUUM")
-                try database.checkpoint(.truncate)
-                try database.execute(sql: "PRAGMA application_id = \(Int32(clamping: number))")
+                try database.run(script: "VACUUM")
+                try database.emptyWAL()
+                try database.run(script: "PRAGMA application_id = \(Int32(clamping: number))")
                 WALReserve.fill(database: file)
             }
         } catch {
@@ -18,6 +16,6 @@ extension StateStore {
 
     /// The number of the last erasure that was finished.
     package func lastErasure() async throws -> Int {
-        try await reading { try Int.fetchOne($0, sql: "PRAGMA application_id") ?? 0 }
+        try await reading { Int(try $0.integer("PRAGMA application_id") ?? 0) }
     }
 }

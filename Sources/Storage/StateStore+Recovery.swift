@@ -1,5 +1,4 @@
 import ClusterModel
-import GRDB
 import Glibc
 import Synchronization
 
@@ -20,7 +19,7 @@ extension StateStore {
         let copy = "\(folder)/state.sqlite"
         do {
             try await pool.writeWithoutTransaction { database in
-                try database.execute(sql: "VACUUM INTO ?", arguments: [copy])
+                try database.execute("VACUUM INTO ?", .text(copy))
             }
         } catch {
             throw StorageError.from(error, doing: "copy to \(folder)", file: file)
@@ -55,7 +54,7 @@ extension StateStore {
         do {
             try await pool.write { database in
                 for table in ["member", "hardState", "snapshot", "log"] {
-                    try database.execute(sql: "DELETE FROM \(table)")
+                    try database.execute("DELETE FROM \(table)")
                 }
                 try LogTable.write(batch, deleting: LogRange.Deletion(), to: database)
             }

@@ -1,5 +1,4 @@
-import Foundation
-import GRDB
+import FoundationEssentials
 
 extension StateStore {
     /// Notes that values may be stored in this version from now on, which older programs cannot read.
@@ -13,10 +12,10 @@ extension StateStore {
     package func upgrade(to version: Int, keepsCopy: Bool) async throws -> String? {
         do {
             // A number in the file's header, which older programs leave alone; a new table would lock them out.
-            let noted = try await pool.read { try Int.fetchOne($0, sql: "PRAGMA user_version") } ?? 0
+            let noted = try await pool.read { try $0.integer("PRAGMA user_version") } ?? 0
             guard noted < version else { return nil }
             let kept = keepsCopy ? try await keepCopy(suffix: ".before-version-\(version)") : nil
-            try await pool.write { try $0.execute(sql: "PRAGMA user_version = \(version)") }
+            try await pool.write { try $0.run(script: "PRAGMA user_version = \(version)") }
             return kept
         } catch {
             throw StorageError.from(error, doing: "upgrade", file: file)

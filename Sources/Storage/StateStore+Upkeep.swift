@@ -1,5 +1,4 @@
 package import ClusterModel
-import GRDB
 import Synchronization
 
 /// What upkeep has to look at, so that it does not read everything each time.

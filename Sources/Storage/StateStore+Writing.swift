@@ -1,4 +1,3 @@
-import GRDB
 import Synchronization
 
 /// What waits for the disk.
@@ -57,7 +56,7 @@ extension StateStore {
             switch next {
             case .nothing: break
             case .refuse: continuation.resume(throwing: StorageError(.closed, "The store is closed."))
-            case .write: pool.asyncWriteWithoutTransaction { [self] in writeWaiting($0) }
+            case .write: pool.enqueue { [self] in writeWaiting($0) }
             }
         }
     }
@@ -72,9 +71,8 @@ extension StateStore {
         var range = durable
         var outcomes: [StorageError?] = []
         do {
-            try database.inTransaction(.immediate) {
+            try database.transaction {
                 for waiter in taken { outcomes.append(try write(waiter.work, following: &range, to: database)) }
-                return .commit
             }
             let batches = zip(taken, outcomes).compactMap { waiter, outcome -> StateBatch? in
                 guard outcome == nil, case .batch(let batch) = waiter.work else { return nil }
@@ -101,7 +99,7 @@ extension StateStore {
             return queue.isWriting
         }
         // Behind whatever else waits for the connection: upkeep and the end get their turn under any load.
-        if isMore { pool.asyncWriteWithoutTransaction { [self] in writeWaiting($0) } }
+        if isMore { pool.enqueue { [self] in writeWaiting($0) } }
     }
 
     /// Writes one piece of work within a transaction.
@@ -149,12 +147,8 @@ extension StateStore {
         }
         // So that the file alone is the whole state, for whoever copies it. What cannot be moved now stays durable in
         // the WAL.
-        try? await pool.writeWithoutTransaction { _ = try $0.checkpoint(.truncate) }
-        do {
-            try pool.close()
-        } catch {
-            throw StorageError.from(error, doing: "close", file: file)
-        }
+        try? await pool.writeWithoutTransaction { try $0.emptyWAL() }
+        await pool.close()
         lock.release()
     }
 }

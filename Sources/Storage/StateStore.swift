@@ -1,6 +1,4 @@
 package import ClusterModel
-import Foundation
-import GRDB
 import Synchronization
 
 /// The store on disk: one SQLite file, written ahead of every effect.
@@ -29,44 +27,15 @@ package final class StateStore: StateStoring {
     package static func open(folder: String) async throws -> (store: StateStore, state: StoredState) {
         let lock = try FolderLock(folder: folder)
         let file = "\(folder)/state.sqlite"
+        let pool = DatabasePool(path: file)
         do {
-            let pool = try DatabasePool(path: file, configuration: configuration)
-            try await flushEveryCommit(pool, file: file)
             try await Schema.bringUp(pool, file: file)
             try await pool.writeWithoutTransaction { _ in WALReserve.fill(database: file) }
             let state = try await pool.read { try LogTable.load($0, file: file) }
             return (StateStore(pool: pool, file: file, lock: lock, range: LogRange(state)), state)
         } catch {
+            await pool.close()
             throw StorageError.from(error, doing: "open", file: file)
-        }
-    }
-
-    private static var configuration: Configuration {
-        var configuration = Configuration()
-        configuration.label = "godwit.state"
-        configuration.maximumReaderCount = 2
-        configuration.busyMode = .timeout(5)
-        configuration.prepareDatabase { database in
-            // 2 MiB of cache: the log is written, hardly read.
-            try database.execute(sql: "PRAGMA cache_size = -2048; PRAGMA temp_store = MEMORY")
-        }
-        return configuration
-    }
-
-    /// FULL: each commit is flushed, not only each WAL checkpoint.
-    ///
-    /// Only once the pool is there: GRDB sets NORMAL when it turns the WAL on, after it has prepared the connection.
-    private static func flushEveryCommit(_ pool: DatabasePool, file: String) async throws {
-        let level = try await pool.writeWithoutTransaction { database in
-            try database.execute(sql: "PRAGMA synchronous = FULL")
-            try database.execute(sql: "PRAGMA journal_size_limit = \(WALReserve.byteLimit)")
-            return try Int.fetchOne(database, sql: "PRAGMA synchronous")
-        }
-        guard level == 2 else {
-            throw StorageError(
-                .failed,
-                "SQLite does not flush each commit of \(file): this build of it cannot be used."
-            )
         }
     }
 }
@@ -91,11 +60,11 @@ extension StateStore {
     package func statistics() async throws -> StorageStatistics {
         var statistics = try await reading { database in
             var statistics = StorageStatistics()
-            statistics.logEntryCount = try Int.fetchOne(database, sql: "SELECT count(*) FROM log") ?? 0
-            statistics.decisionCount = try Int.fetchOne(database, sql: "SELECT count(*) FROM decision") ?? 0
-            statistics.sampleCount = try Int.fetchOne(database, sql: "SELECT count(*) FROM sample") ?? 0
-            let pages = try Int64.fetchOne(database, sql: "PRAGMA page_count") ?? 0
-            let pageBytes = try Int64.fetchOne(database, sql: "PRAGMA page_size") ?? 0
+            statistics.logEntryCount = Int(try database.integer("SELECT count(*) FROM log") ?? 0)
+            statistics.decisionCount = Int(try database.integer("SELECT count(*) FROM decision") ?? 0)
+            statistics.sampleCount = Int(try database.integer("SELECT count(*) FROM sample") ?? 0)
+            let pages = try database.integer("PRAGMA page_count") ?? 0
+            let pageBytes = try database.integer("PRAGMA page_size") ?? 0
             statistics.diskUse = .bytes(pages * pageBytes)
             return statistics
         }

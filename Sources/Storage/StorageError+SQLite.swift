@@ -1,4 +1,4 @@
-import GRDB
+import CSQLite
 
 extension StorageError {
     /// The file is not what was written.
@@ -16,21 +16,21 @@ extension StorageError {
         guard let error = error as? DatabaseError else {
             return StorageError(.failed, "Cannot \(verb) \(file): \(error)")
         }
-        let cause = error.message ?? "\(error.resultCode)"
-        switch error.resultCode {
-        case .SQLITE_FULL:
+        let cause = error.message
+        switch error.code & 0xFF {
+        case SQLITE_FULL:
             return StorageError(
                 .full,
                 "Cannot \(verb) \(file): \(cause). Nothing of it was kept. Free some space on its disk, then try again."
             )
-        case .SQLITE_CORRUPT, .SQLITE_NOTADB:
+        case SQLITE_CORRUPT, SQLITE_NOTADB:
             return .damaged(file: file, detail: cause)
-        case .SQLITE_CANTOPEN, .SQLITE_PERM, .SQLITE_READONLY, .SQLITE_AUTH:
+        case SQLITE_CANTOPEN, SQLITE_PERM, SQLITE_READONLY, SQLITE_AUTH:
             return StorageError(
                 .folder,
                 "Cannot \(verb) \(file): \(cause). Check the permissions of the folder and the file."
             )
-        case .SQLITE_BUSY, .SQLITE_LOCKED:
+        case SQLITE_BUSY, SQLITE_LOCKED:
             return StorageError(
                 .inUse,
                 "Cannot \(verb) \(file): \(cause). Another program has it locked; close it (`fuser \(file)` names it)."
@@ -38,7 +38,7 @@ extension StorageError {
         default:
             return StorageError(
                 .failed,
-                "Cannot \(verb) \(file): \(cause) (SQLite code \(error.extendedResultCode.rawValue)). Check the disk."
+                "Cannot \(verb) \(file): \(cause) (SQLite code \(error.code)). Check the disk."
             )
         }
     }

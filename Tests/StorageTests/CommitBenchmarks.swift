@@ -1,9 +1,9 @@
 import ClusterModel
 import Foundation
-import GRDB
 import Glibc
-import Storage
 import Testing
+
+@testable import Storage
 
 /// Commits per second beside their peers: a bare append with `fdatasync`, and SQLite with one transaction for each
 /// commit.
@@ -83,19 +83,16 @@ struct CommitBenchmarks {
     @Test func plainSQLite() throws {
         let scratch = Scratch()
         try FileManager.default.createDirectory(atPath: scratch.path, withIntermediateDirectories: true)
-        var configuration = Configuration()
-        configuration.prepareDatabase { try $0.execute(sql: "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL") }
-        let database = try DatabaseQueue(path: scratch.file, configuration: configuration)
-        try database.write { try $0.execute(sql: "CREATE TABLE log (position INTEGER PRIMARY KEY, command BLOB)") }
-        let bytes = Data(repeating: 1, count: 256)
+        let database = try Database(path: scratch.file)
+        try database.run(script: "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL")
+        try database.run(script: "CREATE TABLE log (position INTEGER PRIMARY KEY, command BLOB)")
+        let bytes = [UInt8](repeating: 1, count: 256)
         let clock = ContinuousClock()
         let began = clock.now
         var latencies: [Double] = []
         while began.duration(to: clock.now).inSeconds < seconds {
             let start = clock.now
-            try database.write {
-                try $0.cachedStatement(sql: "INSERT INTO log (command) VALUES (?)").execute(arguments: [bytes])
-            }
+            try database.execute("INSERT INTO log (command) VALUES (?)", .bytes(bytes))
             latencies.append(start.duration(to: clock.now).inSeconds)
         }
         report("SQLite, one transaction each", latencies, elapsed: began.duration(to: clock.now).inSeconds)

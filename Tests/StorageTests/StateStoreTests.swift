@@ -1,8 +1,8 @@
 import ClusterModel
 import Foundation
-import GRDB
-import Storage
 import Testing
+
+@testable import Storage
 
 @Suite struct StateStoreTests {
     let scratch = Scratch()
@@ -63,9 +63,7 @@ import Testing
         try await store.commit(StateBatch(entries: [entry(1), entry(2)]))
         try await store.close()
         // SQLite itself has no objection to other bytes in a cell.
-        let database = try DatabaseQueue(path: scratch.file)
-        try await database.write { try $0.execute(sql: "UPDATE log SET command = x'00' WHERE position = 2") }
-        try database.close()
+        try Database(path: scratch.file).run(script: "UPDATE log SET command = x'00' WHERE position = 2")
         let error = await #expect(throws: StorageError.self) { try await StateStore.open(folder: scratch.path) }
         #expect(error?.code == .damaged)
         #expect(error?.description.contains("log entry 2 does not match its checksum") == true)
@@ -76,9 +74,7 @@ import Testing
         let (store, _) = try await StateStore.open(folder: scratch.path)
         try await store.commit(StateBatch(entries: [entry(1), entry(2), entry(3)]))
         try await store.close()
-        let database = try DatabaseQueue(path: scratch.file)
-        try await database.write { try $0.execute(sql: "DELETE FROM log WHERE position = 2") }
-        try database.close()
+        try Database(path: scratch.file).run(script: "DELETE FROM log WHERE position = 2")
         let error = await #expect(throws: StorageError.self) { try await StateStore.open(folder: scratch.path) }
         #expect(error?.description.contains("log entry 2 is missing") == true)
     }
@@ -124,9 +120,7 @@ import Testing
 
     @Test func aNewerLayoutIsRefused() async throws {
         try await StateStore.open(folder: scratch.path).store.close()
-        let database = try DatabaseQueue(path: scratch.file)
-        try await database.write { try $0.execute(sql: "INSERT INTO grdb_migrations VALUES ('99: from the future')") }
-        try database.close()
+        try Database(path: scratch.file).run(script: "INSERT INTO grdb_migrations VALUES ('99: from the future')")
         let error = await #expect(throws: StorageError.self) { try await StateStore.open(folder: scratch.path) }
         #expect(error?.code == .tooNew)
     }
@@ -151,9 +145,7 @@ import Testing
 
     @Test func aFileOfTheFirstLayoutKeepsWhatItHolds() async throws {
         try FileManager.default.createDirectory(atPath: scratch.path, withIntermediateDirectories: true)
-        let database = try DatabaseQueue(path: scratch.file)
-        try await database.write { try $0.execute(sql: Self.firstLayout) }
-        try database.close()
+        try Database(path: scratch.file).run(script: Self.firstLayout)
         let (store, stored) = try await StateStore.open(folder: scratch.path)
         let snapshot = StoredSnapshot(index: 7, term: term, state: Array("the state".utf8))
         #expect(stored == StoredState(snapshot: snapshot, entries: [entry(8), entry(9)]))
@@ -184,9 +176,7 @@ import Testing
         try await store.commit(StateBatch(member: 5, hardState: [1, 2], entries: entries))
         try await store.save(StoredSnapshot(index: 3, term: term, metadata: [3], state: [4]), keeping: 3)
         try await store.close()
-        let database = try DatabaseQueue(path: scratch.file)
-        try await database.write { try $0.execute(sql: change) }
-        try database.close()
+        try Database(path: scratch.file).run(script: change)
         let error = await #expect(throws: StorageError.self) { try await StateStore.open(folder: scratch.path) }
         #expect(error?.code == .damaged)
         #expect(error?.description.contains(finding) == true, "\(error?.description ?? "")")

@@ -1,0 +1,103 @@
+import Dispatch
+import Synchronization
+
+/// The connections to a file in WAL mode: one that writes, and two that read beside it.
+///
+/// They work on threads of their own, since a flush would hold up every task.
+final class DatabasePool: Sendable {
+    /// A connection with the work that waits for it, in order.
+    private final class Lane: Sendable {
+        let queue = DispatchQueue(label: "godwit.state")
+        let waitingCount = Atomic(0)
+        /// Opened at its first use; the queue lets one at a time near it.
+        private let state = Mutex<(database: Database?, isClosed: Bool)>((nil, false))
+        private let open: @Sendable () throws -> sending Database
+
+        init(open: @escaping @Sendable () throws -> sending Database) { self.open = open }
+
+        func use<Value: Sendable>(_ body: @Sendable (Database) throws -> Value) throws -> Value {
+            try state.withLock { state in
+                guard !state.isClosed else { throw StorageError(.closed, "The store is closed.") }
+                if let database = state.database { return try body(database) }
+                let database = try open()
+                state.database = database
+                return try body(database)
+            }
+        }
+
+        func run<Value: Sendable>(_ body: @escaping @Sendable (Database) throws -> Value) async throws -> Value {
+            waitingCount.add(1, ordering: .relaxed)
+            defer { waitingCount.subtract(1, ordering: .relaxed) }
+            return try await withCheckedThrowingContinuation { continuation in
+                queue.async { continuation.resume(with: Result { try self.use(body) }) }
+            }
+        }
+
+        func close() async {
+            await withCheckedContinuation { continuation in
+                queue.async {
+                    self.state.withLock { $0 = (nil, true) }
+                    continuation.resume()
+                }
+            }
+        }
+    }
+
+    private let writer: Lane
+    private let readers: (Lane, Lane)
+
+    /// The writer must be used first: it makes the file.
+    init(path: String) {
+        // 2 MiB of cache: the log is written, hardly read.
+        let common = "PRAGMA cache_size = -2048; PRAGMA temp_store = MEMORY"
+        writer = Lane {
+            let database = try Database(path: path)
+            // FULL: each commit is flushed, not only each WAL checkpoint.
+            try database.run(
+                script: "\(common); PRAGMA synchronous = FULL; PRAGMA journal_size_limit = \(WALReserve.byteLimit)"
+            )
+            guard try database.rows("PRAGMA journal_mode = WAL", [], { $0.text(0) }) == ["wal"],
+                try database.integer("PRAGMA synchronous") == 2
+            else {
+                throw StorageError(
+                    .failed,
+                    "SQLite cannot keep a WAL for \(path) and flush each commit. Use a local disk and the SQLite of your distribution."
+                )
+            }
+            return database
+        }
+        func reader() -> Lane {
+            Lane {
+                let database = try Database(path: path, isReadOnly: true)
+                try database.run(script: common)
+                return database
+            }
+        }
+        readers = (reader(), reader())
+    }
+
+    /// Sees what was committed before, and nothing that is committed meanwhile.
+    func read<Value: Sendable>(_ body: @escaping @Sendable (Database) throws -> Value) async throws -> Value {
+        let (first, second) = readers
+        let isFirst = first.waitingCount.load(ordering: .relaxed) <= second.waitingCount.load(ordering: .relaxed)
+        return try await (isFirst ? first : second).run { database in
+            try database.transaction(writes: false) { try body(database) }
+        }
+    }
+
+    func write<Value: Sendable>(_ body: @escaping @Sendable (Database) throws -> Value) async throws -> Value {
+        try await writer.run { database in try database.transaction { try body(database) } }
+    }
+
+    func writeWithoutTransaction<Value: Sendable>(
+        _ body: @escaping @Sendable (Database) throws -> Value
+    ) async throws -> Value {
+        try await writer.run(body)
+    }
+
+    /// Does not wait; `body` is dropped when the pool is closed before its turn.
+    func enqueue(_ body: @escaping @Sendable (Database) -> Void) { writer.queue.async { try? self.writer.use(body) } }
+
+    /// After all that waits; the writer last, which then removes the WAL.
+    func close() async { for lane in [readers.0, readers.1, writer] { await lane.close() } }
+}
