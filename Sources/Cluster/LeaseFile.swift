@@ -63,7 +63,8 @@ package final class LeaseFile: Sendable {
     /// Lets containers run whatever happens: for a cluster of one.
     func setUnlimited() throws(SystemError) {
         try written.withLock { written throws(SystemError) in
-            try FileSystem.replace(path, with: "none\n")
+            // Asked at every look, and to read is far cheaper.
+            if (try? read()) != .unlimited { try FileSystem.replace(path, with: "none\n") }
             written = nil
         }
     }

@@ -20,17 +20,18 @@ extension NodeController {
         metrics.samplingPass.record(duration: began.duration(to: .now))
         let state = await replica.state
         tellMemoryKills(state)
+        let records = jobsOfConcern(state)
         var changes: [AllocationChange] = []
         if isDue(lastControlPass, every: settings.controlPeriod) {
             lastControlPass = steady()
-            changes = decide(state)
+            changes = decide(state, among: records)
         } else {
-            for record in jobsOfConcern(state) { measure(record) }
+            for record in records { measure(record) }
         }
-        remember(state, at: moment)
-        await propose(changes, state: state, at: moment)
+        remember(records, at: moment)
+        await propose(changes, for: records, at: moment)
         var looked: [JobID] = []
-        for record in jobsOfConcern(state) where operations[record.id] == nil {
+        for record in records where operations[record.id] == nil {
             if let due = checkpointDue(record, moment), due <= moment, let status = containers[record.id],
                 status.exit == nil, record.request == nil, record.node == node
             {
@@ -168,17 +169,17 @@ extension NodeController {
     private static let waitingLimit = 256
 
     /// The jobs whose shares of this node the policy decides about.
-    private func jobsHere(_ state: ClusterState) -> [JobRecord] {
-        jobsOfConcern(state).filter { record in
+    private func jobsHere(among records: [JobRecord]) -> [JobRecord] {
+        records.filter { record in
             guard record.state != .suspended else { return false }
             return record.state.mayHaveContainer ? record.node == node : isHere(record)
         }
     }
 
     /// Asks the policy about this node's jobs, writes what it says to the cgroups, and returns what is worth keeping.
-    private func decide(_ state: ClusterState) -> [AllocationChange] {
+    private func decide(_ state: ClusterState, among concerned: [JobRecord]? = nil) -> [AllocationChange] {
         let began = ContinuousClock.now
-        let records = jobsHere(state)
+        let records = jobsHere(among: concerned ?? jobsOfConcern(state))
         let allocations = qos.decide(
             jobs: records.map(view),
             capacity: settings.capacity,
@@ -299,10 +300,10 @@ extension NodeController {
     }
 
     /// Keeps a point of each running job's history until the next write.
-    private func remember(_ state: ClusterState, at moment: Timestamp) {
+    private func remember(_ records: [JobRecord], at moment: Timestamp) {
         guard isDue(lastHistoryPoint, every: settings.recordPeriod) else { return }
         lastHistoryPoint = steady()
-        for record in jobsOfConcern(state) where containers[record.id] != nil { remember(record.id, at: moment) }
+        for record in records where containers[record.id] != nil { remember(record.id, at: moment) }
     }
 
     /// Keeps the last point of a container's history, so that it reaches to the end; `reading` is the CPU time of the
@@ -331,11 +332,11 @@ extension NodeController {
         unwrittenSamples.removeFirst(max(0, unwrittenSamples.count - 100_000))
     }
 
-    private func propose(_ changes: [AllocationChange], state: ClusterState, at moment: Timestamp) async {
+    private func propose(_ changes: [AllocationChange], for records: [JobRecord], at moment: Timestamp) async {
         var commands: [Command] = changes.isEmpty ? [] : [.job(.allocate(changes: changes, time: moment))]
         let isDue = isHistoryDue
         var readings: [LedgerReading] = []
-        for record in jobsOfConcern(state) where isDue || isGrantNews(record) {
+        for record in records where isDue || isGrantNews(record) {
             guard let status = containers[record.id], status.exit == nil, let reading = status.recent.last?.cpuTime,
                 record.incarnationStarted != nil, reading > record.ledger.current
             else { continue }
@@ -386,7 +387,7 @@ extension NodeController {
     func writeHistory(at moment: Timestamp) async {
         let state = await replica.state
         lastHistoryWrite = nil
-        await propose([], state: state, at: moment)
+        await propose([], for: jobsOfConcern(state), at: moment)
     }
 
     // MARK: Asked by the control plane
@@ -406,7 +407,7 @@ extension NodeController {
                 state.activeJobs(on: record.node).filter {
                     $0.state != .suspended && ($0.state.mayHaveContainer ? $0.node : $0.assignedNode) == record.node
                 }
-            } ?? jobsHere(state)
+            } ?? jobsHere(among: jobsOfConcern(state))
         let answer = qos.admit(
             candidate,
             among: (others + rivals.filter { rival in !others.contains { $0.id == rival.id } }).map(view),

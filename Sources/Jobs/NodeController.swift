@@ -379,7 +379,7 @@ package actor NodeController {
             } else {
                 claims[record.id] = nil
             }
-            standings[record.id] = nil
+            if standings.removeValue(forKey: record.id) != nil { metrics.removeJob(name: record.specification.name) }
             return
         }
         switch record.task {

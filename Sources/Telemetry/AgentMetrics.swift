@@ -1,10 +1,12 @@
 package import ClusterModel
 package import Metrics
+import Synchronization
 
 /// Every metric of the agent, each declared once with the sentence that Prometheus shows.
 package struct AgentMetrics: Sendable {
     private static let checkpointAge = "godwit_job_checkpoint_age_seconds"
     let registry: MetricsRegistry
+    private let jobs = JobMeters()
     package let jobsSubmitted: Counter
     package let jobsCompleted: Counter
     package let jobsFailed: Counter
@@ -88,36 +90,40 @@ package struct AgentMetrics: Sendable {
         memory: ByteCount,
         checkpointAge: Duration? = nil
     ) {
-        if let checkpointAge {
-            registry.describe(
-                Self.checkpointAge,
-                "Age of a job's newest checkpoint of which enough nodes have a copy."
-            )
-            Meter(label: Self.checkpointAge, dimensions: [("job", name)], factory: registry).set(
-                checkpointAge.inSeconds
-            )
-        }
-        for (metric, sentence, value) in [
-            ("godwit_job_allocation_vcpus", "Guaranteed vCPUs of a job.", allocation.rawValue),
-            ("godwit_job_usage_vcpus", "vCPUs that a job used over the last samples.", usage.rawValue),
-            (
-                "godwit_job_cpu_seconds", "CPU time that a job has consumed over all its incarnations.",
-                consumed.inSeconds
-            ),
-            ("godwit_job_memory_bytes", "Memory in use by a job's container.", Double(memory.rawValue)),
-        ] {
-            registry.describe(metric, sentence)
-            Meter(label: metric, dimensions: [("job", name)], factory: registry).set(value)
+        let values = [
+            allocation.rawValue, usage.rawValue, consumed.inSeconds, Double(memory.rawValue), checkpointAge?.inSeconds,
+        ]
+        jobs.byName.withLock { byName in
+            guard byName.count < registry.seriesLimit || byName[name] != nil else { return }
+            for case (let rank, let value?) in values.enumerated() {
+                if byName[name]?.indices.contains(rank) != true {
+                    let (label, sentence) = Self.jobGauges[rank]
+                    registry.describe(label, sentence)
+                    byName[name, default: []].append(
+                        Meter(label: label, dimensions: [("job", name)], factory: registry)
+                    )
+                }
+                byName[name]?[rank].set(value)
+            }
         }
     }
 
     /// Forgets the gauges of a job that has ended.
     package func removeJob(name: String) {
-        for metric in [
-            "godwit_job_allocation_vcpus", "godwit_job_usage_vcpus", "godwit_job_cpu_seconds",
-            "godwit_job_memory_bytes", Self.checkpointAge,
-        ] {
-            Meter(label: metric, dimensions: [("job", name)], factory: registry).destroy()
-        }
+        for meter in jobs.byName.withLock({ $0.removeValue(forKey: name) }) ?? [] { meter.destroy() }
+    }
+
+    /// Only the last can be without a value.
+    private static let jobGauges = [
+        ("godwit_job_allocation_vcpus", "Guaranteed vCPUs of a job."),
+        ("godwit_job_usage_vcpus", "vCPUs that a job used over the last samples."),
+        ("godwit_job_cpu_seconds", "CPU time that a job has consumed over all its incarnations."),
+        ("godwit_job_memory_bytes", "Memory in use by a job's container."),
+        (checkpointAge, "Age of a job's newest checkpoint of which enough nodes have a copy."),
+    ]
+
+    /// To find a gauge by its name costs more than to read the job's counters.
+    private final class JobMeters: Sendable {
+        let byName = Mutex<[String: [Meter]]>([:])
     }
 }

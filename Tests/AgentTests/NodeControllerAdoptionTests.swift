@@ -7,6 +7,7 @@ import QoS
 import Testing
 
 @testable import Jobs
+@testable import Telemetry
 
 /// An agent that starts takes over what it finds, whatever the one before it was doing.
 @Suite(.timeLimit(.minutes(5)))
@@ -132,6 +133,19 @@ struct NodeControllerAdoptionTests {
         let record = try await bench.until(id, "it runs on") { $0.state == .running && $0.incarnation.rawValue == 2 }
         #expect(record.ledger.total == .seconds(20))
         #expect(bench.host.container(bench.key(id, 2))?.images != nil)
+        await bench.stop()
+    }
+
+    @Test func `A job that goes to another node leaves no gauges here`() async throws {
+        let (bench, _) = try await beforeArrival()
+        try await bench.start()
+        let id = try await bench.submit(Bench.iterative("leaves", count: 3))
+        await bench.advance(5)
+        #expect(bench.registry.render().contains(#"job="leaves""#))
+        let far = NodeID(rawValue: "far")
+        try await bench.propose(.job(.assign(job: id, node: far, reason: "It fits.", time: bench.time.now)))
+        await bench.advance(5)
+        #expect(!bench.registry.render().contains(#"job="leaves""#))
         await bench.stop()
     }
 
