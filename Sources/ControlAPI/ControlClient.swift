@@ -19,6 +19,12 @@ package final class ControlClient: Sendable {
 
     private init(_ rpc: RPCClient, _ signatory: any Signatory) { (self.rpc, self.signatory) = (rpc, signatory) }
 
+    /// Does beforehand what the first connection of a process would wait for; it blocks its thread.
+    package static func warmUp() {
+        TLSContext.warmUp()
+        _ = sharedLoop
+    }
+
     /// Connects to the first agent that answers, in the order given.
     ///
     /// Without a `group` one event loop serves all clients of the process, and never ends. Throws the only agent's

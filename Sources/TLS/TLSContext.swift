@@ -32,6 +32,14 @@ package final class TLSContext: Sendable {
         settings = Mutex(try LibSSLContext(role, bundle, authorities, revocations))
     }
 
+    /// Has libcrypto build its tables of decoders and ciphers, which takes longer than a handshake.
+    ///
+    /// For a spare thread of a program that has just started.
+    package static func warmUp() {
+        _ = try? PEMContents([UInt8(ascii: "\n")])
+        unsafe SSL_CTX_free(SSL_CTX_new(TLS_client_method()))
+    }
+
     /// Shows another certificate of the same identity, and trusts these authorities only, in connections that are made
     /// from now on.
     ///

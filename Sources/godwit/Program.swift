@@ -1,4 +1,6 @@
 import ArgumentParser
+import ControlAPI
+import LinuxSystem
 
 /// The program's entry.
 @main
@@ -7,7 +9,10 @@ enum Program {
     @TaskLocal static var hasTerminator = false
 
     static func main() async {
-        let status = await execute(Array(CommandLine.arguments.dropFirst()), in: .live())
+        let arguments = Array(CommandLine.arguments.dropFirst())
+        // To parse the arguments takes as long, and nearly every command connects.
+        if arguments != ["--version"] { try? SystemThread.start(name: "warm-up") { ControlClient.warmUp() } }
+        let status = await execute(arguments, in: .live())
         endProcess(status)
     }
 
