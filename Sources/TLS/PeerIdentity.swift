@@ -106,8 +106,10 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
 
     /// The node that a URI names; nil when it names none.
     package static func node(inURI uri: String) -> NodeID? {
+        // Asked of every revocation at each change, and most are of users.
+        guard uri.utf8.count(where: { $0 == UInt8(ascii: "/") }) == 6 else { return nil }
         // The role is no part of the name.
-        (try? PeerIdentity(uri: uri, organizationalUnit: NodeRole.worker.rawValue))?.node
+        return (try? PeerIdentity(uri: uri, organizationalUnit: NodeRole.worker.rawValue))?.node
     }
 
     /// Reads an identity from a certificate's URI name and organizational unit.
