@@ -57,16 +57,16 @@ struct CheckpointBenchmark: Benchmark {
 
         var (ours, peer) = (Side(), Side())
         var reported: [Double] = []
-        var sizes: (raw: Double, stored: Double, peer: Double) = (0, 0, 0)
-        // Not counted: the first of each side makes the host supply memory.
+        // Its times are not counted: the first of each side makes the host supply memory.
         var warmUp = Side()
-        _ = try await measureOurs(agent, job, &warmUp)
+        let first = try await measureOurs(agent, job, &warmUp)
+        // Later generations store only what has changed.
+        var sizes = (raw: Double(first.rawBytes), stored: Double(first.storedBytes), peer: 0.0)
         _ = try plain.checkpoint(to: images, leavesRunning: true)
         try FileSystem.removeAll(images)
         for _ in 0..<context.rounds {
             let checkpoint = try await measureOurs(agent, job, &ours)
             reported.append(checkpoint.frozenSeconds)
-            (sizes.raw, sizes.stored) = (Double(checkpoint.rawBytes), Double(checkpoint.storedBytes))
 
             let began = Gap.now
             let took = try plain.checkpoint(to: images, leavesRunning: true)
@@ -131,7 +131,7 @@ struct CheckpointBenchmark: Benchmark {
             row("request to checkpoint on disk; peer: raw in memory", ours.total, peer.total),
             row("restore from disk until it runs; peer: raw from memory", ours.restored, peer.restored),
             BenchmarkRow(
-                "\(size) MiB: stored size, mixed pages; peer: CRIU's images",
+                "\(size) MiB: stored size of the first, mixed pages; peer: CRIU's images",
                 unit: "x raw",
                 ours: sizes.stored / sizes.raw,
                 peer: sizes.peer / sizes.raw,
