@@ -93,12 +93,29 @@ package enum FileSystem {
             // open(2) applies the umask; the caller's mode is meant as it is.
             _ = try retrying("change the mode of", temporary) { fchmod(number, mode) }
             try file.synchronize(path: temporary)
+            if mode & 0o111 != 0 { try closeEverywhere(file, path: temporary) }
             _ = try retrying("rename", temporary) { unsafe rename(temporary, path) }
         } catch {
             _ = unsafe unlink(temporary)
             throw error
         }
         try synchronizeFolder(of: path)
+    }
+
+    /// Closes a program that was written, and waits up to 30 s until it can be run.
+    ///
+    /// A child that another thread starts has a copy of each descriptor until it runs its own program, and a file that
+    /// is open for writing cannot be run (ETXTBSY). A lock lasts exactly as long as the last of those copies.
+    package static func closeEverywhere(_ file: consuming OwnedDescriptor, path: String) throws(SystemError) {
+        let watcher = try OwnedDescriptor(opening: path, O_RDONLY)
+        // A file system without locks is no reason to fail.
+        guard flock(file.rawValue, LOCK_EX | LOCK_NB) == 0 else { return }
+        _ = consume file
+        for _ in 0..<30_000 {
+            if flock(watcher.rawValue, LOCK_SH | LOCK_NB) == 0 { return }
+            usleep(1000)
+        }
+        throw SystemError("close", path, code: ETXTBSY)
     }
 
     /// Replaces a file with text; see `writeAtomically(_:to:mode:)`.

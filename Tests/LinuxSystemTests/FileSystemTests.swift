@@ -121,4 +121,15 @@ import Testing
         let error = #expect(throws: SystemError.self) { try ExtendedAttributes.remove("user.a", from: path) }
         #expect(error?.code == ENODATA)
     }
+
+    @Test func `a program can be run once it is closed everywhere`() async throws {
+        let path = folder("tool")
+        let file = try FileSystem.create(path, mode: 0o755)
+        try file.write(Array("#!/bin/sh\n".utf8), path: path)
+        // As a child does that has not yet run its program.
+        let holder = try ProcessRunner.spawn(ProgramCommand("sleep", ["0.3"]), standardOutput: file.rawValue)
+        defer { _ = unsafe waitpid(holder, nil, 0) }
+        try FileSystem.closeEverywhere(file, path: path)
+        #expect(try await ProcessRunner.run(ProgramCommand(path), timeout: .seconds(120)).isSuccess)
+    }
 }

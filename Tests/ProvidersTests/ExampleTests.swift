@@ -13,7 +13,7 @@ final class ExampleTests: Sendable {
     private func provider(_ example: String) async throws -> ExecProvider {
         let source = FileSystem.parent(of: #filePath) + "/../../agents/providers/" + example
         // A copy, since the checkout may be anybody's.
-        let path = try await bench.install(example, FileSystem.readText(source))
+        let path = try bench.install(example, FileSystem.readText(source))
         let environment = ["PATH=\(bench.folder):/usr/bin:/bin"]
         return ExecProvider(start: path, stop: path, list: path, folder: bench.folder, environment: environment)
     }
@@ -27,8 +27,8 @@ final class ExampleTests: Sendable {
     @Test func libvirtConforms() async throws {
         try FileSystem.createFolder(bench.folder + "/domains")
         try FileSystem.createFolder(bench.folder + "/pool/debian")
-        try await bench.script("cloud-localds", #"cp "$2" "$1""#)
-        try await bench.script(
+        try bench.script("cloud-localds", #"cp "$2" "$1""#)
+        try bench.script(
             "virsh",
             #"""
             echo "$*" >>calls
@@ -61,7 +61,7 @@ final class ExampleTests: Sendable {
     @Test func ipmiSwitchesPower() async throws {
         try FileSystem.writeAtomically("# rack 1\na bmc-a admin\n\nb bmc-b admin", to: bench.folder + "/machines")
         try FileSystem.writeAtomically("SECRET", to: bench.folder + "/password")
-        try await bench.script(
+        try bench.script(
             "ipmitool",
             """
             [[ $* != *SECRET* && $6 == admin && $(<"$8") == SECRET ]]
@@ -82,8 +82,8 @@ final class ExampleTests: Sendable {
 
     @Test func wakeOnLANWakesAndShutsDown() async throws {
         try FileSystem.writeAtomically("a 02:0a host-a\nb 02:0b host-b\n", to: bench.folder + "/machines")
-        try await bench.script("wakeonlan", "echo $1 >>packets")
-        try await bench.script(
+        try bench.script("wakeonlan", "echo $1 >>packets")
+        try bench.script(
             "ssh",
             """
             while [[ $1 != -- ]]; do shift; done

@@ -12,7 +12,7 @@ final class ExecProviderTests: Sendable {
     deinit { bench.remove() }
 
     private func provider(_ body: String, timeout: Duration = .seconds(120)) async throws -> ExecProvider {
-        let path = try await bench.script("program", body)
+        let path = try bench.script("program", body)
         return ExecProvider(
             start: path,
             stop: path,

@@ -28,7 +28,7 @@ struct LocalProviderTests {
     ) async throws {
         let bench = try Workbench()
         defer { bench.remove() }
-        let (folder, program) = (bench.folder + "/machines", try await bench.script("agent", agent))
+        let (folder, program) = (bench.folder + "/machines", try bench.script("agent", agent))
         // A new one each time, as another agent would have.
         let provider: @Sendable () -> LocalProvider = {
             LocalProvider(

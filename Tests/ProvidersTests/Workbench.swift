@@ -13,16 +13,13 @@ struct Workbench {
 
     /// Returns the path of a new program, in which `$bench` is the folder.
     @discardableResult
-    func script(_ name: String, _ body: String) async throws -> String {
-        try await install(name, "#!/usr/bin/env bash\nset -eu\nbench=\(folder)\n\(body)\n")
+    func script(_ name: String, _ body: String) throws -> String {
+        try install(name, "#!/usr/bin/env bash\nset -eu\nbench=\(folder)\n\(body)\n")
     }
 
-    /// Another process writes it: a child that this one starts meanwhile would hold it open, and so keep it from
-    /// running (ETXTBSY).
-    func install(_ name: String, _ text: String) async throws -> String {
+    func install(_ name: String, _ text: String) throws -> String {
         let path = "\(folder)/\(name)"
-        let command = ProgramCommand("sh", ["-c", #"cat >"$0" && chmod 755 "$0""#, path])
-        try #require(await ProcessRunner.run(command, input: Array(text.utf8), timeout: .seconds(120)).isSuccess)
+        try FileSystem.writeAtomically(text, to: path, mode: 0o755)
         return path
     }
 

@@ -20,7 +20,7 @@ struct ProvidersFail: Scenario {
         try authority.save(to: run.folder + "/ca")
         let (folder, program) = (run.folder + "/cloud", run.folder + "/provider")
         try FileSystem.createFolder(folder + "/machines", mode: 0o700)
-        try FileSystem.replace(program, with: FileSystem.readText("integration/workloads/provider"), mode: 0o700)
+        try FileSystem.writeAtomically(FileSystem.readText("integration/workloads/provider"), to: program, mode: 0o700)
         try FileSystem.replace(folder + "/machines/late-1.00000000000000ff", with: "another-cluster\n")
         var membership = AgentMembership(authority: authority, seed: nil, partitionTimeout: .seconds(120))
         membership.settings = try await AgentCluster.scaling(

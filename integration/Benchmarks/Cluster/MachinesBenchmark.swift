@@ -73,7 +73,7 @@ struct MachinesBenchmark: Benchmark {
             echo $! >"$own/pid"
 
             """
-        try FileSystem.replace(program, with: script, mode: 0o700)
+        try FileSystem.writeAtomically(script, to: program, mode: 0o700)
         try FileSystem.replace(
             folder + "/providers/exec.yaml",
             with: "{kind: exec, start: \(program), stop: \(program)}"
