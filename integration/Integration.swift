@@ -97,7 +97,7 @@ enum Integration {
                 width = count
             case "--within":
                 guard let pid = Int32(value(of: word)) else { fail("--within needs a process") }
-                parent = pid
+                (parent, options.sharedRoot) = (pid, SideBySide.commonRun(of: pid).folder + "/root")
             case "--whole-traces": options.replaysWholeTraces = true
             case "--keep": options.keepsFolders = true
             case "--seed":

@@ -33,6 +33,8 @@ struct ScenarioOptions: Sendable {
     var programsFolder: String?
     /// Programs of another build, from which RollingUpgrade upgrades.
     var programsBefore: String?
+    /// A root file system with the workloads that several scenarios share.
+    var sharedRoot: String?
     /// How long EverythingAtOnce goes on.
     var stormLength = Duration.seconds(45)
 }
@@ -63,10 +65,10 @@ final class ScenarioRun: Sendable {
     let folder: String
     let name: String
 
-    init(options: ScenarioOptions, name: String) {
+    init(options: ScenarioOptions, name: String, maker: Int32 = getpid()) {
         self.options = options
         self.name = name
-        folder = "/tmp/godwit-scenario-\(getpid())-\(name)"
+        folder = "/tmp/godwit-scenario-\(maker)-\(name)"
     }
 
     /// Random choices of this scenario; the same for the same seed.
@@ -147,6 +149,10 @@ final class ScenarioRun: Sendable {
     func makeRoot() async throws -> String {
         let root = folder + "/root"
         guard !FileSystem.exists(root) else { return root }
+        if let shared = options.sharedRoot, FileSystem.exists(shared) {
+            try await ScenarioNetwork.mustRun("cp", ["--archive", shared, root])
+            return root
+        }
         try FileSystem.createFolder(root)
         for workload in ["counter", "echo", "ends", "serve", "traveller", "witness"] {
             let result = try await ProcessRunner.run(

@@ -15,6 +15,10 @@ struct SideBySide {
     /// what each said when it is over.
     func run(_ scenarios: [any Scenario.Type]) async -> Tally {
         var tally = Tally()
+        // Compiled once for all. Where that fails, each scenario tries for itself and says why.
+        let common = Self.commonRun(of: getpid())
+        if (try? await common.makeRoot()) == nil { try? FileSystem.removeAll(common.folder) }
+        defer { try? FileSystem.removeAll(common.folder) }
         func note(_ run: Finished) { tally.add(run.name, run.verdict, output: run.output) }
         for scenario in scenarios where scenario.needsWholeMachine { note(await run(scenario.name)) }
         // The later ones of the list take longer, and whoever begins a long one last waits for it alone.
@@ -30,6 +34,11 @@ struct SideBySide {
         }
         for name in tally.again { note(await run(name, isSecond: true)) }
         return tally
+    }
+
+    /// Holds what the scenarios of a process share.
+    static func commonRun(of maker: Int32) -> ScenarioRun {
+        ScenarioRun(options: ScenarioOptions(), name: "workloads", maker: maker)
     }
 
     private struct Finished: Sendable {
