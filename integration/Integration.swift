@@ -9,7 +9,7 @@ import Glibc
 let scenarios: [any Scenario.Type] = [
     DeadlineBesideNeighbours.self, CheckpointKillRestore.self, EveryEndHasASentence.self, ResizeWithoutRestart.self,
     RunsAsItsUser.self, SubmitIsNotRoot.self, LogsAreKept.self, RestartOfTheAgent.self, CrashOfTheMachine.self,
-    DamagedCheckpoint.self,
+    DamagedCheckpoint.self, FilesAcrossSites.self,
     WhoMayDoWhat.self, Shares.self, FullDisk.self, RestartAmongOthers.self, Forwarding.self, SecondSite.self,
     GatewaysInTurn.self,
     RollingUpgrade.self, SiteCutOff.self, PathsBetweenSites.self, DeadlineAcrossSites.self, ManyNodes.self,
