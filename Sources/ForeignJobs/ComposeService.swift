@@ -148,20 +148,31 @@ struct ComposeService {
         if parts.count == 1, parts[0].hasPrefix("/") {
             return draft.place(Placement(.folder, at: parts[0], for: volume))
         }
-        if type == "bind" {
+        if type == "bind" || type == "volume" {
             parts = [volume["source"], volume["target"]].compactMap { $0.flatMap(text) }
-            if parts.first?.first.map({ "/~".contains($0) }) == false { parts[0] = "./" + parts[0] }
+            if type == "bind", parts.first?.first.map({ "/~".contains($0) }) == false { parts[0] = "./" + parts[0] }
             if parts.count == 2, volume["read_only"]?.flag == true { parts.append("ro") }
         }
         if parts.first?.parts(between: "/")[0] == "~", let home = draft.submitter.environment("HOME") {
             parts[0] = home + parts[0].dropFirst()
         }
-        guard (2...3).contains(parts.count), parts[0].hasPrefix("/") || parts[0].hasPrefix(".") else {
+        guard (2...3).contains(parts.count), !parts[0].hasPrefix("~") else {
             return volume.remark(.volumes, Reason.volumes)
         }
         let options = parts.dropFirst(2).flatMap { $0.parts(between: ",") }
         if !Set(options).isSubset(of: ["ro", "rw", "z", "Z", "cached", "delegated", "consistent"]) {
             volume.remark(.volumes, "of its options only ro is kept")
+        }
+        guard parts[0].hasPrefix("/") || parts[0].hasPrefix(".") else {
+            if draft.submitter.volumes[parts[0]] != nil {
+                draft.remark(
+                    volume.line,
+                    volume.path,
+                    nil,
+                    "an empty folder is not filled with what the image has there"
+                )
+            }
+            return draft.mount(volume: parts[0], at: parts[1], isReadOnly: options.contains("ro"), for: volume)
         }
         let source = absolute(parts[0], from: draft.submitter.fileFolder)
         draft.mount(source, at: parts[1], isReadOnly: options.contains("ro"))

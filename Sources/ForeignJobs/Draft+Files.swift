@@ -68,6 +68,17 @@ extension Draft {
         remark(field.line, field.path, nil, reason)
     }
 
+    /// Mounts the folder that the user has given for a volume, or its `part`; else a remark says how to give it.
+    func mount(volume name: String, part: String = "", at target: String, isReadOnly: Bool, for field: Field) {
+        guard let folder = submitter.volumes[name].map({ absolute($0, from: "/") }) else {
+            let remedy = "name the folder that stands for it, as in --volume \(name.prefix(253))=/FOLDER"
+            return field.remark(.volumes, "what is written there is lost with the container; " + remedy)
+        }
+        usedVolumes.insert(name)
+        mount(absolute("." + absolute(part, from: "/"), from: folder), at: target, isReadOnly: isReadOnly)
+        remark(field.line, field.path, nil, "\(folder) stands for it, and must be on each node that may run the job")
+    }
+
     /// What fetches a URL of http, https or `s3://BUCKET/KEY`; nil, with a remark, of any other.
     func download(_ url: String, to target: String, for field: Field) -> Placement? {
         guard !(url + target).contains(Self.index) else {
@@ -105,6 +116,13 @@ extension Draft {
         }
         remark(field.line, field.path, nil, "'godwit secret set \(name)' stores \(content)")
         return name
+    }
+
+    /// What follows `start` in the names of the user's stored secrets.
+    func storedKeys(after start: String) -> [String] {
+        needsSecretNames = true
+        let names = submitter.secretNames.filter { $0.hasPrefix(start) && $0 != start }
+        return names.map { String($0.dropFirst(start.count)) }.sorted()
     }
 
     /// Logs in at the registry of the file's image with a secret, by default one that is named after the registry.

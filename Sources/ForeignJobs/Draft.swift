@@ -19,6 +19,10 @@ final class Draft {
     var capabilities: [String: Set<String>] = [:]
     /// Files, folders and secrets, in the order in which they are put into the container.
     var placements: [Placement] = []
+    /// Whether ``Submitter/secretNames`` were looked at.
+    var needsSecretNames = false
+    /// Those of ``Submitter/volumes`` that the file has named.
+    var usedVolumes: Set<String> = []
     /// The names of secrets by the variables that hold them.
     private(set) var secretVariables: [String: String] = [:]
     private var values: [(path: String, node: DocumentNode)] = []
@@ -110,6 +114,9 @@ final class Draft {
         name = label(from: written)
         set("name", .text(name), because: name == written ? nil : "a name has 1 to 63 of a-z, 0-9 and -")
         finishFiles()
+        for unused in Set(submitter.volumes.keys).subtracting(usedVolumes).sorted() {
+            remark(0, "--volume " + unused, nil, "the job mounts no volume of this name")
+        }
         let isOnNode = runsOnNodeFiles
         chooseImage()
         if !has("checkpoint.recovery") {

@@ -21,6 +21,8 @@ package struct ForeignJob: Sendable {
     package let remarks: [Remark]
     /// The name of the job unless another job has it.
     package let name: String
+    /// Whether the file asks for all keys of a secret, which only ``Submitter/secretNames`` can tell.
+    package let needsSecretNames: Bool
     /// A valid job document; the places are those in the foreign file.
     let document: DocumentNode
     /// Why a line is as it is, by the path of its key.
@@ -35,7 +37,7 @@ package struct ForeignJob: Sendable {
         guard let kind = try draft.translate(text, reader: reader) else { return nil }
         self.kind = kind
         document = try draft.finish()
-        (name, reasons) = (draft.name, draft.reasons)
+        (name, reasons, needsSecretNames) = (draft.name, draft.reasons, draft.needsSecretNames)
         func rank(_ remark: Remark) -> Int { remark.line == 0 ? .max : remark.line }
         remarks = draft.remarks.sorted { rank($0) < rank($1) }
     }
@@ -89,6 +91,10 @@ package struct Submitter {
     package var defaultImage: Image?
     /// The absolute paths that a node mounts by itself for a job among its own programs.
     package var openFolders: [String] = []
+    /// The absolute paths of the folders that stand for volumes, by the names that the file has for those.
+    package var volumes: [String: String] = [:]
+    /// The names of the user's stored secrets, as far as they are known.
+    package var secretNames: [String] = []
     /// For a script.
     package var arguments: [String] = []
     /// As `uid:gid`.

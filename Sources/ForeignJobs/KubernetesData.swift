@@ -11,6 +11,15 @@ final class KubernetesData {
         let name: String
         /// Nil unless it is in the file.
         let entries: [Field]?
+
+        /// How the names of its stored secrets begin.
+        var start: String { "\(isSecret ? "" : "config.")\(name)." }
+
+        /// Why nothing comes of it, with the remedy.
+        var lack: String {
+            "its keys are not known; store each with 'godwit secret set \(start.prefix(128))KEY', and 'job submit' "
+                + "finds them"
+        }
     }
 
     private let draft: Draft
@@ -18,17 +27,19 @@ final class KubernetesData {
     /// The documents that the pod has named.
     private(set) var used: Set<ObjectIdentifier> = []
 
-    private static let unknownKeys = "its keys are not known; name each, or put its document into this file"
-
     init(draft: Draft, documents: [Field]) { (self.draft, self.documents) = (draft, documents) }
+
+    private func use(_ kind: String, named name: String) -> Field? {
+        let document = documents.last {
+            $0.node["kind"]?.scalar == kind && $0.node["metadata"]?["name"]?.scalar == name
+        }
+        if let document { used.insert(ObjectIdentifier(document)) }
+        return document
+    }
 
     private func store(_ reference: Field, isSecret: Bool) -> Store {
         let name = reference["name", "secretName"]?.text ?? ""
-        let document = documents.last {
-            $0.node["kind"]?.scalar == (isSecret ? "Secret" : "ConfigMap")
-                && $0.node["metadata"]?["name"]?.scalar == name
-        }
-        if let document { used.insert(ObjectIdentifier(document)) }
+        let document = use(isSecret ? "Secret" : "ConfigMap", named: name)
         if let optional = reference["optional"], optional.flag == true, isSecret || document == nil {
             optional.remark(nil, "a job is refused without the secrets that it names")
         }
@@ -36,10 +47,16 @@ final class KubernetesData {
         return Store(isSecret: isSecret, name: name, entries: entries)
     }
 
+    /// Those of its document, else those that the user has stored; nil when there is neither.
+    private func keys(of store: Store) -> [String]? {
+        if let entries = store.entries { return entries.map(\.key) }
+        let stored = draft.storedKeys(after: store.start)
+        return stored.isEmpty ? nil : stored
+    }
+
     private func value(_ key: String, in store: Store, for field: Field) -> Placement.Source? {
         guard !store.isSecret, let entries = store.entries else {
-            let name = "\(store.isSecret ? "" : "config.")\(store.name).\(key)"
-            return draft.secret(name, for: field).map { .secret($0) }
+            return draft.secret(store.start + key, for: field).map { .secret($0) }
         }
         if let entry = entries.first(where: { $0.key == key }), entry.path.hasPrefix("data."), let text = entry.text {
             var copy = ""
@@ -60,9 +77,9 @@ final class KubernetesData {
     func setVariables(from entry: Field) {
         guard let reference = entry["secretRef", "configMapRef"] else { return }
         let store = store(reference, isSecret: reference.key == "secretRef")
-        guard let entries = store.entries else { return entry.remark(.secrets, "nothing is set: " + Self.unknownKeys) }
+        guard let keys = keys(of: store) else { return entry.remark(.secrets, "nothing is set: " + store.lack) }
         let prefix = entry["prefix"]?.text ?? ""
-        for one in entries { setVariable(prefix + one.key, to: value(one.key, in: store, for: entry)) }
+        for key in keys { setVariable(prefix + key, to: value(key, in: store, for: entry)) }
     }
 
     /// Reads a `secretKeyRef` or `configMapKeyRef`.
@@ -88,6 +105,10 @@ final class KubernetesData {
             let path = absolute(part, from: "/")
             if let folder = volume["hostPath"]?["path"]?.text {
                 draft.mount(absolute(part, from: folder), at: target, isReadOnly: isReadOnly)
+            } else if let claim = volume["persistentVolumeClaim"], let claimed = claim["claimName"]?.text {
+                _ = use("PersistentVolumeClaim", named: claimed)
+                let isReadOnly = claim["readOnly"]?.flag == true || isReadOnly
+                draft.mount(volume: claimed, part: part, at: target, isReadOnly: isReadOnly, for: mount)
             } else if let reference = volume["secret", "configMap"] {
                 place(reference, part: path, at: target, for: mount)
             } else if volume.node.pairs.allSatisfy({ ["name", "emptyDir"].contains($0.key.text) }) {
@@ -122,8 +143,8 @@ final class KubernetesData {
             ($0["key"]?.text ?? "", $0["path"]?.text ?? "", $0["mode"]?.text ?? usual)
         }
         if items.isEmpty {
-            guard let keys = store.entries?.map(\.key) ?? (part == "/" ? nil : [String(part.dropFirst())]) else {
-                return mount.remark(.secrets, "nothing is put there: " + Self.unknownKeys)
+            guard let keys = store.entries == nil && part != "/" ? [String(part.dropFirst())] : keys(of: store) else {
+                return mount.remark(.secrets, "nothing is put there: " + store.lack)
             }
             items = keys.map { ($0, $0, usual) }
         }

@@ -83,6 +83,8 @@ struct KubernetesJob {
                 )
             } else if kind == "Secret" {
                 draft.remark(other.place.line, kind, nil, "only its keys are read; no value gets into the job")
+            } else if kind == "PersistentVolumeClaim" {
+                draft.remark(other.place.line, kind, nil, "no volume is made, so its size and class are left out")
             }
         }
         draft.remarkOnVariables(beginningWith: ["KUBERNETES_"])

@@ -45,6 +45,32 @@ struct NomadFiles {
         }
     }
 
+    /// Mounts those of the group's volumes that the task asks for.
+    func mountVolumes(of group: Field, in task: Field) {
+        // HCL has blocks with a label, JSON a mapping by name.
+        let blocks = group["volume"]?.elements.map { ($0["name"]?.text ?? "", $0) } ?? []
+        let all = blocks + (group["volumes"]?.entries.map { ($0.key, $0) } ?? [])
+        var unused = Set(all.map(\.0))
+        for mount in task["volume_mount", "volume_mounts"]?.elements ?? [] {
+            guard let (name, volume) = all.first(where: { $0.0 == mount["volume"]?.text }),
+                let source = volume["source"]?.text, let target = mount["destination"].map(job.text)
+            else {
+                mount.remark(.volumes, "it names no volume of the group or no destination, and is left out")
+                continue
+            }
+            unused.remove(name)
+            for key in ["name", "type"] { volume[key]?.settle() }
+            if let mode = mount["propagation_mode"], !["", "private"].contains(mode.text) {
+                mode.remark(.volumes, "later mounts are not passed on")
+            }
+            let isReadOnly = [volume, mount].map { $0["read_only"]?.flag }.contains(true)
+            draft.mount(volume: source, at: absolute("./" + target, from: root), isReadOnly: isReadOnly, for: mount)
+        }
+        for (name, volume) in all where unused.contains(name) {
+            volume.remark(nil, "the task does not mount it, and it is left out")
+        }
+    }
+
     /// The program of a task without a container, which Nomad looks for among the task's files first.
     func program(_ name: String, for field: Field) -> String {
         let paths = [absolute(name, from: absolute("local", from: root)), absolute(name, from: root)]

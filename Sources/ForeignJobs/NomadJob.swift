@@ -30,6 +30,12 @@ struct NomadJob {
         Omission("dispatch_payload", .files, "the job is not dispatched, so there is no payload"),
         Omission("vault identity consul", .secrets, "the job gets no token; convert the file and add secrets"),
         Omission("volume volumes volume_mount volume_mounts mount mounts", .volumes, Reason.volumes),
+        Omission(
+            "access_mode attachment_mode mount_options selinux_label",
+            nil,
+            "the folder is mounted as the node has it"
+        ),
+        Omission("per_alloc", .volumes, "all tasks get the same folder"),
         Omission("constraint constraints", .placement, Reason.placement),
         Omission("privileged devices device", .privileges, Reason.privileges),
         Omission("sysctl", .limits, Reason.limits),
@@ -76,6 +82,7 @@ struct NomadJob {
         for case let field? in [task["resources"]?["disk", "disk_mb"], group["ephemeral_disk"]?["size", "size_mb"]] {
             if let size = field.number { draft.setDisk(size * 0x1p20, at: field.place) }
         }
+        files.mountVolumes(of: group, in: task)
         read(task: task, files: files)
         draft.remarkOnVariables(beginningWith: ["NOMAD_"])
         root.remarkOnRest(Self.omissions)

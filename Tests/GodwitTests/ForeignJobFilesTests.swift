@@ -1,5 +1,7 @@
 import Testing
 
+@testable import godwit
+
 /// Files, secrets, disk and mail of other systems' files, and those that name no image.
 struct ForeignJobFilesTests {
     typealias Files = ForeignJobTests
@@ -140,5 +142,46 @@ struct ForeignJobFilesTests {
         let file = Files.pbs(option, "ls")
         let run = await execute(["job", "convert", "-", "--image", "a"], input: file, variables: ["HOME": "/home/ada"])
         Case(file, "workingDirectory: /home/ada", "!differs").check(run.output + run.diagnostics)
+    }
+
+    static let withVolume: [Case] = [
+        Case(
+            Files.kubernetes(
+                pod: "volumes: [{name: v, persistentVolumeClaim: {claimName: data, readOnly: true}}],",
+                "volumeMounts: [{name: v, mountPath: /a, subPath: ../b}]"
+            ) + "---\n{kind: PersistentVolumeClaim, metadata: {name: data}}\n",
+            "{source: /srv/data/b, target: /a, readOnly: true}",
+            "size and class are left out"
+        ),
+        Case(
+            nomad(#"volume_mount { volume = "v", destination = "/a" }"#)
+                .replacing("task ", with: #"volume "v" { type = "host", source = "data", read_only = false }\#ntask "#),
+            "{source: /srv/data, target: /a}"
+        ),
+        Case(
+            """
+            {"Job": {"ID": "j", "Type": "batch", "TaskGroups": [{"Volumes": {"v": {"Source": "data"}, "w": {}},
+             "Tasks": [{"Driver": "docker", "Config": {"image": "a"},
+              "VolumeMounts": [{"Volume": "v", "Destination": "/b", "ReadOnly": true}]}]}]}}
+            """,
+            "{source: /srv/data, target: /b, readOnly: true}",
+            "the task does not mount it"
+        ),
+        Case(Files.compose("volumes: ['data:/c:ro']"), "{source: /srv/data, target: /c, readOnly: true}"),
+        Case(Files.compose("volumes: [{type: volume, source: data, target: /d}]"), "{source: /srv/data, target: /d}"),
+    ]
+
+    @Test(arguments: withVolume) func aVolumeIsTheFolderThatItsRemedyNames(one: Case) async {
+        let lacking = await execute(["job", "convert", "-", "--volume", "date=/srv/data"], input: one.file)
+        Case(one.file, "(volumes)", "--volume data=/FOLDER", "--volume date: the job mounts no", "!/srv/data")
+            .check(lacking.output)
+        let run = await execute(["job", "convert", "-", "--volume", "data=/srv/data/"], input: one.file)
+        one.check(run.output)
+        Case(one.file, "!differs").check(run.output + run.diagnostics)
+    }
+
+    @Test(arguments: ["data", "=/a", "data="]) func aVolumeNeedsANameAndAFolder(text: String) async {
+        let run = await execute(["job", "convert", "-", "--volume", text], input: Files.compose(""))
+        #expect(run.status == .usage && run.diagnostics.contains("as in --volume data=/srv/data"))
     }
 }

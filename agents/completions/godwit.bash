@@ -210,13 +210,16 @@ _godwit_job() {
 _godwit_job_submit() {
     repeating_flags=()
     non_repeating_flags=(--allow-infeasible --wait --raw --version -h --help)
-    repeating_options=(--accept --agent)
+    repeating_options=(--volume --accept --agent)
     non_repeating_options=(--image --identity --timeout -o --output --color)
     __godwit_offer_flags_options -1
 
     # Offer option value completions
     case "${prev}" in
     '--image')
+        return
+        ;;
+    '--volume')
         return
         ;;
     '--accept')
@@ -255,13 +258,16 @@ _godwit_job_submit() {
 _godwit_job_plan() {
     repeating_flags=()
     non_repeating_flags=(--raw --version -h --help)
-    repeating_options=(--accept --agent)
+    repeating_options=(--volume --accept --agent)
     non_repeating_options=(--image --identity --timeout -o --output --color)
     __godwit_offer_flags_options -1
 
     # Offer option value completions
     case "${prev}" in
     '--image')
+        return
+        ;;
+    '--volume')
         return
         ;;
     '--accept')
@@ -1212,13 +1218,16 @@ _godwit_job_graph() {
 _godwit_job_convert() {
     repeating_flags=()
     non_repeating_flags=(--version -h --help)
-    repeating_options=()
+    repeating_options=(--volume)
     non_repeating_options=(--image)
     __godwit_offer_flags_options -1
 
     # Offer option value completions
     case "${prev}" in
     '--image')
+        return
+        ;;
+    '--volume')
         return
         ;;
     esac

@@ -5,7 +5,7 @@ struct OtherSystemsFiles: Scenario {
     static let name = "OtherSystemsFiles"
     static let promise =
         "a Slurm array and a Kubernetes job find their variables and output files; a second submission gets the next "
-        + "name; what differs is refused until it is accepted"
+        + "name; what differs is refused until it is accepted or mended"
 
     /// Its tasks stay until the file `go` is there.
     private static let script = """
@@ -29,8 +29,12 @@ struct OtherSystemsFiles: Scenario {
             spec:
               containers:
                 - image: alpine
-                  command: [sh, -c, 'echo "part $JOB_COMPLETION_INDEX"']
+                  command: [sh, -c, 'echo "part $JOB_COMPLETION_INDEX"; read B </keys/A; echo "$A $B" >/data/found; :']
                   envFrom: [{secretRef: {name: keys}}]
+                  volumeMounts: [{name: keys, mountPath: /keys}, {name: data, mountPath: /data}]
+              volumes:
+                - {name: keys, secret: {secretName: keys}}
+                - {name: data, persistentVolumeClaim: {claimName: results}}
 
         """
 
@@ -69,11 +73,17 @@ struct OtherSystemsFiles: Scenario {
         let image = "--image \(folder)/root"
 
         let sum = "job submit \(folder)/sum.yaml \(image)"
+        try await cluster.refused(sum, asking: agent, because: "secret set keys.KEY", "--volume results=/FOLDER")
         try await cluster.refused(sum, asking: agent, because: "sum.yaml:13: differs (secrets)", "--accept secrets")
         try await cluster.refused("job show sum", asking: agent, because: "no job")
-        try await cluster.done(sum + " --accept secrets --wait", asking: agent)
+        try await cluster.done(sum + " --accept secrets,volumes --wait", asking: agent)
         let logs = try await cluster.done("job logs sum[1]", asking: agent)
         try expect(logs.contains("part 1"), "the second task said: \(logs)")
+        try FileSystem.replace(folder + "/word", with: "hush")
+        try await cluster.done("secret set keys.A --file \(folder)/word", asking: agent)
+        try await cluster.done(sum + " --volume results=\(folder) --wait", asking: agent)
+        let found = try await shell("cat found")
+        try expect(found.hasPrefix("hush hush"), "with the remedies the job has written '\(found)'")
 
         // A script works in the folder of its submission, so `godwit` has to stand there.
         let program = run.programs.hasPrefix("/") ? run.programs : "/proc/$PPID/cwd/" + run.programs

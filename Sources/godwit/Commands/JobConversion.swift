@@ -69,14 +69,32 @@ struct AcceptedDifferences: ParsableArguments {
     }
 }
 
-/// Where a cluster runs a file that names no image.
-struct ScriptPlace {
+/// What `--volume` says.
+struct NamedVolume {
+    let name: String
+    /// Absolute, or from the folder in which the user stands.
+    let folder: String
+
+    init(_ text: String) throws {
+        let parts = text.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+        guard parts.count == 2, !parts.contains("") else {
+            throw ValidationError("give the volume's name in the file and its folder, as in --volume data=/srv/data")
+        }
+        (name, folder) = (parts[0], parts[1])
+    }
+}
+
+/// What a cluster adds to a file of another system.
+struct ClusterSupply {
+    /// For a file that names none.
     var image: Submitter.Image?
     /// What the user's jobs see among the node's own programs.
     var openFolders: [String] = []
+    /// Those of the user.
+    var secretNames: [String] = []
 }
 
-extension ScriptPlace {
+extension ClusterSupply {
     init(_ access: WireAccessReply, user: String?) {
         openFolders = access.paths.filter { $0.user.isEmpty || $0.user == user }.map(\.path).filter { $0 != "/" }
         if access.runsOnNodes { image = .rootFolder("/") }
@@ -87,7 +105,7 @@ extension ScriptPlace {
 
 // Files of other systems.
 extension DocumentArgument {
-    /// The file as a job of Godwit, in the cluster's default image if it names none; nil when it is of no other system.
+    /// The file as a job of Godwit, with what it needs of a ``ClusterSupply``; nil when it is of no other system.
     func translate(
         _ source: WireDocument,
         isExpected: Bool,
@@ -95,28 +113,37 @@ extension DocumentArgument {
         asking cluster: ClusterOptions,
         in surroundings: Surroundings
     ) async throws -> ForeignJob? {
-        func translated(in place: ScriptPlace) throws -> ForeignJob? {
+        func translated(in supply: ClusterSupply) throws -> ForeignJob? {
             try translate(
                 source,
                 isExpected: isExpected,
                 outcome: outcome,
                 options: cluster.outputOptions,
-                place: place,
+                supply: supply,
                 in: surroundings
             )
         }
-        do { if image != "/" { return try translated(in: ScriptPlace()) } } catch let failure as CommandFailure
+        var supply = ClusterSupply()
+        var job: ForeignJob?
+        var needsAccess = image == "/"
+        do { if !needsAccess { job = try translated(in: supply) } } catch let failure as CommandFailure
             where image == nil && failure.problems.map({ $0.path == "image" && $0.line == 0 }) == [true]
-        {}
-        let place = try await cluster.withConnection(in: surroundings) {
-            do { return ScriptPlace(try await $0.call(.accessShow), user: $0.user) } catch let failure as CommandFailure
-                where failure.status == .failure
-            {
-                // An older agent has no default.
-                return ScriptPlace()
+        {
+            needsAccess = true
+        }
+        // An older agent has neither a default nor secrets.
+        func ask(_ question: (any AgentConnection) async throws -> Void) async throws {
+            try await cluster.withConnection(in: surroundings) {
+                do { try await question($0) } catch let failure as CommandFailure where failure.status == .failure {}
             }
         }
-        return try translated(in: place)
+        if needsAccess {
+            try await ask { supply = ClusterSupply(try await $0.call(.accessShow), user: $0.user) }
+            job = try translated(in: supply)
+        }
+        guard job?.needsSecretNames == true else { return job }
+        try await ask { supply.secretNames = try await $0.call(.secretList, .init()).secrets.map(\.name) }
+        return try translated(in: supply)
     }
 
     /// The file as a job of Godwit; nil when it is of no other system.
@@ -127,14 +154,15 @@ extension DocumentArgument {
         isExpected: Bool,
         outcome: String,
         options: OutputOptions,
-        place: ScriptPlace = ScriptPlace(),
+        supply: ClusterSupply = ClusterSupply(),
         in surroundings: Surroundings
     ) throws -> ForeignJob? {
         let bytes = Array(source.content)
         do throws(DocumentProblems) {
             if let text = try? SavedText.read(bytes) {
                 var submitter = submitter(of: source, in: surroundings)
-                (submitter.defaultImage, submitter.openFolders) = (place.image, place.openFolders)
+                (submitter.defaultImage, submitter.openFolders) = (supply.image, supply.openFolders)
+                submitter.secretNames = supply.secretNames
                 if let job = try ForeignJob(text: text, by: submitter, reader: Self.readYAML) { return job }
             }
             if isExpected { _ = try YAMLDocument.read(bytes) }
@@ -164,6 +192,10 @@ extension DocumentArgument {
         submitter.number = .random(in: 100_000_000..<1_000_000_000)
         submitter.hasEnvironmentFile = File.exists(source.workingDirectory + "/.env")
         submitter.file = { try? File.read($0) }
+        for volume in volumes {
+            submitter.volumes[volume.name] =
+                (volume.folder.hasPrefix("/") ? "" : submitter.folder + "/") + volume.folder
+        }
         submitter.image = image.map { text in
             guard text == "." || ["/", "./", "../"].contains(where: { text.hasPrefix($0) }) else { return .named(text) }
             let path = text.hasPrefix("/") ? text : submitter.folder + "/" + text

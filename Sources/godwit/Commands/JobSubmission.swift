@@ -26,6 +26,16 @@ struct DocumentArgument: ParsableArguments {
     )
     var image: String?
 
+    @Option(
+        name: .customLong("volume"),
+        help: ArgumentHelp(
+            "The folder on the nodes that stands for a claim of Kubernetes, or a volume of Nomad or compose; may be repeated.",
+            valueName: "name=folder"
+        ),
+        transform: NamedVolume.init
+    )
+    var volumes: [NamedVolume] = []
+
     @Argument(help: ArgumentHelp("Arguments for a script, after --.", valueName: "argument"))
     var arguments: [String] = []
 
@@ -47,7 +57,7 @@ struct DocumentArgument: ParsableArguments {
             try await plainQuestion(encloser.enclose(document))
         }
         let source = try loaded ?? load(in: surroundings)
-        let isExpected = image != nil || !arguments.isEmpty
+        let isExpected = image != nil || !volumes.isEmpty || !arguments.isEmpty
         if let job = try await translate(
             source,
             isExpected: isExpected,
@@ -66,7 +76,7 @@ struct DocumentArgument: ParsableArguments {
             return try await submission.ask(question)
         }
         guard !isExpected else {
-            let what = image == nil ? "further arguments are" : "--image is"
+            let what = image != nil ? "--image is" : volumes.isEmpty ? "further arguments are" : "--volume is"
             throw CommandFailure(
                 .usage,
                 "\(what) for files of other systems, and \(source.name) is none; write it there"

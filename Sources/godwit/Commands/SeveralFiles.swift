@@ -15,9 +15,9 @@ extension DocumentArgument {
     private static let endings = [".yaml", ".yml", ".json", ".nomad", ".hcl"] + scriptEndings
 
     /// One file without arguments.
-    static func only(_ file: String, image: String? = nil) -> Self {
+    static func only(_ file: String, image: String? = nil, volumes: [NamedVolume] = []) -> Self {
         var document = Self()
-        (document.file, document.image, document.arguments) = (file, image, [])
+        (document.file, document.image, document.volumes, document.arguments) = (file, image, volumes, [])
         return document
     }
 
@@ -34,7 +34,7 @@ extension DocumentArgument {
                 outcome: "nothing was submitted",
                 options: .parse([]),
                 // Only its kind is wanted.
-                place: ScriptPlace(image: .rootFolder("/")),
+                supply: ClusterSupply(image: .rootFolder("/")),
                 in: surroundings
             )
             if job?.isScript == true {
@@ -44,7 +44,7 @@ extension DocumentArgument {
                 }
                 return [(self, source)]
             }
-            loaded = [(.only(file, image: image), source)]
+            loaded = [(.only(file, image: image, volumes: volumes), source)]
             paths.removeFirst()
         } else if Program.hasTerminator, !arguments.isEmpty {
             throw CommandFailure(.usage, "arguments are for one script, and \(file) is a folder")
@@ -56,7 +56,8 @@ extension DocumentArgument {
                 "these are more than \(Self.fileLimit) files; submit them in parts, or as an array"
             )
         }
-        return try loaded + paths.map { Self.only($0, image: image) }.map { ($0, try $0.load(in: surroundings)) }
+        let others = paths.map { Self.only($0, image: image, volumes: volumes) }
+        return try loaded + others.map { ($0, try $0.load(in: surroundings)) }
     }
 
     /// The job files of a folder by name, without those of its folders; any other path as it is.
