@@ -1,4 +1,5 @@
 package import Methods
+import Replication
 package import ServiceLifecycle
 
 /// One thing that an agent can do, with all that it takes; an agent is a list of these.
@@ -35,12 +36,12 @@ extension [Capability] {
     }
 }
 
-/// Does something again and again until the agent stops, with a pause after each time.
+/// Does something again and again until the agent stops: at once, and then at each ``Beat``.
 package func repeatUntilShutdown(every period: Duration, _ body: @escaping @Sendable () async -> Void) async {
     await cancelWhenGracefulShutdown {
         while !Task.isCancelled {
             await body()
-            try? await Task.sleep(for: period)
+            try? await Beat.wait(period)
         }
     }
 }

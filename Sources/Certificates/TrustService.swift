@@ -60,12 +60,12 @@ package actor TrustService: Service {
             group.addTask(name: "trust.ask") {
                 for turn in 0... {
                     await self.ask(turn: turn)
-                    do { try await Task.sleep(for: self.period) } catch { return }
+                    do { try await Beat.wait(self.period) } catch { return }
                 }
             }
             while !Task.isCancelled {
                 await look()
-                try? await Task.sleep(for: period)
+                try? await Beat.wait(period)
             }
         }
     }

@@ -2,6 +2,7 @@ package import ClusterModel
 import ControlMessages
 package import GPU
 import LinuxSystem
+import Replication
 package import ResourceSamples
 import ServiceLifecycle
 
@@ -28,7 +29,7 @@ package actor ResourceMonitor: Service {
     package func run() async throws {
         await cancelWhenGracefulShutdown {
             while !Task.isCancelled {
-                try? await Task.sleep(for: self.period)
+                try? await Beat.wait(self.period)
                 await self.read()
             }
         }

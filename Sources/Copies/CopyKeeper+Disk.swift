@@ -91,7 +91,7 @@ extension CopyKeeper {
     func scrubUntilCancelled() async {
         guard settings.scrubPeriod != nil else { return }
         while !Task.isCancelled {
-            try? await Task.sleep(for: .seconds(1))
+            try? await Beat.wait(.seconds(1))
             await scrubOnce()
         }
     }

@@ -119,7 +119,7 @@ package final class GossipService: Service, GossipStreams {
                     await self.follow(pools)
                     await pools.setFacts(await self.ownFacts())
                 }
-                try? await Task.sleep(for: .milliseconds(500))
+                try? await Beat.wait(.milliseconds(500))
             }
         }
         await leave()

@@ -282,10 +282,10 @@ package actor NodeController {
     }
 
     private func tickUntilCancelled() async {
-        var next = ContinuousClock.now
         while !Task.isCancelled {
+            // Two readings close together would tell nothing of what a container uses.
+            let next = Beat.next(settings.period, after: .now + settings.period / 2)
             await tick()
-            next = max(next + settings.period, .now)
             try? await Task.sleep(until: next, clock: .continuous)
         }
     }
@@ -297,14 +297,14 @@ package actor NodeController {
         while !Task.isCancelled {
             if fence.mustEnd { endFenced(await replica.state) }
             endOverdue()
-            try? await Task.sleep(for: min(settings.period, .milliseconds(500)))
+            try? await Beat.wait(min(settings.period, .milliseconds(500)))
         }
     }
 
     /// Tries again to delete what could not be deleted: nothing else may change here for long.
     private func collectUntilCancelled() async {
         while !Task.isCancelled {
-            try? await Task.sleep(for: settings.period)
+            try? await Beat.wait(settings.period)
             collecting.continuation.yield()
         }
     }

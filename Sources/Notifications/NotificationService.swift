@@ -54,7 +54,7 @@ package actor NotificationService: Service {
                         }
                     }
                     // An agent that allows none has only to say so.
-                    try? await Task.sleep(for: .seconds(courier.isInUse ? 0.5 : 10))
+                    try? await Beat.wait(.seconds(courier.isInUse ? 0.5 : 10))
                 }
             }
         }

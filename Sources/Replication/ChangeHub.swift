@@ -29,7 +29,7 @@ package final class ChangeHub: Sendable {
         return subscription
     }
 
-    /// Looks after every change, and besides at once and after each `period`, until the task is cancelled.
+    /// Looks after every change, and besides at once and at each ``Beat``, until the task is cancelled.
     ///
     /// `changed` gets the jobs that changed since it was called last, sorted; it and `regularly` run side by side.
     package func follow(
@@ -47,7 +47,7 @@ package final class ChangeHub: Sendable {
             group.addTask(name: "\(name).tick") {
                 while !Task.isCancelled {
                     await regularly()
-                    try? await Task.sleep(for: period)
+                    try? await Beat.wait(period)
                 }
             }
             await group.waitForAll()

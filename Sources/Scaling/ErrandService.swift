@@ -54,7 +54,7 @@ actor ErrandService: Service {
     func run() async throws {
         means.output?.removeLeftovers()
         await cancelWhenGracefulShutdown { [self] in
-            while !Task.isCancelled { try? await Task.sleep(for: await look() ? .milliseconds(200) : .seconds(1)) }
+            while !Task.isCancelled { try? await Beat.wait(await look() ? .milliseconds(200) : .seconds(1)) }
         }
         for task in errands.values.map(\.task) + listings.values.compactMap(\.task) { task.cancel() }
     }

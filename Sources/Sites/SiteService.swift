@@ -56,7 +56,7 @@ package struct SiteService: Sendable {
                 }
                 saved = await save(relay, to: path, unless: saved)
             }
-            try? await Task.sleep(for: isBusy ? .milliseconds(250) : .seconds(1))
+            try? await Beat.wait(isBusy ? .milliseconds(250) : .seconds(1))
         }
     }
 
