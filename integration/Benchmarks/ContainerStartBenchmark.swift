@@ -49,7 +49,7 @@ struct ContainerStartBenchmark: Benchmark {
                 unit: "ms",
                 ours: submitted.median,
                 peer: peer.median,
-                goal: .ratioAtMost(1.4)
+                goal: .ratioAtMost(1.25)
             ),
             BenchmarkRow("the same, p99", unit: "ms", ours: submitted.percentile(0.99), peer: peer.percentile(0.99)),
             BenchmarkRow(
@@ -57,7 +57,7 @@ struct ContainerStartBenchmark: Benchmark {
                 unit: "ms",
                 ours: started.median,
                 peer: peer.median,
-                goal: .ratioAtMost(1.4)
+                goal: .ratioAtMost(1.25)
             ),
             BenchmarkRow("the same, p99", unit: "ms", ours: started.percentile(0.99), peer: peer.percentile(0.99)),
         ]

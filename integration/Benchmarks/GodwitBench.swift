@@ -24,8 +24,8 @@ struct GodwitBench: AsyncParsableCommand {
             peer      the same work by the tool that the row names
             verdict   whether the goal was reached; a row without a goal is for information
 
-            Needs root, runc, CRIU and cc, for gossip also serf, for consensus also etcd, for queue also Slurm, for network
-            also iperf3, openvpn, babeld and wireguard-tools, and the programs as
+            Needs root, runc, CRIU and cc, for gossip also serf, for consensus also etcd, for queue also Slurm, for migration \
+            also socat, for network also iperf3, openvpn, babeld and wireguard-tools, and the programs as \
             `agents/packaging/build` makes them. Run it from the project's folder on a machine that does nothing else. What it makes carries
             its own name and is removed at the end.
 

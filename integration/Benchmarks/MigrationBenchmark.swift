@@ -3,14 +3,15 @@ import ControlAPI
 import ControlMessages
 import LinuxSystem
 import Methods
+import TLS
 import Transport
 
 /// A running container that moves from one agent to another and back, beside plain runc and CRIU with a full copy of
 /// the images.
 ///
 /// How long it stood still is told by its own program, for both sides alike: the longest time in which it could not
-/// run. Both agents are on this machine, so the way between them is the loopback, with TLS; the peer copies from memory
-/// to memory, without.
+/// run. Both agents are on this machine, so the way between them is the loopback, with TLS; the peer's images go the
+/// same way, from memory to memory, by tar and socat.
 struct MigrationBenchmark: Benchmark {
     static let name = "migration"
     static let summary =
@@ -18,8 +19,20 @@ struct MigrationBenchmark: Benchmark {
 
     private static let sizes = [64, 1024, 4096]
 
+    /// Sends the folder $1 to the new folder $2 through port $3, with the certificate and key in $4.
+    private static let sends = """
+        set -eo pipefail
+        mkdir "$2"
+        socat -u -b 262144 "OPENSSL-LISTEN:$3,bind=127.0.0.1,reuseaddr,verify=0,cert=$4" - | tar -x -B -b 512 -C "$2" &
+        tar -c -b 512 -C "$1" . | socat -u -b 262144 - "OPENSSL:127.0.0.1:$3,verify=0,retry=1000,interval=0.002"
+        wait $!
+        """
+
     func run(_ context: BenchmarkContext) async throws -> [BenchmarkRow] {
         _ = try context.requireCRIU()
+        guard ProcessRunner.find("socat") != nil else {
+            throw BenchmarkFailure("the peer needs socat: apt-get install socat")
+        }
         let root = try await context.makeRoot()
         let agents = try BenchmarkAgents(context, ports: try freePorts(2))
         let processes = ProcessSet()
@@ -32,13 +45,11 @@ struct MigrationBenchmark: Benchmark {
             try await agents.waitForNodes(number + 1)
         }
         var rows: [BenchmarkRow] = []
-        var downtime: Double?
         for size in Self.sizes {
             let ours = try await Traveller.run(context, agents, size: size, root: root)
             try processes.requireAll { agents.logPath(of: $0) }
             let peer = try await peer(context, size: size, plain: ours.plain)
-            rows += Self.rows(size, ours, peer, smaller: downtime)
-            downtime = ours.stoodStill.median
+            rows += Self.rows(size, ours, peer)
         }
         return rows
     }
@@ -56,12 +67,15 @@ struct MigrationBenchmark: Benchmark {
             plain.output.lines.contains("ready") ? true : nil
         }
         let (images, copy) = (context.memoryFolder + "/plain", context.memoryFolder + "/plain-copy")
+        let (port, identity) = (try freePorts(1)[0], "\(context.folder)/peer-\(size).pem")
+        try CertificateAuthority.create(cluster: ClusterID(rawValue: "peer"), now: WallClock.now())
+            .issueUser(UserID(rawValue: "peer"), right: .admin, now: WallClock.now()).save(to: identity)
         // Not counted: the first makes the host supply memory.
         for round in 0...context.rounds {
             let began = Gap.now
             _ = try plain.checkpoint(to: images, leavesRunning: false)
             let copying = try await ProcessRunner.run(
-                ProgramCommand("cp", ["-r", images, copy]),
+                ProgramCommand("bash", ["-c", Self.sends, "bash", images, copy, "\(port)", identity]),
                 timeout: .seconds(120)
             )
             guard copying.isSuccess else { throw BenchmarkFailure("the copy of the images: \(copying.complaint)") }
@@ -80,27 +94,26 @@ struct MigrationBenchmark: Benchmark {
         return side
     }
 
-    private static func rows(_ size: Int, _ ours: Traveller, _ peer: Side, smaller: Double?) -> [BenchmarkRow] {
+    private static func rows(_ size: Int, _ ours: Traveller, _ peer: Side) -> [BenchmarkRow] {
         let label = size < 1024 ? "\(size) MiB" : "\(size / 1024) GiB"
-        let goal: BenchmarkGoal? =
-            switch size {
-            case 64: .atMost(300)
-            case 1024: .atMost(450)
-            // Independent of size.
-            default: smaller.map { .atMost(1.2 * $0 * 1000) }
-            }
+        let goal = BenchmarkGoal.atMost(size <= 1024 ? 300 : 450)
         func row(_ name: String, _ ours: [Double], _ peer: [Double]?, goal: BenchmarkGoal? = nil) -> BenchmarkRow {
             BenchmarkRow("\(label): \(name)", seconds: ours, peer: peer, goal: goal)
         }
         return [
             row(
-                "standing still by its own clock; peer: runc + CRIU + cp",
+                "standing still by its own clock; peer: runc + CRIU + TLS",
                 ours.stoodStill,
                 peer.stoodStill,
                 goal: goal
             ),
             row("downtime as Godwit reports it", ours.reported, nil),
-            row("request until the source holds nothing; peer: all three steps", ours.total, peer.total),
+            row(
+                "request until the source holds nothing; peer: all three steps",
+                ours.total,
+                peer.total,
+                goal: .ratioAtMost(1.1)
+            ),
             BenchmarkRow(
                 "\(label): bytes sent, mixed pages",
                 unit: "x raw",

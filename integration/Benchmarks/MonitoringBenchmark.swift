@@ -37,7 +37,8 @@ struct MonitoringBenchmark: Benchmark {
             BenchmarkRow(
                 "an agent with 50 jobs: readings, policy, predictions, durable history, of a core",
                 unit: "%",
-                ours: agentShare * 100
+                ours: agentShare * 100,
+                goal: .atMost(0.4)
             ),
             BenchmarkRow("an agent with 50 jobs: resident memory", unit: "MB", ours: Double(memory.rawValue) / 1e6),
         ]

@@ -33,7 +33,7 @@ struct RestingAgentBenchmark: Benchmark {
                 "agent at rest: CPU over \(context.watch.text)",
                 unit: "% of a core",
                 ours: share * 100,
-                goal: .atMost(0.2)
+                goal: .atMost(0.15)
             ),
             BenchmarkRow(
                 "agent: start to first answer over TLS",

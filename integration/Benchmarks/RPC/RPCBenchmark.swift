@@ -14,7 +14,9 @@ struct RPCBenchmark: Benchmark {
     static let name = "rpc"
     static let summary = "round trips per second over mutual TLS, one at a time and 64 in flight; peer: swift-nio-ssl"
 
-    private static let time = Duration.seconds(1)
+    /// Of one turn; short, since a shared machine changes its speed from second to second.
+    private static let time = Duration.milliseconds(100)
+    private static let turnsInRound = 10
 
     func run(_ context: BenchmarkContext) async throws -> [BenchmarkRow] {
         let now = Timestamp(rawValue: Int64(Glibc.time(nil)) * 1_000_000_000)
@@ -34,7 +36,7 @@ struct RPCBenchmark: Benchmark {
             (1, "one at a time", BenchmarkGoal.ratioAtLeast(1)), (64, "64 in flight", .ratioAtLeast(2)),
         ] {
             var (own, peer): ([Double], [Double]) = ([], [])
-            for _ in 0..<context.rounds {
+            for _ in 0..<context.rounds * Self.turnsInRound {
                 own.append(try await Self.measure(node, user, payload, inFlight, group))
                 peer.append(
                     try await NIOSSLPeer.measure(
@@ -60,7 +62,9 @@ struct RPCBenchmark: Benchmark {
         }
         for (tasks, name) in [(1, "one task"), (64, "64 tasks")] {
             var own: [Double] = []
-            for _ in 0..<context.rounds { own.append(try await Self.measureTasks(node, user, tasks, group)) }
+            for _ in 0..<context.rounds * Self.turnsInRound {
+                own.append(try await Self.measureTasks(node, user, tasks, group))
+            }
             rows.append(
                 BenchmarkRow(
                     "RPC over mutual TLS, 64 B, async calls with encoding, \(name), both cores",
