@@ -1,4 +1,6 @@
+import ControlAPI
 import LinuxSystem
+import TLS
 
 /// A script of Slurm and a job of Kubernetes run as they are.
 struct OtherSystemsFiles: Scenario {
@@ -75,6 +77,10 @@ struct OtherSystemsFiles: Scenario {
         let sum = "job submit \(folder)/sum.yaml \(image)"
         try await cluster.refused(sum, asking: agent, because: "secret set keys.KEY", "--volume results=/FOLDER")
         try await cluster.refused(sum, asking: agent, because: "sum.yaml:13: differs (secrets)", "--accept secrets")
+        try agent.credentials("viewer", .read).identity.save(to: folder + "/viewer.pem")
+        let plan = "job plan \(folder)/sum.yaml \(image) --accept secrets,volumes"
+        let planned = try await cluster.godwit(plan, asking: agent, identity: folder + "/viewer.pem")
+        try expect(planned.status == 0, "a user who may only read could not plan it: \(planned.text)")
         try await cluster.refused("job show sum", asking: agent, because: "no job")
         try await cluster.done(sum + " --accept secrets,volumes --wait", asking: agent)
         let logs = try await cluster.done("job logs sum[1]", asking: agent)

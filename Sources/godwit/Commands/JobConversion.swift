@@ -131,10 +131,12 @@ extension DocumentArgument {
         {
             needsAccess = true
         }
-        // An older agent has neither a default nor secrets.
+        // An older agent has neither a default nor secrets, and a user who may only plan has no secrets.
         func ask(_ question: (any AgentConnection) async throws -> Void) async throws {
             try await cluster.withConnection(in: surroundings) {
-                do { try await question($0) } catch let failure as CommandFailure where failure.status == .failure {}
+                do { try await question($0) } catch let failure as CommandFailure
+                    where [.failure, .forbidden].contains(failure.status)
+                {}
             }
         }
         if needsAccess {
