@@ -128,7 +128,7 @@ import Testing
         try file.write(Array("#!/bin/sh\n".utf8), path: path)
         // As a child does that has not yet run its program.
         let holder = try ProcessRunner.spawn(ProgramCommand("sleep", ["0.3"]), standardOutput: file.rawValue)
-        defer { _ = unsafe waitpid(holder, nil, 0) }
+        defer { _ = waitpid(holder, nil, 0) }
         try FileSystem.closeEverywhere(file, path: path)
         #expect(try await ProcessRunner.run(ProgramCommand(path), timeout: .seconds(120)).isSuccess)
     }
