@@ -21,6 +21,7 @@ extension Message {
         case snapshotResponse = 8
         case timeoutNow = 9
         case proposals = 10
+        case rest = 11
     }
 
     /// The message as bytes.
@@ -43,6 +44,7 @@ extension Message {
         case .append: .append
         case .appendResponse: .appendResponse
         case .heartbeat: .heartbeat
+        case .rest: .rest
         case .heartbeatResponse: .heartbeatResponse
         case .snapshotChunk: .snapshotChunk
         case .snapshotResponse: .snapshotResponse
@@ -79,7 +81,7 @@ extension Message {
                 bytes.appendInteger(hintIndex)
                 bytes.appendInteger(hintTerm.rawValue)
             }
-        case .heartbeat(let commit, let round):
+        case .heartbeat(let commit, let round), .rest(let commit, let round):
             bytes.appendInteger(commit)
             bytes.appendInteger(round)
         case .heartbeatResponse(let round): bytes.appendInteger(round)
@@ -151,6 +153,9 @@ extension Message {
         case .heartbeat:
             let commit: UInt64 = try bytes.readInteger(at: &offset)
             return .heartbeat(commit: commit, round: try bytes.readInteger(at: &offset))
+        case .rest:
+            let commit: UInt64 = try bytes.readInteger(at: &offset)
+            return .rest(commit: commit, round: try bytes.readInteger(at: &offset))
         case .heartbeatResponse: return .heartbeatResponse(round: try bytes.readInteger(at: &offset))
         case .snapshotChunk: return .snapshotChunk(try decodeChunk(bytes, at: &offset))
         case .snapshotResponse:

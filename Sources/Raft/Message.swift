@@ -26,6 +26,8 @@ package struct Message: Sendable, Equatable {
         /// AppendEntries without a place: the leader lives, and the receiver has all entries up to `commit`.
         /// Round 0 tells the commit index alone and wants no answer.
         case heartbeat(commit: LogIndex, round: UInt64)
+        /// A heartbeat after which the next one takes `RaftConfiguration.learnerHeartbeatInterval`.
+        case rest(commit: LogIndex, round: UInt64)
         case heartbeatResponse(round: UInt64)
         /// InstallSnapshot (Raft, figure 13).
         case snapshotChunk(SnapshotChunk)

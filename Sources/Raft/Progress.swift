@@ -49,6 +49,8 @@ struct Progress: Sendable {
     var roundTrip = RoundTrip()
     /// When it was last heard of.
     var contact: ContinuousClock.Instant
+    /// When the shell last said that it has asked for this leader by itself.
+    var askedAt: ContinuousClock.Instant?
     /// The newest round of heartbeats when it was last told something else than that the leader lives, and when that
     /// was.
     private(set) var newsRound: UInt64 = 0

@@ -25,6 +25,8 @@ package struct RaftConfiguration: Sendable, Equatable {
     /// A leader whose disk has not answered for so long steps down, since it cannot lead; a voter in that state does
     /// not stand.
     package var persistTimeout: Duration = .milliseconds(500)
+    /// A group that has had no entry and no trouble for so long rests, if ``RaftNode/mayRest``.
+    package var restDelay: Duration = .seconds(10)
 
     /// Bytes of entries in one append; a longer entry travels alone.
     package var appendByteLimit = 256 << 10
@@ -61,6 +63,12 @@ package struct RaftConfiguration: Sendable, Equatable {
 
     /// Without a word of the leader for so long a learner knows of none.
     var learnerPatience: Duration { max(learnerHeartbeatInterval * 4, electionTimeout) }
+
+    /// A leader at rest wakes when a voter has not answered within this time.
+    var restAnswerLimit: Duration { heartbeatInterval * 3 }
+
+    /// What all timeouts are longer by at rest: a heartbeat that is lost leaves as many chances as at other times.
+    var restSlack: Duration { learnerHeartbeatInterval + restAnswerLimit }
 
     /// Of so many times for heartbeats a settled learner hears at one.
     var learnerHeartbeatTurns: UInt64 { UInt64(max(1, learnerHeartbeatInterval / heartbeatInterval)) }

@@ -8,7 +8,7 @@ extension RaftNode {
     mutating func follow(_ leader: RaftMemberID) -> Bool {
         guard holds(!isLeader, "members \(id) and \(leader) both lead term \(term)") else { return false }
         state = .follower(leader: leader)
-        leaderContact = now
+        (leaderContact, leaderRests) = (now, false)
         restartElectionTimer()
         return true
     }

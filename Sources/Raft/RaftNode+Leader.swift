@@ -8,6 +8,7 @@ extension RaftNode {
         /// The first entry of this term; until it is committed nothing is known of what is (Raft, section 8).
         let firstIndex: LogIndex
         var heartbeatDeadline: Instant
+        var rest: Rest
         /// How often the time for heartbeats has come; learners take turns.
         var heartbeats: UInt64 = 0
         /// What was the last entry, and what was committed, when everybody was sent what there was to send.
@@ -86,6 +87,7 @@ extension RaftNode {
                 progress: others.map { Progress(id: $0, isVoter: membership.isVoter($0), next: first, contact: now) },
                 firstIndex: first,
                 heartbeatDeadline: now + configuration.heartbeatInterval,
+                rest: Rest(lastIndex: first, busyAt: now, wokeAt: now),
                 settledMembership: 0
             )
         )
@@ -106,12 +108,16 @@ extension RaftNode {
 
     mutating func tickAsLeader() {
         // A leader that cannot persist cannot commit, and one that hears from no quorum is none (thesis, section 6.2).
-        if isDiskStalled || quorumContact + configuration.electionTimeout <= now {
+        if isDiskStalled || quorumDeadline <= now {
             return becomeFollower(term: term, leader: nil)
         }
         if let transfer = asLeader.transfer, transfer.deadline <= now { asLeader.transfer = nil }
+        if let answerDeadline, answerDeadline <= now { wake() }
         guard asLeader.heartbeatDeadline <= now else { return }
-        asLeader.heartbeatDeadline = now + configuration.heartbeatInterval
+        decideRest()
+        let isResting = asLeader.rest.isResting
+        asLeader.heartbeatDeadline =
+            now + (isResting ? configuration.learnerHeartbeatInterval : configuration.heartbeatInterval)
         beginRound()
         asLeader.heartbeats += 1
         asLeader.flushed = nil
@@ -129,6 +135,7 @@ extension RaftNode {
     /// was told may have been lost, for as long as it is there at all.
     private func isHeartbeatDue(_ progress: Progress, _ turns: UInt64) -> Bool {
         if progress.isVoter { return true }
+        if asLeader.rest.isResting { return !isExcused(progress) }
         if asLeader.heartbeats % turns == progress.id.rawValue % turns { return true }
         guard isAlive(progress), !progress.isSettled(at: log.lastIndex) else { return false }
         // What comes next may answer for it: under load nothing need be asked.
@@ -165,7 +172,14 @@ extension RaftNode {
         asLeader.progress[position].sentCommit = max(progress.sentCommit, commit)
         // It does not show that the member knows everything that is committed.
         if commit < commitIndex { asLeader.progress[position].noteNews(round: asLeader.round, at: progress.newsAt) }
-        sendPrompt(.heartbeat(commit: commit, round: asLeader.round), to: progress.id)
+        sendPrompt(heartbeat(commit: commit), to: progress.id)
+    }
+
+    /// A heartbeat of the newest round.
+    func heartbeat(commit: LogIndex) -> Message.Body {
+        let leader = asLeader
+        return leader.rest.isResting
+            ? .rest(commit: commit, round: leader.round) : .heartbeat(commit: commit, round: leader.round)
     }
 
     /// Takes note that a member answered a message of this term.

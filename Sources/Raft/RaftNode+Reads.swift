@@ -7,6 +7,8 @@ package enum ReadMode: Sendable, Equatable, CaseIterable {
     /// At once while the lease holds, else as `quorum` (thesis, section 6.4.1); clocks must keep
     /// `RaftConfiguration.leaseMargin`.
     case lease
+    /// As `lease`, but a group that rests is not asked before its next heartbeat.
+    case unhurried
 }
 
 /// Why a read is refused.
@@ -41,13 +43,13 @@ extension RaftNode {
         self.now = max(self.now, now)
         guard isLeader else { throw .notLeader(leader) }
         let knowsCommit = commitIndex >= asLeader.firstIndex || plantedBugs.contains(.readsBeforeFirstCommit)
-        if knowsCommit, (mode == .lease && holdsLease) || plantedBugs.contains(.readsWithoutQuorum) {
+        if knowsCommit, (mode != .quorum && holdsLease) || plantedBugs.contains(.readsWithoutQuorum) {
             reads.append(ReadAnswer(context: context, index: commitIndex))
             return
         }
         guard asLeader.reads.count < configuration.readLimit else { throw .busy }
         // All reads that come before the next `Ready` share one round.
-        asLeader.needsRound = true
+        if mode != .unhurried || !asLeader.rest.isResting { asLeader.needsRound = true }
         let index = knowsCommit ? commitIndex : nil
         asLeader.reads.append(PendingRead(context: context, index: index, round: asLeader.round + 1))
         // A sole voter is a quorum.

@@ -6,13 +6,14 @@ extension RaftNode {
     ///
     /// Called once per `Ready`, so that everything proposed since the last one travels in one append.
     mutating func flushAppends() {
+        wakeForWork()
         if asLeader.needsRound {
             beginRound()
             // Who has no vote has no say in it.
             for position in asLeader.progress.indices where asLeader.progress[position].isVoter {
                 let receiver = asLeader.progress[position].id
                 let commit = min(commitIndex, asLeader.progress[position].match)
-                sendPrompt(.heartbeat(commit: commit, round: asLeader.round), to: receiver)
+                sendPrompt(heartbeat(commit: commit), to: receiver)
             }
         }
         let touched = asLeader.touched

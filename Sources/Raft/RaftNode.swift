@@ -27,6 +27,8 @@ package struct RaftNode: Sendable {
     /// Between sites a round trip is a good part of the election timeout, so two often stand at once and split the
     /// vote.
     package var yieldsToRivals = false
+    /// Whether all members understand a heartbeat of rest, so that a leader may send them.
+    package var mayRest = false
     var state = State.follower(leader: nil)
     var hardState: HardState
     var log: RaftLog
@@ -42,6 +44,8 @@ package struct RaftNode: Sendable {
     var electionDeadline: Instant
     /// When a leader was last heard of; a restarted member supposes that it was just now.
     var leaderContact: Instant?
+    /// Whether the leader's last word was that it rests.
+    var leaderRests = false
 
     // What was handed to the shell, and what the shell said about it.
     var lastReadyNumber: UInt64 = 0
@@ -162,8 +166,12 @@ extension RaftNode {
 
     /// When `tick` must be called next.
     package var deadline: Instant {
-        guard case .leader(let leader) = state else { return electionDeadline }
-        var earliest = min(leader.heartbeatDeadline, quorumContact + configuration.electionTimeout)
+        guard case .leader(let leader) = state else {
+            guard !mayStand, let leaderContact else { return electionDeadline }
+            return max(electionDeadline, leaderContact + configuration.learnerPatience)
+        }
+        var earliest = min(leader.heartbeatDeadline, quorumDeadline)
+        if let answerDeadline { earliest = min(earliest, answerDeadline) }
         if let transfer = leader.transfer { earliest = min(earliest, transfer.deadline) }
         return earliest
     }
@@ -234,6 +242,8 @@ extension RaftNode {
             if isLeader { _ = try? propose(proposals, now: now) }
             return
         }
+        // Somebody misses the leader.
+        if isLeader, case .voteRequest = message.body { wake() }
         if message.term > term {
             guard followNewerTerm(of: message) else { return }
         } else if message.term < term {
@@ -247,6 +257,7 @@ extension RaftNode {
             countVote(kind, isGranted: isGranted, from: message.from)
         case .append(let append): receiveAppend(append, from: message.from)
         case .heartbeat(let commit, let round): receiveHeartbeat(commit: commit, round: round, from: message.from)
+        case .rest(let commit, let round): receiveRest(commit: commit, round: round, from: message.from)
         case .snapshotChunk(let chunk): receiveChunk(chunk, from: message.from)
         case .timeoutNow: if mayStand, !isLeader { campaign(.transfer) }
         case .appendResponse(let round, let outcome):
@@ -274,7 +285,7 @@ extension RaftNode {
             if request.kind != .preVote { becomeFollower(term: message.term, leader: nil) }
         // An answer to an earlier candidacy asks about another term.
         case .voteResponse(.preVote, isGranted: true): return message.term == term.next
-        case .append, .heartbeat, .snapshotChunk: becomeFollower(term: message.term, leader: message.from)
+        case .append, .heartbeat, .rest, .snapshotChunk: becomeFollower(term: message.term, leader: message.from)
         default: becomeFollower(term: message.term, leader: nil)
         }
         return true
@@ -283,7 +294,7 @@ extension RaftNode {
     /// Tells the sender of an older term about ours, where that helps it.
     private mutating func answerOlderTerm(of message: Message) {
         switch message.body {
-        case .append, .heartbeat, .snapshotChunk:
+        case .append, .heartbeat, .rest, .snapshotChunk:
             // A leader that missed an election steps down when it sees the newer term (Raft, section 5.1).
             send(.heartbeatResponse(round: 0), to: message.from)
         case .voteRequest(let request):
@@ -315,7 +326,9 @@ extension RaftNode {
 
 extension RaftNode {
     /// Whether a leader is alive as far as this member knows, so that nobody else should become one.
-    var hearsFromLeader: Bool { hearsFromLeader(within: configuration.electionTimeout) }
+    var hearsFromLeader: Bool {
+        hearsFromLeader(within: configuration.electionTimeout + (leaderRests ? configuration.restSlack : .zero))
+    }
 
     private func hearsFromLeader(within limit: Duration) -> Bool {
         if isLeader { return true }
@@ -330,7 +343,7 @@ extension RaftNode {
             hardState.term = term
             hardState.vote = nil
         }
-        state = .follower(leader: leader)
+        (state, leaderRests) = (.follower(leader: leader), false)
         restartElectionTimer()
     }
 

@@ -81,7 +81,7 @@ extension Replica {
         case .appendResponse, .heartbeatResponse, .snapshotResponse, .voteResponse:
             // A former voter may be a few terms ahead and must be able to say so, but not to use the numbers up.
             return message.term <= node.term || message.term.rawValue - node.term.rawValue <= 1000
-        case .append, .heartbeat, .snapshotChunk, .timeoutNow:
+        case .append, .heartbeat, .rest, .snapshotChunk, .timeoutNow:
             // A leader that takes its own vote away leads until that is committed (thesis, section 4.2.2).
             return message.from == node.leader && message.term == node.term
         case .voteRequest, .proposals: return false

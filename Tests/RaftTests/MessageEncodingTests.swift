@@ -66,6 +66,7 @@ struct MessageEncodingTests {
         ),
         ("snapshot-response", .snapshotResponse(index: 100, byteCount: 7, round: 5)),
         ("timeout-now", .timeoutNow),
+        ("rest", .rest(commit: 6, round: 4)),
         ("proposals", .proposals([[1], [], [2, 3]])),
     ]
 

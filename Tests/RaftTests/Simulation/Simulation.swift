@@ -39,6 +39,8 @@ final class Simulation {
     let configuration: RaftConfiguration
     let bugs: PlantedBugs
     let shellBugs: ShellBugs
+    /// Whether clients pause for so long that the group rests between them.
+    let rests: Bool
     var generator: SeededGenerator
     var members: [Member] = []
     var now: Int64 = 0
@@ -56,7 +58,14 @@ final class Simulation {
     var statistics = SimulationStatistics()
     private let epoch = ContinuousClock().systemEpoch
 
-    init(seed: UInt64, bugs: PlantedBugs = [], shellBugs: ShellBugs = [], theme: Profile.Theme? = nil) {
+    init(
+        seed: UInt64,
+        bugs: PlantedBugs = [],
+        shellBugs: ShellBugs = [],
+        theme: Profile.Theme? = nil,
+        rests: Bool = false
+    ) {
+        self.rests = rests
         (self.seed, self.bugs, self.shellBugs) = (seed, shellBugs.isEmpty ? bugs : bugs.union(.ofShell), shellBugs)
         generator = SeededGenerator(seed: seed)
         profile = Profile(using: &generator, theme: theme)
@@ -68,6 +77,7 @@ final class Simulation {
         // One entry at a time, so that reigns end between the old entries and the new one.
         if profile.theme == .shortReigns { (configuration.appendByteLimit, configuration.inflightLimit) = (40, 1) }
         configuration.applyByteLimit = 400
+        configuration.restDelay = .milliseconds(100)
         self.configuration = configuration
         let count = profile.voterCount + profile.spareCount
         let voters = (1...profile.voterCount).map { RaftMemberID(rawValue: UInt64($0)) }
@@ -128,6 +138,7 @@ final class Simulation {
         case .deliver(let message, let number):
             if let busy = busyTime(of: number) { return delay(event, until: busy) }
             guard members[number].node != nil else { return true }
+            if case .rest = message.body { statistics.rests += 1 }
             mix(message.term.rawValue &+ message.from.rawValue << 32)
             let time = localTime(number)
             members[number].node?.receive(message, now: time)
@@ -147,7 +158,8 @@ final class Simulation {
             drain(number)
         case .client:
             clientStep()
-            schedule(.client, after: Int64.random(in: 4_000_000...50_000_000, using: &generator))
+            let longest: Int64 = rests && now < faultsEnd && draw(0..<4) == 0 ? 1_500_000_000 : 50_000_000
+            schedule(.client, after: Int64.random(in: 4_000_000...longest, using: &generator))
         case .fault:
             guard now < faultsEnd else { return true }
             guard now >= quietUntil else {
@@ -155,7 +167,7 @@ final class Simulation {
                 return true
             }
             inflictFault()
-            schedule(.fault, after: Int64.random(in: 1...(2 * profile.faultInterval), using: &generator))
+            schedule(.fault, after: Int64.random(in: 1...((rests ? 8 : 2) * profile.faultInterval), using: &generator))
         case .restart(let number): start(number)
         case .spring(let leader, let other): if now < faultsEnd { springTrap(leader: leader, other: other) }
         case .heal: heal()
@@ -186,7 +198,7 @@ final class Simulation {
                 seed: generator.next(),
                 now: localTime(number)
             )
-            node.plantedBugs = bugs
+            (node.plantedBugs, node.mayRest) = (bugs, rests)
             if node.term < statistics.terms[number, default: .zero] {
                 checkers.report("hard state: member \(number + 1) went back to term \(node.term)")
             }
@@ -210,6 +222,13 @@ final class Simulation {
         members[number].proposals = [:]
         members[number].reads = [:]
         members[number].waitingReads = []
+        guard rests else { return }
+        // Some see their connection end.
+        for other in members.indices where members[other].busyUntil <= now && draw(0..<2) == 0 {
+            let (gone, time) = (members[number].id, localTime(other))
+            members[other].node?.lostConnection(to: gone, now: time)
+            drain(other)
+        }
     }
 
     /// Takes all that a member wants done and begins with it.
@@ -365,6 +384,7 @@ struct SimulationStatistics {
     var snapshots = 0
     var membershipChanges = 0
     var transfers = 0
+    var rests = 0
     var terms: [Int: Term] = [:]
 }
 

@@ -31,6 +31,18 @@ struct SimulationTests {
         }
     }
 
+    @Test func `The same holds when the group rests between its clients`() {
+        var (rests, reads) = (0, 0)
+        for seed in 0..<UInt64(2 * Self.seedsPerPart) {
+            let simulation = Simulation(seed: seed, rests: true)
+            simulation.run(faultsFor: 15_000_000_000)
+            #expect(simulation.checkers.violations == [], "seed \(seed)")
+            rests += simulation.statistics.rests
+            reads += simulation.statistics.reads
+        }
+        #expect(rests > 10 * Self.seedsPerPart && reads > 10 * Self.seedsPerPart)
+    }
+
     @Test func `The same seed gives the same run twice`() {
         for seed in UInt64(0)..<6 {
             let runs = (0..<2).map { _ in

@@ -1,0 +1,118 @@
+internal import ClusterModel
+
+/// A group with nothing to do speaks seldom.
+///
+/// Rest only makes members wait longer, and the lease is as short as ever: nothing that is promised depends on it.
+extension RaftNode {
+    /// What a leader knows of its own rest.
+    struct Rest: Sendable {
+        var isResting = false
+        /// The end of the log at `busyAt`.
+        var lastIndex: LogIndex
+        /// When there was last an entry, or a reason to doubt a voter.
+        var busyAt: Instant
+        /// When rest last ended; the voters' silence counts from then.
+        var wokeAt: Instant
+    }
+
+    /// Whether this member leads a group that rests.
+    package var isResting: Bool { isLeader && asLeader.rest.isResting }
+
+    // MARK: The leader
+
+    /// When the leader steps down unless a quorum is heard before.
+    var quorumDeadline: Instant {
+        let rest = asLeader.rest
+        let since = rest.isResting ? quorumContact + configuration.restSlack : max(quorumContact, rest.wokeAt)
+        return since + configuration.electionTimeout
+    }
+
+    /// When rest ends unless all voters have answered the newest round before.
+    var answerDeadline: Instant? {
+        let leader = asLeader
+        guard leader.rest.isResting else { return nil }
+        let answered = leader.progress.lazy.filter(\.isVoter).map(\.round).min() ?? leader.round
+        guard answered < leader.round else { return nil }
+        // Of the first round that is open: later ones, which reads begin, must not put it off.
+        let open = min(Int(leader.round - answered), leader.roundStarts.count)
+        return leader.roundStarts[leader.roundStarts.count - open] + configuration.restAnswerLimit
+    }
+
+    /// Ends the rest at once, or puts it off.
+    mutating func wake() {
+        asLeader.rest.busyAt = now
+        guard asLeader.rest.isResting else { return }
+        (asLeader.rest.isResting, asLeader.rest.wokeAt) = (false, now)
+        asLeader.heartbeatDeadline = now
+    }
+
+    /// Wakes for new entries and for a hand-over.
+    mutating func wakeForWork() {
+        guard asLeader.rest.lastIndex != log.lastIndex || asLeader.transfer != nil else { return }
+        asLeader.rest.lastIndex = log.lastIndex
+        wake()
+    }
+
+    /// Begins or ends the rest; at each time for heartbeats.
+    mutating func decideRest() {
+        wakeForWork()
+        let leader = asLeader
+        guard leader.rest.isResting || leader.rest.busyAt + configuration.restDelay <= now else { return }
+        let isDone = leader.progress.allSatisfy { progress in
+            guard progress.removedBy == nil else { return false }
+            // A learner that is gone keeps nobody awake.
+            guard isAlive(progress) else { return !progress.isVoter }
+            return progress.isSettled(at: log.lastIndex)
+        }
+        if mayRest, isDone, commitIndex == log.lastIndex {
+            asLeader.rest.isResting = true
+        } else if leader.rest.isResting {
+            wake()
+        }
+    }
+
+    /// Whether a learner can do without its heartbeat, since it asks for the leader by itself.
+    func isExcused(_ progress: Progress) -> Bool {
+        guard let askedAt = progress.askedAt, progress.isSettled(at: log.lastIndex) else { return false }
+        // With the wait for the next heartbeat, still within `learnerPatience`.
+        return now < askedAt + configuration.learnerHeartbeatInterval * 5 / 2
+    }
+
+    /// Takes note that a learner has asked whether this member leads, and will take the answer for a heartbeat.
+    ///
+    /// It counts only at rest; at other times a learner shows by its answers that the leader can reach it.
+    package mutating func wasAsked(by learner: RaftMemberID, now: Instant) {
+        self.now = max(self.now, now)
+        guard isResting, let position = asLeader.position(of: learner) else { return }
+        guard !asLeader.progress[position].isVoter, asLeader.progress[position].isSettled(at: log.lastIndex) else {
+            return
+        }
+        asLeader.progress[position].askedAt = self.now
+        asLeader.progress[position].contact = self.now
+    }
+
+    // MARK: The others
+
+    mutating func receiveRest(commit: LogIndex, round: UInt64, from sender: RaftMemberID) {
+        receiveHeartbeat(commit: commit, round: round, from: sender)
+        guard !isLeader else { return }
+        leaderRests = true
+        electionDeadline += configuration.restSlack
+    }
+
+    /// Takes a member's answer that it leads for a heartbeat, if this member follows it and has no vote.
+    package mutating func wasAnswered(by member: RaftMemberID, now: Instant) {
+        self.now = max(self.now, now)
+        if !mayStand, !isLeader, leader == member { leaderContact = self.now }
+    }
+
+    /// Stops waiting longer for a leader that rests, since the connection to this member has ended.
+    package mutating func lostConnection(to member: RaftMemberID, now: Instant) {
+        self.now = max(self.now, now)
+        guard leaderRests, leader == member, let leaderContact else { return }
+        leaderRests = false
+        let timeout = configuration.electionTimeout
+        // All voters see it at the same moment, and must not stand at the same one.
+        electionDeadline = min(electionDeadline, max(leaderContact + timeout, self.now) + timeout * generator.unit())
+    }
+}

@@ -1,0 +1,142 @@
+import Testing
+
+@testable import Raft
+
+/// A group with nothing to do speaks seldom, and loses nothing by it.
+struct RestTests {
+    /// Members 1 to 3 vote and member 1 leads; those from 4 on learn.
+    private func restingGroup(learners: Int = 0, mayRest: Bool = true) throws -> Group {
+        var configuration = RaftConfiguration()
+        configuration.restDelay = .milliseconds(600)
+        var group = Group(3, configuration: configuration)
+        group.elect(1)
+        let others = (0..<learners).map { id(UInt64($0) + 4) }
+        for other in others { group.add(other, PersistedState(founding: Membership())) }
+        if learners > 0 { try group[1].changeMembership(MembershipChange(others.map { .learner($0) }), now: group.now) }
+        for member in group.nodes.keys { group.nodes[member]?.mayRest = mayRest }
+        group.pass(.seconds(1))
+        #expect(group[1].isResting == mayRest)
+        group.delivered = []
+        return group
+    }
+
+    /// How long it takes until the other voters have begun a term; a split vote may cost another one.
+    private func failover(_ group: inout Group) -> Duration {
+        let (start, term) = (group.now, group[1].term)
+        while group[2].term == term, group.now - start < .seconds(5) { group.pass(.milliseconds(10)) }
+        let time = group.now - start
+        group.pass(.seconds(1))
+        #expect(!group[1].isLeader && (group[2].isLeader || group[3].isLeader))
+        return time
+    }
+
+    @Test func `Voters hear twice a second, and nobody stands`() throws {
+        var group = try restingGroup()
+        let term = group[1].term
+        group.pass(.seconds(10))
+        #expect(group.delivered.count { $0.to == id(2) } == 20)
+        #expect(group.delivered.count == 80 && group[1].term == term && group[2].leader == id(1))
+    }
+
+    @Test func `A member that may not know of rest is never told of it`() throws {
+        var group = try restingGroup(mayRest: false)
+        group.pass(.seconds(2))
+        #expect(group.delivered.count { $0.to == id(2) } >= 32)
+        #expect(!group.delivered.contains { if case .rest = $0.body { true } else { false } })
+    }
+
+    @Test(arguments: 0..<5)
+    func `An entry is committed at once, and a leader that dies after it is replaced as soon as ever`(age: Int) throws {
+        var group = try restingGroup()
+        group.pass(.milliseconds(100 * age))
+        try group.propose("a", at: 1)
+        group.settle()
+        #expect(group.texts(at: 2) == ["a"] && !group[1].isResting)
+        group.pass(.milliseconds(100))
+        #expect(group[1].isLeader)
+        group.isolated = [id(1)]
+        #expect(failover(&group) <= .milliseconds(510))
+    }
+
+    @Test(arguments: 0..<5)
+    func `A leader whose connections end is replaced as soon as ever, a silent one within 1.2 s`(age: Int) throws {
+        var silent = try restingGroup()
+        silent.pass(.milliseconds(100 * age))
+        silent.isolated = [id(1)]
+        var killed = silent
+        for number in [2, 3] as [UInt64] { killed[number].lostConnection(to: id(1), now: killed.now) }
+        #expect(failover(&killed) <= .milliseconds(510))
+        #expect(failover(&silent) <= .milliseconds(1200))
+    }
+
+    @Test(arguments: 0..<5)
+    func `One voter whose connection ends deposes nobody`(age: Int) throws {
+        var group = try restingGroup()
+        group.pass(.milliseconds(100 * age))
+        let term = group[1].term
+        group[2].lostConnection(to: id(1), now: group.now)
+        group.pass(.seconds(3))
+        #expect(group[1].isLeader && group[1].term == term && group[2].leader == id(1))
+    }
+
+    @Test func `A heartbeat that nobody gets wakes the leader in time`() throws {
+        var group = try restingGroup()
+        let term = group[1].term
+        group.now = group[1].deadline
+        group[1].tick(now: group.now)
+        group.drain(1)
+        #expect(group.wire.count == 2)
+        group.wire = []
+        group.pass(.milliseconds(200))
+        #expect(!group[1].isResting)
+        group.pass(.seconds(2))
+        #expect(group[1].isResting && group[1].term == term)
+    }
+
+    @Test func `There is no rest while a voter is gone`() throws {
+        var group = try restingGroup()
+        group.isolated = [id(3)]
+        group.pass(.seconds(3))
+        #expect(group[1].isLeader && !group[1].isResting)
+    }
+
+    @Test func `The lease is no longer at rest, and an unhurried read waits for the next heartbeat`() throws {
+        var group = try restingGroup()
+        group.pass(group[1].deadline - group.now + .milliseconds(300))
+        group.delivered = []
+        try group[1].requestRead(1, mode: .unhurried, now: group.now)
+        group.settle()
+        #expect(group.reads.isEmpty && group.delivered.isEmpty)
+        var hurried = group
+        try hurried[1].requestRead(2, mode: .lease, now: hurried.now)
+        hurried.settle()
+        #expect(hurried.reads.map(\.context) == [1, 2] && hurried.delivered.count == 4 && hurried[1].isResting)
+        group.pass(.milliseconds(200))
+        #expect(group.reads == [ReadAnswer(context: 1, index: group[1].commitIndex)])
+    }
+
+    @Test(arguments: [27, 997])
+    func `Learners that ask for the leader cost no message, however many they are`(learners: Int) throws {
+        var group = try restingGroup(learners: learners)
+        let numbers = 4..<UInt64(4 + learners)
+        for _ in 0..<3 {
+            for number in numbers {
+                group[1].wasAsked(by: id(number), now: group.now)
+                group[number].wasAnswered(by: id(1), now: group.now)
+            }
+            group.pass(.seconds(1))
+        }
+        #expect(group.delivered.count == 3 * 8)
+        #expect(numbers.allSatisfy { group[$0].leader == id(1) })
+    }
+
+    @Test func `A learner that stops asking hears again before it forgets the leader`() throws {
+        var group = try restingGroup(learners: 1)
+        group[1].wasAsked(by: id(4), now: group.now)
+        group[4].wasAnswered(by: id(1), now: group.now)
+        for _ in 0..<300 {
+            group.pass(.milliseconds(10))
+            #expect(group[4].leader == id(1))
+        }
+    }
+}
