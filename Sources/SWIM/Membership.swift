@@ -180,6 +180,10 @@ package struct Membership: Sendable {
     package mutating func tick(now: ContinuousClock.Instant) {
         advance(to: now)
         while let timer = timers.popDue(at: clock) { fire(timer) }
+        // Nearly every probe is answered, and nobody should be woken to see that.
+        while case .askOthers(let sequence)? = timers.next, !probes.contains(where: { $0.sequence == sequence }) {
+            _ = timers.popDue(at: .max)
+        }
     }
 
     /// Takes a datagram whose seal was good.

@@ -16,6 +16,8 @@ package struct TimerQueue<Element: Sendable>: Sendable {
 
     /// The next moment, in nanoseconds.
     package var first: Int64? { heap.first?.at }
+    /// What happens then.
+    var next: Element? { heap.first?.element }
     /// Timers that are set.
     package var count: Int { heap.count }
 
