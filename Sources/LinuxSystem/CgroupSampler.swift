@@ -29,6 +29,10 @@ package final class CgroupSampler: Sendable {
     /// Hybrid only: whether the unified hierarchy, which has the pressure, holds the processes too.
     private let events: KeptFile?
     private let buffer = Mutex<[UInt8]>([UInt8](repeating: 0, count: 4096))
+    /// The last reading of all counters, and how often it has been given again.
+    private let last = Mutex<(sample: CgroupSample, repeats: Int)?>(nil)
+    /// The kernel may take memory from a cgroup that sleeps; that is seen after so many readings.
+    private static let repeatLimit = 4
 
     fileprivate init(_ cgroup: Cgroup) throws {
         path = cgroup.path
@@ -66,7 +70,7 @@ package final class CgroupSampler: Sendable {
         }
     }
 
-    /// Reads all counters once.
+    /// Reads all counters once; of a cgroup that has not run since the last time, mostly CPU time and pressure only.
     ///
     /// - Returns: the sample, timed by the wall clock just before the reading of the CPU time.
     /// - Throws: ``SystemError`` whose `isAbsent` is true when the cgroup has been removed; ``SampleError`` for an
@@ -77,6 +81,7 @@ package final class CgroupSampler: Sendable {
             if let usage {
                 sample.cpuTime = .nanoseconds(Int64(clamping: try Self.number(usage, &buffer)))
             }
+            if usage != nil, let same = try repeated(for: sample, &buffer) { return same }
             if let statistics {
                 let length = try statistics.read(into: &buffer)
                 let parsed = try CgroupCPUStatistics(parsing: buffer.span.extracting(first: length))
@@ -85,6 +90,7 @@ package final class CgroupSampler: Sendable {
                 sample.throttledTime = parsed.throttledTime
                 if usage == nil { sample.cpuTime = parsed.usage ?? .zero }
             }
+            if usage == nil, let same = try repeated(for: sample, &buffer) { return same }
             if let memory { sample.memory = .bytes(Int64(clamping: try Self.number(memory, &buffer))) }
             if let memoryPeak { sample.memoryPeak = .bytes(Int64(clamping: try Self.number(memoryPeak, &buffer))) }
             if let memoryEvents {
@@ -103,19 +109,35 @@ package final class CgroupSampler: Sendable {
                 }
             }
             if let processes { sample.processes = try Self.number(processes, &buffer) }
-            sample.cpuPressure = try readPressure(&buffer)
+            sample.cpuPressure = try isPopulated(&buffer) ? readPressure(&buffer) : nil
+            last.withLock { $0 = (sample, 0) }
             return sample
         }
     }
 
+    /// The last reading again, if nothing has run since: nothing was allocated, begun or ended then.
+    private func repeated(for fresh: CgroupSample, _ buffer: inout [UInt8]) throws -> CgroupSample? {
+        let known = last.withLock { last -> CgroupSample? in
+            guard let (sample, repeats) = last, repeats < Self.repeatLimit else { return nil }
+            last?.repeats += 1
+            return sample.cpuTime == fresh.cpuTime && sample.cpuTime > .zero ? sample : nil
+        }
+        guard var sample = known else { return nil }
+        sample.time = fresh.time
+        // Who gets no processor at all does not run either.
+        if sample.cpuPressure != nil { sample.cpuPressure = try readPressure(&buffer) }
+        return sample
+    }
+
+    private func isPopulated(_ buffer: inout [UInt8]) throws -> Bool {
+        guard pressure != nil, let events else { return true }
+        let length = try events.read(into: &buffer)
+        return try CgroupEvents(parsing: buffer.span.extracting(first: length)).isPopulated
+    }
+
     /// nil where the kernel does not tell; zero would say that nothing waits.
     private func readPressure(_ buffer: inout [UInt8]) throws -> PressureSample? {
-        guard let pressure else { return nil }
-        if let events {
-            let length = try events.read(into: &buffer)
-            guard try CgroupEvents(parsing: buffer.span.extracting(first: length)).isPopulated else { return nil }
-        }
-        guard let length = try pressure.readIfOn(into: &buffer) else { return nil }
+        guard let pressure, let length = try pressure.readIfOn(into: &buffer) else { return nil }
         return try PressureSample(parsing: buffer.span.extracting(first: length))
     }
 

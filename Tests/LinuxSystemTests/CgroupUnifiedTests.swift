@@ -37,7 +37,9 @@ final class UnifiedTree: Sendable {
     }
 
     func write(_ path: String, _ name: String, _ text: String) throws {
-        try FileSystem.writeAtomically(text, to: "\(folder.path)\(path)/\(name)")
+        // In place, as the kernel's files change: a sampler keeps them open.
+        let file = "\(folder.path)\(path)/\(name)"
+        try OwnedDescriptor(opening: file, O_WRONLY | O_CREAT | O_TRUNC).write(Array(text.utf8), path: file)
     }
 
     func read(_ path: String, _ name: String) throws -> String {
@@ -141,6 +143,17 @@ final class UnifiedTree: Sendable {
         #expect(sample.memory == .mebibytes(256) && sample.memoryPeak == .mebibytes(288))
         #expect(sample.memoryKills == 2 && sample.processes == 7)
         #expect(sample.cpuPressure?.some.tenSeconds == 12.43)
+    }
+
+    @Test func `of a cgroup that sleeps memory is read every fifth time, and at once when it has run`() throws {
+        let sampler = try cgroup.makeSampler()
+        #expect(try sampler.sample().memory == .mebibytes(256))
+        try tree.write("/godwit/job", "memory.current", "4096\n")
+        let readings = try (0..<5).map { _ in try sampler.sample().memory }
+        #expect(readings == Array(repeating: .mebibytes(256), count: 4) + [.bytes(4096)])
+        try tree.write("/godwit/job", "memory.current", "8192\n")
+        try tree.write("/godwit/job", "cpu.stat", "usage_usec 81734521\n")
+        #expect(try sampler.sample().memory == .bytes(8192))
     }
 
     @Test func `whose want of memory killed is in the events`() throws {
