@@ -131,11 +131,15 @@ actor AgentProcess {
         // nsenter(1) becomes the agent; ip-netns(8) would also make a mount namespace, which CRIU refuses.
         let enter = namespace.map { ["nsenter", "--net=/run/netns/\($0)", "env"] + environment } ?? []
         let words = enter + [programs + "/godwitd"] + arguments + buildSettings.flatMap { ["--set", $0] }
-        pid = try ProcessRunner.spawn(
+        let started = try ProcessRunner.spawn(
             ProgramCommand(words[0], Array(words.dropFirst()), startsSession: true),
             standardOutput: log.rawValue,
             standardError: log.rawValue
         )
+        pid = started
+        // Where the kernel shares processors among sessions, the niceness of an urgent scenario counts only so.
+        let niceness = getpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0)
+        if niceness != 0 { try? FileSystem.writeValue("\(niceness)", to: "/proc/\(started)/autogroup") }
     }
 
     /// Waits until the agent ends by itself; returns its exit status.

@@ -52,7 +52,7 @@ struct SideBySide {
         let path = "/tmp/godwit-scenario-\(getpid())-\(name)\(isSecond ? "-alone" : "").log"
         do {
             let log = try OwnedDescriptor(opening: path, O_WRONLY | O_CREAT | O_TRUNC)
-            let niceness = scenarios.contains { $0.name == name && $0.isUrgent } ? "-15" : "0"
+            let niceness = scenarios.contains { $0.name == name && $0.isUrgent } ? "-10" : "0"
             let arguments = ["run", "--within", String(getpid())] + words + [name]
             let pid = try ProcessRunner.spawn(
                 ProgramCommand("nice", ["-n", niceness, ownProgram] + arguments),

@@ -12,6 +12,7 @@ struct ClusterLife: Scenario {
     static let promise =
         "certificates renew themselves, gossip's key changes, a site brings its own authority, nodes are lost, leave, are removed and come back, "
         + "a user and a node are shut out: each act does what it says or says why not, status says what is wrong, no job is lost or runs twice"
+    static let isUrgent = true
 
     func run(_ run: ScenarioRun) async throws {
         let network = try await ScenarioNetwork.make(count: 6)
