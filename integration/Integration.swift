@@ -13,7 +13,7 @@ let scenarios: [any Scenario.Type] = [
     WhoMayDoWhat.self, Shares.self, FullDisk.self, RestartAmongOthers.self, Forwarding.self, SecondSite.self,
     GatewaysInTurn.self,
     RollingUpgrade.self, SiteCutOff.self, PathsBetweenSites.self, DeadlineAcrossSites.self, ManyNodes.self,
-    ClusterLife.self,
+    ClusterLife.self, ClusterRests.self,
     TrustAtStart.self, Workflows.self, SecretsAreSealed.self, ManyJobs.self,
     NetworkOfASite.self, AddressMoves.self,
     CheckpointOutlivesNode.self, Migration.self, NetworkedContainers.self, DeadlinesAreSaved.self,

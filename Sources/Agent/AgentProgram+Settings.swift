@@ -206,7 +206,7 @@ extension AgentProgram {
                 "peer.certificate.refused",
                 metadata: ["node": "\(node)", "reason": "\(failure.message)"]
             )
-        case .connected, .unreachable: logger.debug("peer", metadata: ["event": "\(event)"])
+        case .connected, .closed, .unreachable: logger.debug("peer", metadata: ["event": "\(event)"])
         }
     }
 }

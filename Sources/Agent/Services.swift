@@ -66,7 +66,7 @@ struct MaintenanceService: Service {
     /// Forgets jobs whose time is over, with all that is left of them, and thins the history.
     func pass(sweeps: Bool = true) async {
         do {
-            if await replica.status.isLeader {
+            if await replica.status.isLeader, await mayPrune() {
                 let outcome = try await replica.propose(.job(.prune(time: now())))
                 for job in outcome.acceptance?.pruned ?? [] { await forget(job) }
             }
@@ -76,6 +76,15 @@ struct MaintenanceService: Service {
         } catch {
             logger.warning("maintenance.failed", metadata: ["error": "\(error)"])
         }
+    }
+
+    /// An entry that changes nothing must not wake a cluster that rests.
+    private func mayPrune() async -> Bool {
+        let state = await replica.state
+        guard state.count(of: .live) == 0 else { return true }
+        var pruned = state
+        _ = pruned.apply(.job(.prune(time: now())))
+        return pruned != state
     }
 
     /// Forgets archived jobs, few in one write: the log waits for each.

@@ -62,6 +62,9 @@ struct SystemAgent: Sendable {
             tls: { tls.client },
             observe: { event in
                 base.refusals.note(event)
+                if case .closed(let node) = event {
+                    Task(name: "replica.disconnected") { await base.replica.lostConnection(to: node) }
+                }
                 AgentProgram.log(event, base.logger)
             }
         )

@@ -1,5 +1,5 @@
 package import Methods
-import Replication
+package import Replication
 package import ServiceLifecycle
 
 /// One thing that an agent can do, with all that it takes; an agent is a list of these.
@@ -43,5 +43,16 @@ package func repeatUntilShutdown(every period: Duration, _ body: @escaping @Send
             await body()
             try? await Beat.wait(period)
         }
+    }
+}
+
+/// The same, but less often while it is calm; `body` says what its next look depends on, as ``Calm`` wants it.
+package func repeatUntilShutdown(
+    every period: Duration,
+    unless calm: Calm,
+    _ body: @escaping @Sendable () async -> Calm.Concern?
+) async {
+    await cancelWhenGracefulShutdown {
+        while !Task.isCancelled { try? await calm.wait(period, minding: await body()) }
     }
 }

@@ -27,6 +27,7 @@ package actor LeaderLoop: Service {
     private var slots: [Slot]
     private var term: Term?
     private var beatCount = 0
+    private var lastTick: ContinuousClock.Instant?
     private var isPassing = false
 
     package init(_ duties: [any LeaderDuty], reign: Reign, replica: Replica, hub: ChangeHub, logger: Logger) {
@@ -39,7 +40,7 @@ package actor LeaderLoop: Service {
             await withDiscardingTaskGroup { group in
                 group.addTask(name: "leader.pass") { for await _ in self.wakes.stream { await self.passOverDue() } }
                 group.addTask(name: "leader.urged") { for await _ in self.reign.urgings.stream { await self.pass() } }
-                await hub.follow("leader", period: Self.beat, changed: { await self.note($0) }) { await self.tick() }
+                await hub.follow("leader", changed: { await self.note($0) }) { await self.tick() }
             }
         }
     }
@@ -52,9 +53,20 @@ package actor LeaderLoop: Service {
 
     // MARK: What is due
 
-    private func tick() {
+    private func tick() async {
+        let concern = await concern()
         beatCount += 1
-        wake { beatCount.isMultiple(of: max(1, Int($0.period / Self.beat))) }
+        let isLate = lastTick.map { $0.duration(to: .now) > Self.beat * 2 } ?? false
+        lastTick = .now
+        wake { isLate || beatCount.isMultiple(of: max(1, Int($0.period / Self.beat))) }
+        try? await replica.calm.wait(Self.beat, minding: concern)
+    }
+
+    /// Nil when there is something to be watched by the clock: other nodes, jobs or machines.
+    private func concern() async -> Calm.Concern? {
+        guard await replica.leadingTerm != nil else { return .cluster }
+        let state = await replica.state
+        return state.nodes.isEmpty && state.count(of: .live) == 0 && state.machines.classes.isEmpty ? .jobs : nil
     }
 
     private func note(_ changed: [JobID]) async {
@@ -85,7 +97,7 @@ package actor LeaderLoop: Service {
         guard !isPassing else { return }
         isPassing = true
         defer { isPassing = false }
-        guard let term = await reign.follow(), await replica.isUpToDate() else { return }
+        guard let term = await reign.follow(), await replica.isUpToDate(isUnhurried: true) else { return }
         if term != self.term { (self.term, slots) = (term, duties.map { Slot(duty: $0) }) }
         var view = await reign.view(in: term)
         for index in slots.indices where slots[index].isDue && !slots[index].isResting {

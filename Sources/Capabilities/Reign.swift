@@ -55,9 +55,10 @@ package actor Reign {
     /// whatever was decided about it before.
     package func renew(_ node: NodeID, keeping revision: UInt64 = 0) async -> LogIndex? {
         let heard = steady()
-        guard await replica.isUpToDate(), let term = await replica.leadingTerm, await !replica.state.isSettling else {
-            return nil
-        }
+        await replica.wasAsked(by: node)
+        guard await replica.isUpToDate(isUnhurried: true), let term = await replica.leadingTerm,
+            await !replica.state.isSettling
+        else { return nil }
         beginReign(term)
         // Nothing is awaited between these two: who is not being declared lost now will not be before its time is over
         // again, and what was decided about it before is in the log by now.

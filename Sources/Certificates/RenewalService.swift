@@ -63,7 +63,10 @@ package final class RenewalService: Service {
     }
 
     package func run() async throws {
-        await repeatUntilShutdown(every: period) { await self.look() }
+        await repeatUntilShutdown(every: period, unless: replica.calm) { [self] in
+            await look()
+            return tls.certificate.notAfter - now() > .seconds(600) ? .cluster : nil
+        }
     }
 
     /// Asks for the next certificate if it is time.

@@ -60,14 +60,22 @@ package actor TrustService: Service {
             group.addTask(name: "trust.ask") {
                 for turn in 0... {
                     await self.ask(turn: turn)
-                    do { try await Beat.wait(self.period) } catch { return }
+                    do { try await self.replica.calm.wait(self.period, minding: .cluster) } catch { return }
                 }
+            }
+            // Files and the clock tell nobody that they have changed.
+            group.addTask(name: "trust.glance") {
+                while (try? await Beat.wait(self.period)) != nil { await self.glance() }
             }
             while !Task.isCancelled {
                 await look()
-                try? await Beat.wait(period)
+                try? await replica.calm.wait(period, minding: .cluster)
             }
         }
+    }
+
+    private func glance() async {
+        if takeOverIdentity() { await look() } else { server.disconnect(expiredAt: now()) }
     }
 
     /// Takes over what has changed, and ends connections that would not be let in any more.
@@ -150,13 +158,16 @@ package actor TrustService: Service {
         logger.notice("trust.connections.ended", metadata: ["count": "\(ended)"])
     }
 
-    private func takeOverIdentity() {
+    /// Says whether the file had another one.
+    @discardableResult
+    private func takeOverIdentity() -> Bool {
         do {
-            if try tls.reloadIfChanged() {
-                logger.notice("identity.reloaded", metadata: ["expires": "\(tls.certificate.notAfter)"])
-            }
+            guard try tls.reloadIfChanged() else { return false }
+            logger.notice("identity.reloaded", metadata: ["expires": "\(tls.certificate.notAfter)"])
+            return true
         } catch {
             logger.error("identity.reload.failed", metadata: ["error": "\(error)"])
+            return false
         }
     }
 }

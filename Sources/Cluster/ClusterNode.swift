@@ -198,7 +198,10 @@ package final class ClusterNode: CallRouting, Service {
     }
 
     package func run() async throws {
-        await repeatUntilShutdown(every: fence.period) { await self.look() }
+        await repeatUntilShutdown(every: fence.period, unless: replica.calm) {
+            await self.look()
+            return await self.replica.state.nodes.isEmpty ? .cluster : nil
+        }
         inboxEntry.finish()
     }
 
@@ -223,8 +226,9 @@ package final class ClusterNode: CallRouting, Service {
         var answer: LogIndex?
         if status.isLeader {
             answer = await reign.renew(facts.node, keeping: revision)
-        } else if let leader = status.leader.flatMap(directory.node(of:)) {
+        } else if let member = status.leader, let leader = directory.node(of: member) {
             answer = try? await peers.renewRightToRun(from: leader, keeping: revision, timeout: .seconds(2))
+            if answer != nil { await replica.wasAnswered(by: member) }
         }
         let applied = await replica.status.applied
         _ = await keepToSite()

@@ -219,7 +219,10 @@ package final class DepartureService: Service {
     }
 
     package func run() async throws {
-        await repeatUntilShutdown(every: period) { await self.look() }
+        await repeatUntilShutdown(every: period, unless: replica.calm) { [self] in
+            await look()
+            return state.withLock { $0.departed.values.contains { $0 < looksUntilForgotten } } ? nil : .cluster
+        }
     }
 
     /// Forgets nodes that have left, and ends this agent when it was removed.

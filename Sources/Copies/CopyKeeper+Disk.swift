@@ -91,7 +91,8 @@ extension CopyKeeper {
     func scrubUntilCancelled() async {
         guard settings.scrubPeriod != nil else { return }
         while !Task.isCancelled {
-            try? await Beat.wait(.seconds(1))
+            let hasCheckpoints = await replica.state.count(of: .checkpointed) > 0
+            try? await replica.calm.wait(.seconds(1), minding: hasCheckpoints ? nil : .cluster)
             await scrubOnce()
         }
     }

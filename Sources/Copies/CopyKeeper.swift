@@ -113,10 +113,12 @@ package actor CopyKeeper: CopySource, Service {
         await cancelWhenGracefulShutdown { [self] in
             async let scrubbing: Void = scrubUntilCancelled()
             async let sweeping: Void = sweepUntilCancelled()
-            await hub.follow("copies", period: .seconds(1)) { jobs in
+            await hub.follow("copies") { jobs in
                 await self.look(after: jobs)
             } regularly: {
                 await self.look()
+                let hasJobs = await self.replica.state.count(of: .active) > 0
+                try? await self.replica.calm.wait(.seconds(1), minding: hasJobs ? nil : .jobs)
             }
             _ = await (scrubbing, sweeping)
             await end()

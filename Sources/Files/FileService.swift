@@ -49,7 +49,7 @@ package final class FileService: Service {
             var (nextCollection, pauses) = (
                 ContinuousClock.now + .seconds(60), [FileStore.Entry: ContinuousClock.Instant]()
             )
-            while (try? await Beat.wait(.seconds(2))) != nil {
+            while (try? await replica.calm.wait(.seconds(2), minding: .jobs)) != nil {
                 let isDue = nextCollection <= .now
                 guard await replica.state.count(of: .needingFiles) > 0 || isDue else { continue }
                 let needed = await neededFiles()

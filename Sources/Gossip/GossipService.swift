@@ -119,7 +119,9 @@ package final class GossipService: Service, GossipStreams {
                     await self.follow(pools)
                     await pools.setFacts(await self.ownFacts())
                 }
-                try? await Beat.wait(.milliseconds(500))
+                // Among several sites, gossip itself says when a node must stand in for a gateway.
+                let isOneSite = await self.replica.state.nodes.allSatisfy { $0.site == self.facts.site }
+                try? await self.replica.calm.wait(.milliseconds(500), minding: isOneSite ? .jobs : nil)
             }
         }
         await leave()

@@ -79,24 +79,13 @@ extension NodeController {
     }
 
     private func sample(at moment: Timestamp) {
-        for (job, status) in containers where status.exit == nil {
-            guard let sample = host.sample(status.key) else { continue }
-            var recent = status.recent
-            let period = max(0, recent.last.map { (sample.time - $0.time).inSeconds } ?? 0)
-            recent.append(sample)
-            recent.removeFirst(max(0, recent.count - 6))
-            containers[job]?.recent = recent
-            containers[job]?.watchedSeconds += period
-        }
-        let used = containers.values.reduce(0) { $0 + (usage($1)?.rawValue ?? 0) }
+        // Going through the dictionary while it changes would copy all of it.
+        let running = containers.values.compactMap { $0.exit == nil ? $0.key : nil }
+        for key in running { if let sample = host.sample(key) { containers[key.job]?.take(sample) } }
+        let used = containers.values.reduce(0) { $0 + ($1.usage?.rawValue ?? 0) }
         measureOutside(used)
         let idle = max(0, settings.capacity.rawValue - used)
-        for (job, status) in containers where status.exit == nil && status.recent.count >= 2 {
-            let last = status.recent[status.recent.count - 1]
-            let period = max(0, (last.time - status.recent[status.recent.count - 2].time).inSeconds)
-            let own = usage(status)?.rawValue ?? 0
-            containers[job]?.availableSeconds += max(status.allocation.rawValue, own + idle) * period
-        }
+        for key in running { containers[key.job]?.countAvailable(idle: idle) }
     }
 
     /// Takes note of what the processors did that no container did.
@@ -107,12 +96,6 @@ extension NodeController {
         guard let last = processors, last.at < moment else { return }
         let busy = (times.busy - last.times.busy).inSeconds / last.at.duration(to: moment).inSeconds
         outside = VCPUCount(max(0, busy - used))
-    }
-
-    /// vCPUs that a container used between its last two samples.
-    private func usage(_ status: ContainerStatus) -> VCPUCount? {
-        guard status.recent.count >= 2 else { return nil }
-        return status.recent[status.recent.count - 1].usage(since: status.recent[status.recent.count - 2])
     }
 
     /// What the policy is told about a job.
@@ -143,7 +126,7 @@ extension NodeController {
         }
         view.isRunning =
             !status.isFrozen && !status.isPaused && (record.state == .running || record.state == .checkpointing)
-        view.recentUsage = usage(status)
+        view.recentUsage = status.usage
         view.cpuPressure = status.recent.last?.cpuPressure.map { $0.some.tenSeconds / 100 }
         view.allocation = status.allocation > .zero ? status.allocation : nil
         return view
@@ -161,9 +144,12 @@ extension NodeController {
     func jobsOfConcern(_ state: ClusterState) -> [JobRecord] {
         let groups: [JobGroup] =
             state.nodes.isEmpty ? [.interrupted, .waitingDeadline, .waiting] : [.interrupted, .waitingDeadline]
+        let own = state.activeJobs(on: node)
+        let others = groups.flatMap { state.jobs(in: $0).prefix(Self.waitingLimit) }
+        // Each group is in order, and records are dear to move.
+        guard !others.isEmpty else { return own }
         var seen: Set<JobID> = []
-        return (state.activeJobs(on: node) + groups.flatMap { state.jobs(in: $0).prefix(Self.waitingLimit) })
-            .filter { seen.insert($0.id).inserted }.sorted { $0.mark < $1.mark }
+        return (own + others).filter { seen.insert($0.id).inserted }.sorted { $0.mark < $1.mark }
     }
 
     private static let waitingLimit = 256
@@ -324,7 +310,7 @@ extension NodeController {
                 consumed: standing.consumed ?? .zero,
                 desired: standing.desired ?? .zero,
                 allocation: standing.allocation,
-                usage: containers[job].flatMap { usage($0) } ?? .zero,
+                usage: containers[job]?.usage ?? .zero,
                 memory: standing.memory
             )
         )
@@ -426,7 +412,7 @@ extension NodeController {
     /// vCPUs and memory that the containers of this node use.
     package var use: (vcpus: VCPUCount, memory: ByteCount) {
         containers.values.reduce(into: (.zero, .zero)) { sum, status in
-            sum.vcpus += usage(status) ?? .zero
+            sum.vcpus += status.usage ?? .zero
             sum.memory = sum.memory + (status.recent.last?.memory ?? .zero)
         }
     }
@@ -464,5 +450,25 @@ extension NodeController {
         if !changes.isEmpty { await write([.job(.allocate(changes: changes, time: now()))]) }
         await status?.telling?.value
         return (duration, status?.limitsProblem ?? refused ?? status?.allocationProblem)
+    }
+}
+
+extension NodeController.ContainerStatus {
+    /// vCPUs that it used between its last two samples.
+    fileprivate var usage: VCPUCount? {
+        recent.count < 2 ? nil : recent[recent.count - 1].usage(since: recent[recent.count - 2])
+    }
+
+    fileprivate mutating func take(_ sample: CgroupSample) {
+        watchedSeconds += max(0, recent.last.map { (sample.time - $0.time).inSeconds } ?? 0)
+        if recent.count >= 6 { recent.removeFirst() }
+        recent.append(sample)
+    }
+
+    /// Counts what it could have had between its last two samples, when the node had so many vCPUs left.
+    fileprivate mutating func countAvailable(idle: Double) {
+        guard recent.count >= 2 else { return }
+        let period = max(0, (recent[recent.count - 1].time - recent[recent.count - 2].time).inSeconds)
+        availableSeconds += max(allocation.rawValue, (usage?.rawValue ?? 0) + idle) * period
     }
 }

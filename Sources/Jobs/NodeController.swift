@@ -286,8 +286,18 @@ package actor NodeController {
             // Two readings close together would tell nothing of what a container uses.
             let next = Beat.next(settings.period, after: .now + settings.period / 2)
             await tick()
-            try? await Task.sleep(until: next, clock: .continuous)
+            if await isIdle() {
+                try? await replica.calm.wait(settings.period, minding: .jobs)
+            } else {
+                try? await Task.sleep(until: next, clock: .continuous)
+            }
         }
+    }
+
+    /// Whether nothing is here or waits, so that only a change of the state can give this node something to do.
+    private func isIdle() async -> Bool {
+        guard containers.isEmpty, operations.isEmpty else { return false }
+        return await jobsOfConcern(replica.state).isEmpty
     }
 
     /// Ends what this node has no right to run any more.
@@ -297,14 +307,16 @@ package actor NodeController {
         while !Task.isCancelled {
             if fence.mustEnd { endFenced(await replica.state) }
             endOverdue()
-            try? await Beat.wait(min(settings.period, .milliseconds(500)))
+            let period = min(settings.period, .milliseconds(500))
+            try? await replica.calm.wait(period, minding: await isIdle() ? .jobs : nil)
         }
     }
 
     /// Tries again to delete what could not be deleted: nothing else may change here for long.
     private func collectUntilCancelled() async {
         while !Task.isCancelled {
-            try? await Beat.wait(settings.period)
+            let isDone = await replica.state.retiringCheckpoints.isEmpty
+            try? await replica.calm.wait(settings.period, minding: isDone ? .jobs : nil)
             collecting.continuation.yield()
         }
     }

@@ -331,6 +331,7 @@ final class PeerConnection: Sendable {
             surroundings.counters.unreachable.add(state.queue.removeAll())
             return client
         }
+        if client != nil, lane == .cluster { surroundings.observe(.closed(node)) }
         withExtendedLifetime(client) {}
     }
 

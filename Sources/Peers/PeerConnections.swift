@@ -13,6 +13,8 @@ package import Transport
 /// What is worth a log line about the connections to other agents.
 package enum PeerEvent: Sendable {
     case connected(NodeID)
+    /// The connection for Raft's messages has ended, and not by this agent.
+    case closed(NodeID)
     /// The first failure after a connection that worked; those that follow are only counted.
     case unreachable(NodeID, RPCFailure)
     /// The node answers, and takes no Raft messages from us; told once for a connection.
@@ -38,7 +40,7 @@ package final class PeerRefusals: Sendable {
             case .certificateRefused(let node, let failure):
                 refusals[node] = ("Node \(node) cannot be reached: \(failure.message).", .now)
             case .connected(let node): refusals[node] = nil
-            case .unreachable: break
+            case .closed, .unreachable: break
             }
         }
     }

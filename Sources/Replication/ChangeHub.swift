@@ -29,12 +29,12 @@ package final class ChangeHub: Sendable {
         return subscription
     }
 
-    /// Looks after every change, and besides at once and at each ``Beat``, until the task is cancelled.
+    /// Looks after every change, and besides again and again, until the task is cancelled.
     ///
-    /// `changed` gets the jobs that changed since it was called last, sorted; it and `regularly` run side by side.
+    /// `changed` gets the jobs that changed since it was called last, sorted; it runs beside `regularly`, which looks
+    /// and then waits for its next time.
     package func follow(
         _ name: String,
-        period: Duration,
         changed: @escaping @Sendable ([JobID]) async -> Void,
         regularly: @escaping @Sendable () async -> Void
     ) async {
@@ -44,12 +44,7 @@ package final class ChangeHub: Sendable {
             group.addTask(name: "\(name).changes") {
                 for await _ in subscription.changes { await changed(subscription.take()) }
             }
-            group.addTask(name: "\(name).tick") {
-                while !Task.isCancelled {
-                    await regularly()
-                    try? await Beat.wait(period)
-                }
-            }
+            group.addTask(name: "\(name).tick") { while !Task.isCancelled { await regularly() } }
             await group.waitForAll()
         }
     }

@@ -42,6 +42,22 @@ extension Replica {
         pump()
     }
 
+    /// Takes note that a node has asked for its right to run, which at rest spares it its heartbeats.
+    package func wasAsked(by other: NodeID) {
+        guard node.isResting, let record = state.node(other) else { return }
+        node.wasAsked(by: RaftMemberID(rawValue: record.member), now: clock())
+    }
+
+    /// Takes note that a member has renewed this node's right to run, and so leads.
+    package func wasAnswered(by leader: RaftMemberID) { node.wasAnswered(by: leader, now: clock()) }
+
+    /// Takes note that the connection to a node has ended, as it does when its agent is killed.
+    package func lostConnection(to other: NodeID) {
+        guard let record = state.node(other) else { return }
+        node.lostConnection(to: RaftMemberID(rawValue: record.member), now: clock())
+        rearm()
+    }
+
     /// Begins a change of the group's members; it is carried out when the entry of the returned index is committed.
     ///
     /// `term` is that of the leader that decided on it; in another one nothing is changed.

@@ -6,12 +6,15 @@ package import Raft
 extension Replica {
     /// Returns when everything that was acknowledged to anybody before this call is applied here; false when this
     /// member does not lead or has lost the lead.
-    package func isUpToDate() async -> Bool {
+    ///
+    /// `isUnhurried`: in a group that rests it may take until the next heartbeat, and costs no message then.
+    package func isUpToDate(isUnhurried: Bool = false) async -> Bool {
         guard node.isLeader else { return false }
         if isAlone { return true }
         nextRead += 1
         let context = nextRead
-        do throws(ReadError) { try node.requestRead(context, mode: .lease, now: clock()) } catch { return false }
+        let mode: ReadMode = isUnhurried ? .unhurried : .lease
+        do throws(ReadError) { try node.requestRead(context, mode: mode, now: clock()) } catch { return false }
         return await withCheckedContinuation { continuation in
             reads[context] = continuation
             pump()

@@ -21,6 +21,9 @@ package actor Replica {
     /// This log's number in the group.
     package nonisolated let member: RaftMemberID
 
+    /// Lets those who look at this replica regularly do so less often while nothing happens.
+    package nonisolated let calm = Calm()
+
     var node: RaftNode
     let store: any StateStoring
     let link: any RaftLink
@@ -60,9 +63,13 @@ package actor Replica {
     package private(set) var standstill: String?
     var isClosed = false
     private var wasLeader = false
+    private var wasResting = false
+    private var knownLeader: RaftMemberID?
     /// When a majority last answered this member as its leader: until then it knew everything.
     var ledUntil: ContinuousClock.Instant?
 
+    /// The version of the state from which all agents know how a group rests.
+    private static let restVersion = 9
     /// Proposals that may wait; more are refused at once.
     let queueLimit = 10_000
     /// The end of the log when this agent began; the one before it has acted on nothing beyond that.
@@ -134,6 +141,7 @@ package actor Replica {
         guard standstill == nil, !isClosed else { return }
         node.stretch(waiting: state.sites.electionTimeout.longer, leading: state.sites.electionTimeout.shorter)
         node.yieldsToRivals = state.sites.firstJoined != nil
+        node.mayRest = state.version >= Self.restVersion
         while let ready = node.ready() {
             if !ready.prompt.isEmpty { link.send(ready.prompt) }
             work.append(ready)
@@ -201,6 +209,7 @@ package actor Replica {
             applied = snapshot.metadata.index
             pace.noteSaved(snapshot)
             node.applied(through: applied)
+            calm.stir(.cluster)
             listener?(state.changedJobs(since: before))
             proposals.endLost(appliedThrough: applied)
         } catch {
@@ -215,6 +224,8 @@ package actor Replica {
                 do { apply(try LoggedCommand(decoding: bytes)) } catch {
                     return standStill("Entry \(entry.index) of the replicated log cannot be read: \(error)")
                 }
+            } else {
+                calm.stir(.cluster)
             }
             applied = entry.index
             pace.noteApplied(entry)
@@ -227,6 +238,7 @@ package actor Replica {
         let outcome = state.apply(logged.command)
         if let acceptance = outcome.acceptance {
             history.add(acceptance)
+            calm.stir(logged.command.isOfJobs ? .jobs : .cluster)
             listener?(acceptance.changed + acceptance.pruned)
         }
         if logged.proposer == member { proposals.applied(logged.number, outcome) }
@@ -271,11 +283,19 @@ package actor Replica {
     }
 
     private func noteLeadership() {
+        if node.leader != knownLeader {
+            knownLeader = node.leader
+            calm.leaderChanged(isKnown: knownLeader != nil)
+        }
         if let leader = node.leader {
             proposals.leaderIs(leader)
             let waiting = leaderWaiters
             leaderWaiters = [:]
             for waiter in waiting.values { waiter.resume() }
+        }
+        if node.isResting != wasResting {
+            wasResting = node.isResting
+            logger.debug(wasResting ? "leader.rests" : "leader.woke")
         }
         guard node.isLeader != wasLeader else { return }
         wasLeader = node.isLeader

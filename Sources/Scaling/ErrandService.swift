@@ -54,7 +54,13 @@ actor ErrandService: Service {
     func run() async throws {
         means.output?.removeLeftovers()
         await cancelWhenGracefulShutdown { [self] in
-            while !Task.isCancelled { try? await Beat.wait(await look() ? .milliseconds(200) : .seconds(1)) }
+            while !Task.isCancelled {
+                if await look() {
+                    try? await Beat.wait(.milliseconds(200))
+                } else {
+                    try? await means.replica.calm.wait(.seconds(1), minding: .cluster)
+                }
+            }
         }
         for task in errands.values.map(\.task) + listings.values.compactMap(\.task) { task.cancel() }
     }

@@ -26,7 +26,10 @@ actor SealingService: Service {
     }
 
     nonisolated func run() async throws {
-        await repeatUntilShutdown(every: .seconds(1)) { await self.look() }
+        await repeatUntilShutdown(every: .seconds(1), unless: keeper.replica.calm) {
+            await self.look()
+            return .cluster
+        }
     }
 
     private func look() async {

@@ -56,7 +56,7 @@ package struct SiteService: Sendable {
                 }
                 saved = await save(relay, to: path, unless: saved)
             }
-            try? await Beat.wait(isBusy ? .milliseconds(250) : .seconds(1))
+            try? await replica.calm.wait(isBusy ? .milliseconds(250) : .seconds(1), minding: isBusy ? nil : .cluster)
         }
     }
 

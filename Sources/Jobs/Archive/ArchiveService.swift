@@ -38,7 +38,12 @@ package actor ArchiveService: Service {
         (self.replica, self.store, self.link, self.logger) = (replica, store, link, logger)
     }
 
-    package func run() async throws { await repeatUntilShutdown(every: .seconds(2)) { await self.look() } }
+    package func run() async throws {
+        await repeatUntilShutdown(every: .seconds(2), unless: replica.calm) {
+            await self.look()
+            return await self.replica.state.lastArchived > self.complete ? nil : .jobs
+        }
+    }
 
     private func look() async {
         let last = await replica.state.lastArchived
