@@ -17,7 +17,7 @@ struct MonitoringBenchmark: Benchmark {
             jobs.append(try await agent.submit("watched-\(number)", ["wait"], root: root))
         }
         for job in jobs { _ = try await agent.waitForStart(of: job) }
-        try await Task.sleep(for: .seconds(5))
+        try await Task.sleep(for: .seconds(12))
 
         let cgroups = try jobs.map { try agent.cgroup(of: $0) }
         let (before, start) = (try ProcessUse.cpuTime(of: agent.pid), ContinuousClock.now)
@@ -44,8 +44,9 @@ struct MonitoringBenchmark: Benchmark {
         ]
     }
 
-    /// The part of a core that the agent's readings take: every counter of every container each second, the node's
-    /// memory every five.
+    /// The part of a core that the agent's readings take: every container each second, the node's memory every five.
+    ///
+    /// These containers sleep, so most counters are read every fifth second; of one that runs, all each time.
     private static func readings(of cgroups: [Cgroup], for time: Duration) async throws -> Double {
         let samplers = try cgroups.map { try $0.makeSampler() }
         let seconds = max(5, Int(time.inSeconds))

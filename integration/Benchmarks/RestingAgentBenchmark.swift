@@ -8,8 +8,8 @@ struct RestingAgentBenchmark: Benchmark {
 
     func run(_ context: BenchmarkContext) async throws -> [BenchmarkRow] {
         let agent = try await BenchmarkAgent.start(context)
-        // A connection that nobody uses is part of rest; the start is not.
-        try await Task.sleep(for: .seconds(3))
+        // A connection that nobody uses is part of rest; the start and the ten seconds of looks after it are not.
+        try await Task.sleep(for: .seconds(12))
         let (before, start) = (try ProcessUse.cpuTime(of: agent.pid), ContinuousClock.now)
         try await Task.sleep(for: context.watch)
         let used = try ProcessUse.cpuTime(of: agent.pid) - before

@@ -167,7 +167,7 @@ struct ConsensusBenchmark: Benchmark {
                 unit: "/s",
                 ours: (own.writes[load.clients] ?? []).median,
                 peer: (other.writes[load.clients] ?? []).median,
-                goal: .ratioAtLeast(1)
+                goal: .ratioAtLeast(load.clients == 1 ? 1 : 1.5)
             )
         }
         rows.append(

@@ -74,10 +74,12 @@ struct GossipBenchmark: Benchmark {
             row("at rest, bytes in datagrams per agent, sealed", "B/s", goal: .atMost(350)) {
                 $0.map(\.datagramBytes).median
             },
-            row("at rest, with TCP and all headers (ours: TLS, with Raft and leases)", "B/s") {
+            row("at rest, with TCP and all headers (ours: TLS, with Raft and leases)", "B/s", goal: .atMost(700)) {
                 $0.map(\.allBytes).median
             },
-            row("at rest, CPU per agent (ours: the whole agent)", "% of a core") { $0.map(\.share).median * 100 },
+            row("at rest, CPU per agent (ours: the whole agent)", "% of a core", goal: .ratioAtMost(1)) {
+                $0.map(\.share).median * 100
+            },
             row("at rest, resident memory per agent", "MB") { $0.map(\.memory).median / 1e6 },
             row("agents that live held for dead, undisturbed", "verdicts", goal: .atMost(0)) {
                 Double($0.reduce(0) { $0 + $1.falseVerdicts })

@@ -81,8 +81,8 @@ final class GossipRound {
     private func live() async throws -> GossipFigures {
         var figures = GossipFigures()
         figures.join = try await join()
-        // What follows a join is not rest: both sides exchange whole views then.
-        try await watch(for: .seconds(5)) { false }
+        // What follows a join is not rest: both sides exchange whole views then, and ours choose their voters.
+        try await watch(for: .seconds(30)) { false }
         try await rest(&figures)
         for _ in 0..<plan.kills { try await killOne(&figures) }
         figures.falseVerdicts = falseVerdicts

@@ -30,7 +30,13 @@ struct GodwitSide: GossipSide {
         agents = try BenchmarkAgents(context, ports: (0..<count).map { 20_000 + $0 })
     }
 
-    func command(_ number: Int) -> ProgramCommand { agents.command(number) }
+    func command(_ number: Int) -> ProgramCommand {
+        var command = agents.command(number)
+        // Five vote before rest is measured, as in any cluster that is older than a few minutes.
+        command.arguments += ["--set", "cluster.voterAfter=5s"]
+        return command
+    }
+
     func logPath(of number: Int) -> String { agents.logPath(of: number) }
     func remove() { agents.remove() }
 
