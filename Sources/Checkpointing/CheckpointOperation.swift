@@ -29,8 +29,8 @@ package struct CheckpointRequest: Sendable, Codable, Equatable {
 package struct CheckpointLimits: Sendable, Equatable {
     /// Checking that CRIU can do it, and making the folder for the images; default 10 s.
     package var prepare: Duration = .seconds(10)
-    /// Default 5 s; a freezer that works takes milliseconds.
-    package var freeze: Duration = .seconds(5)
+    /// Default 10 s, with the start of CRIU; a freezer that works takes milliseconds.
+    package var freeze: Duration = .seconds(10)
     /// The part of CRIU's dump that does not depend on size; default 30 s.
     package var dump: Duration = .seconds(30)
     /// Added to `dump` for each GiB expected; default 20 s, several times what a slow machine needs into tmpfs.
@@ -96,7 +96,7 @@ package struct CheckpointFailure: Error, Sendable, Codable, Equatable, CustomStr
 package enum CheckpointEffect: Sendable, Equatable {
     /// Check that it is possible, make room in memory. Answer: `prepared`.
     case prepare
-    /// Write the cgroup's freezer and wait until all is still. Answer: `frozen`.
+    /// Get CRIU ready, write the cgroup's freezer and wait until all is still. Answer: `frozen`.
     case freeze
     /// Let CRIU's code inside the container run unthrottled. No answer.
     case liftQuota

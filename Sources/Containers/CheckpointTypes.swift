@@ -23,6 +23,9 @@ package struct CheckpointOptions: Sendable {
     /// end, meanwhile.
     package var tcpEstablished: Bool
 
+    /// Called just before the container is frozen, when all that can be done beforehand is; an error calls it off.
+    package var whenReady: @Sendable () async throws -> Void = {}
+
     /// Where the memory is put that a lazy dump leaves in the container; nil when the dump is not lazy.
     var frozenMemory: FrozenMemorySlot?
 

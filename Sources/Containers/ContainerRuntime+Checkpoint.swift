@@ -120,35 +120,44 @@ extension ContainerRuntime {
         )
         let watchedOptions = await onThread { watched.options() }
         let specification = try FileSystem.read(folder.configuration, limit: 8 << 20)
-        let takenAt = WallClock.now()
         do {
             let quota = try cgroup.cpuQuota()
             // The mark comes first: an agent that starts after this one was killed knows what to give back.
             let mark = "\(quota.map { "\($0.rawValue)" } ?? "none")\n\(options.folder)\n"
             try FileSystem.writePlain(Array(mark.utf8), to: folder.freezeMark)
-            // Lifted before freezing: a throttled process can be frozen only when its next period begins.
-            if quota != nil { try cgroup.setCPUQuota(nil) }
             try await lockNetwork(of: id)
-            let start = MonotonicClock.nanoseconds()
-            try await cgroup.freeze()
-            let frozenAt = MonotonicClock.nanoseconds()
-            try patience.check()
-            // Long before CRIU looks at a socket, which it takes some tens of milliseconds to come to.
-            async let cut: Void = cutNetwork(of: id)
-            // Nothing in the container runs and CRIU writes only folders of its own, so the layer is final now.
-            async let layer = capture(folder.upper, to: "\(options.folder)/layer.tar")
             // Our own lock keeps packets out, and what the end of the sockets would say in; see `cutNetwork(of:)`.
             let endsInCRIU = options.endsInCRIU && !isNetworkLocked(of: id)
-            if endsInCRIU { _ = try await layer }
             // A container that CRIU ends could not run on if what it then lacks were found out afterwards.
             let remapOption = endsInCRIU ? "" : "link-remap\n"
             let dumpOptions = criuOptions + options.lazyOptions + watchedOptions + remapOption
             try explaining("writing CRIU's options") { () throws(SystemError) in
                 try FileSystem.writePlain(Array(dumpOptions.utf8), to: folder.criuOptions)
             }
+            let dumper = Dumper { try await self.dumpProcesses(id, folder, options, endsInCRIU: endsInCRIU) }
+            // With connections, more must be done between the freeze and CRIU.
+            if !endsInCRIU, !isNetworkLocked(of: id) { await dumper.begin(heldAt: folder.criuOptions) }
+            let (takenAt, start) = (WallClock.now(), MonotonicClock.nanoseconds())
+            do {
+                try await options.whenReady()
+                // Lifted before freezing: a throttled process can be frozen only when its next period begins.
+                if quota != nil { try cgroup.setCPUQuota(nil) }
+                try await cgroup.freeze()
+                try patience.check()
+                try dumper.requireHeld(id)
+            } catch {
+                await dumper.abandon()
+                throw error
+            }
+            let frozenAt = MonotonicClock.nanoseconds()
+            // Long before CRIU looks at a socket, which it takes some tens of milliseconds to come to.
+            async let cut: Void = cutNetwork(of: id)
+            // Nothing in the container runs and CRIU writes only folders of its own, so the layer is final now.
+            async let layer = capture(folder.upper, to: "\(options.folder)/layer.tar")
+            if endsInCRIU { _ = try await layer }
             let dumping: Duration
             do {
-                dumping = try await dumpProcesses(id, folder, options, endsInCRIU: endsInCRIU)
+                dumping = try await dumper.finish()
                 try requireKeptNames("\(options.folder)/images", of: id)
             } catch {
                 _ = try? await layer
@@ -201,7 +210,7 @@ extension ContainerRuntime {
         _ folder: ContainerFolder,
         _ options: CheckpointOptions,
         endsInCRIU: Bool
-    ) async throws -> Duration {
+    ) async throws {
         var arguments = runcArguments(log: "\(options.folder)/work/runc.log")
         arguments += [
             "checkpoint", "--image-path", "\(options.folder)/images", "--work-path", "\(options.folder)/work",
@@ -217,7 +226,7 @@ extension ContainerRuntime {
             environment: ["PATH=\(searchPath)", "HOME=/root"],
             timeout: configuration.checkpointTimeout
         )
-        if result.isSuccess { return result.duration }
+        if result.isSuccess { return }
         throw CRIULog.failure(
             .checkpointFailed,
             "The container \(id) could not be checkpointed and runs on",

@@ -165,7 +165,8 @@ extension ContainerRuntime {
     package func dumpLazily(
         _ id: ContainerID,
         folder: String,
-        tcpEstablished: Bool = false
+        tcpEstablished: Bool = false,
+        whenReady: @escaping @Sendable () async throws -> Void = {}
     ) async throws -> (dump: CheckpointDump, memory: FrozenMemory) {
         if let obstacle = lazyRestoreObstacle {
             throw ContainerError(
@@ -176,7 +177,7 @@ extension ContainerRuntime {
         }
         var options = CheckpointOptions(folder: folder, afterwards: .stayFrozen, tcpEstablished: tcpEstablished)
         let slot = FrozenMemorySlot()
-        options.frozenMemory = slot
+        (options.frozenMemory, options.whenReady) = (slot, whenReady)
         let dump = try await checkpoint(id, options)
         guard let memory = slot.take() else { preconditionFailure("a lazy dump has no memory") }
         return (dump, memory)
@@ -188,12 +189,11 @@ extension ContainerRuntime {
         _ folder: String,
         _ arguments: [String],
         into slot: FrozenMemorySlot
-    ) async throws -> Duration {
+    ) async throws {
         try explaining("preparing pipes for pages") { () throws(SystemError) in
             try KernelPipes.allow(byteCount: 4 << 20)
         }
         let cgroup = try cgroup(of: id)
-        let start = MonotonicClock.nanoseconds()
         // runc wants an address, which CRIU does not use when it has a descriptor.
         let command =
             [runc.path] + arguments
@@ -252,7 +252,6 @@ extension ContainerRuntime {
         )
         // CRIU has thawed the cgroup for its own code, of which nothing is left to run.
         try await cgroup.freeze()
-        return .nanoseconds(MonotonicClock.nanoseconds() - start)
     }
 
     private static func remainingBytes(in images: String) -> ByteCount {

@@ -17,6 +17,7 @@ actor CheckpointShell {
     private let onGrowing: @Sendable () -> Void
     private let onRecord: @Sendable (CheckpointRecord) async -> Void
 
+    private var early: EarlyDump<Void>?
     private var folders: CheckpointFolders?
     private var hasLayer = false
     private var taken: Timestamp?
@@ -90,17 +91,20 @@ actor CheckpointShell {
                 await keep(try await host.prepareCheckpoint(key, specification: record.specification))
             }
         case .freeze:
+            let early = EarlyDump { [host, folders, record] whenReady in
+                guard let folders else { throw CancellationError() }
+                try await host.dump(key, into: folders, specification: record.specification, whenReady: whenReady)
+            }
+            self.early = early
             begin(.freezing, then: .frozen) { [self] in
+                try await early.waitUntilReady()
                 try await host.freeze(key)
                 await stoodStill()
             }
         case .liftQuota:
             do { try host.setCPULimit(nil, of: key) } catch { warn("checkpoint.quota.lift.failed", error) }
         case .dump:
-            begin(.dumping, then: .dumped) { [self] in
-                guard let folders = await folders else { throw CancellationError() }
-                try await host.dump(key, into: folders, specification: record.specification)
-            }
+            begin(.dumping, then: .dumped) { [early] in try await early?.finish() }
         case .captureLayer:
             begin(.capturingLayer, then: .layerCaptured) { [self] in
                 guard let folders = await folders else { throw CancellationError() }
@@ -122,6 +126,7 @@ actor CheckpointShell {
         case .cancelDump, .cancelCompression:
             step?.cancel()
             await step?.value
+            await early.take()?.cancel()
         case .removeWorkFiles:
             if let folders { await host.removeFolders(folders) }
         case .warn(let text): logger.warning("checkpoint.warning", metadata: ["job": "\(key.job)", "text": "\(text)"])

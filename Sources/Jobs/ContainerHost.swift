@@ -215,8 +215,14 @@ package protocol ContainerHost: MigrationHost {
     /// Stops every process and returns when all stand still.
     func freeze(_ key: ContainerKey) async throws
     func thaw(_ key: ContainerKey) async throws
-    /// Writes CRIU's images of a frozen container and leaves it as it is. Cancelling the task ends CRIU.
-    func dump(_ key: ContainerKey, into folders: CheckpointFolders, specification: JobSpecification) async throws
+    /// Writes CRIU's images of a container that is frozen when `whenReady` returns, and leaves it so. Cancelling the
+    /// task ends CRIU.
+    func dump(
+        _ key: ContainerKey,
+        into folders: CheckpointFolders,
+        specification: JobSpecification,
+        whenReady: @escaping DumpPause
+    ) async throws
     /// Archives the writable layer of a frozen container; false when it is empty.
     func captureLayer(_ key: ContainerKey, into folders: CheckpointFolders) async throws -> Bool
     /// Folders for a restore's images.
@@ -240,3 +246,6 @@ package protocol ContainerHost: MigrationHost {
     /// Gives the container what was held here, and lets what comes reach it.
     func unlockNetwork(_ key: ContainerKey) async throws
 }
+
+/// What a dump waits for before it needs its container frozen; an error calls the dump off.
+package typealias DumpPause = @Sendable () async throws -> Void

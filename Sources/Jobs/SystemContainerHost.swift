@@ -472,16 +472,13 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     package func dump(
         _ key: ContainerKey,
         into folders: CheckpointFolders,
-        specification: JobSpecification
+        specification: JobSpecification,
+        whenReady: @escaping DumpPause
     ) async throws {
-        _ = try await runtime.checkpoint(
-            id(key),
-            CheckpointOptions(
-                folder: folders.root,
-                afterwards: .stayFrozen,
-                tcpEstablished: specification.checkpoint.tcpEstablished
-            )
-        )
+        let keepsConnections = specification.checkpoint.tcpEstablished
+        var options = CheckpointOptions(folder: folders.root, afterwards: .stayFrozen, tcpEstablished: keepsConnections)
+        options.whenReady = whenReady
+        _ = try await runtime.checkpoint(id(key), options)
         try completeImages(of: key, in: folders)
     }
 

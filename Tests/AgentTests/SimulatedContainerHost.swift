@@ -364,7 +364,13 @@ final class SimulatedContainerHost: ContainerHost {
         change(key) { $0.isFrozen = false }
     }
 
-    func dump(_ key: ContainerKey, into folders: CheckpointFolders, specification: JobSpecification) async throws {
+    func dump(
+        _ key: ContainerKey,
+        into folders: CheckpointFolders,
+        specification: JobSpecification,
+        whenReady: @escaping DumpPause
+    ) async throws {
+        try await whenReady()
         try await perform(.dump, key)
         try existing(key) { _ in }
         guard container(key)?.isFrozen == true else {
@@ -536,7 +542,8 @@ extension ContainerHost {
     func dumpLazily(
         _ key: ContainerKey,
         into folders: CheckpointFolders,
-        specification: JobSpecification
+        specification: JobSpecification,
+        whenReady: @escaping DumpPause
     ) async throws -> any HeldMemory {
         throw RestoreProblem.unavailable(reason: lazyRestoreObstacle ?? "it dumps all memory")
     }

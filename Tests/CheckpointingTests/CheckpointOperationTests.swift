@@ -93,7 +93,7 @@ struct CheckpointOperationTests {
         }
         _ = checkpoint.drainEffects()
         let limit = try #require(checkpoint.deadline)
-        #expect(origin.duration(to: limit) == [.seconds(5), .seconds(70), .seconds(60)][phasesDone])
+        #expect(origin.duration(to: limit) == [.seconds(10), .seconds(70), .seconds(60)][phasesDone])
         checkpoint.tick(now: limit - .nanoseconds(1))
         #expect(checkpoint.drainEffects().isEmpty)
         checkpoint.tick(now: limit)

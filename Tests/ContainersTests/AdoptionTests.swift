@@ -139,9 +139,12 @@ import Testing
             while !FileSystem.exists("\(hold).seen") {
                 try await Task.sleep(for: .milliseconds(1))  // polls: the file that the held runc writes
             }
+            let cgroup = try node.runtime.cgroup(of: running.id)
+            while try !cgroup.isFrozen() {
+                try await Task.sleep(for: .milliseconds(10))  // polls: the freezer, which waits a second for CRIU
+            }
             let second = try await newRuntime(node)
             let adoption = Task { try await second.adopt() }
-            let cgroup = try node.runtime.cgroup(of: running.id)
             for _ in 0..<30 {
                 try #require(try cgroup.isFrozen(), "adoption must wait for the dump")
                 try await Task.sleep(for: .milliseconds(10))  // polls: the freezer

@@ -24,6 +24,28 @@ struct CheckpointTests {
         }
     }
 
+    @Test func `CRIU starts while the container runs, and one that is called off then dumps nothing`() async throws {
+        try await TestNode.run { node in
+            let running = try await node.runtime.start(node.request("a-1", ["/probe", "count"]) { $0.cpuLimit = 0.5 })
+            _ = try await node.line(of: running.id) { $0 == "count 3" }
+            let cgroup = try node.runtime.cgroup(of: running.id)
+            var options = CheckpointOptions(folder: try node.memoryFolder())
+            options.whenReady = {
+                #expect(try !cgroup.isFrozen() && cgroup.cpuQuota() == 0.5)
+                throw CancellationError()
+            }
+            await #expect(throws: CancellationError.self) { try await node.runtime.checkpoint(running.id, options) }
+            let work = "\(options.folder)/work"
+            #expect(FileSystem.exists("\(work)/runc.log"), "runc was started")
+            let log = (try? FileSystem.readText("\(work)/dump.log", limit: 8 << 20)) ?? ""
+            #expect(!log.contains("Dumping processes"))
+            #expect(try !cgroup.isFrozen() && cgroup.cpuQuota() == 0.5)
+            options.whenReady = {}
+            #expect(try await node.runtime.checkpoint(running.id, options).imagesBytes > .zero)
+            #expect(try FileSystem.readText("\(work)/dump.log", limit: 8 << 20).contains("Dumping processes"))
+        }
+    }
+
     @Test func `What a job changes of its container holds after a restore too, as far as the node allows`() async throws
     {
         try await TestNode.run { node in

@@ -19,7 +19,8 @@ package protocol MigrationHost: Sendable {
     func dumpLazily(
         _ key: ContainerKey,
         into folders: CheckpointFolders,
-        specification: JobSpecification
+        specification: JobSpecification,
+        whenReady: @escaping DumpPause
     ) async throws -> any HeldMemory
     /// Whether a dump was made without the memory.
     func lacksMemory(_ folders: CheckpointFolders) -> Bool

@@ -42,6 +42,7 @@ actor MigrationSourceShell {
     private let onFreeze: @Sendable (Bool) async -> Void
     private let events = OperationEvents<Event>()
 
+    private var early: EarlyDump<(any HeldMemory)?>?
     private var folders: CheckpointFolders?
     private var dump: DumpReader?
     /// What is left in the container, when it was dumped without its memory.
@@ -140,20 +141,17 @@ actor MigrationSourceShell {
                 )
             }
         case .freeze:
+            let early = beginDump()
             begin(.freezing, then: .frozen) { [self] in
+                try await early.waitUntilReady()
                 try await host.freeze(key)
                 await stoodStill()
             }
         case .liftQuota:
             do { try host.setCPULimit(nil, of: key) } catch { warn("migration.quota.lift.failed", error) }
-        case .dump(let isLazy):
-            begin(.dumping, then: .dumped) { [self] in
-                guard let folders = await folders else { throw CancellationError() }
-                if isLazy {
-                    await keep(try await host.dumpLazily(key, into: folders, specification: subject.specification))
-                } else {
-                    try await host.dump(key, into: folders, specification: subject.specification)
-                }
+        case .dump:
+            begin(.dumping, then: .dumped) { [self, early] in
+                if let held = try await early?.finish() { await keep(held) }
             }
         case .captureLayer:
             begin(.capturingLayer, then: .layerCaptured) { [self] in
@@ -214,6 +212,7 @@ actor MigrationSourceShell {
         case .cancelDump:
             step?.cancel()
             await step?.value
+            await early.take()?.cancel()
         case .removeWorkFiles:
             dump = nil
             // After a restart of the agent they are known only once they were served.
@@ -221,6 +220,18 @@ actor MigrationSourceShell {
         case .warn(let text): logger.warning("migration.warning", metadata: ["job": "\(key.job)", "text": "\(text)"])
         case .finished(let end): outcome = end
         }
+    }
+
+    private func beginDump() -> EarlyDump<(any HeldMemory)?> {
+        let (key, job, isLazy) = (subject.key, subject.specification, core.request.isLazy)
+        let begun = EarlyDump { [host, folders] whenReady -> (any HeldMemory)? in
+            guard let folders else { throw CancellationError() }
+            if isLazy { return try await host.dumpLazily(key, into: folders, specification: job, whenReady: whenReady) }
+            try await host.dump(key, into: folders, specification: job, whenReady: whenReady)
+            return nil
+        }
+        early = begun
+        return begun
     }
 
     /// Gives the destination what there is; after a restart of the agent that is what the one before left.

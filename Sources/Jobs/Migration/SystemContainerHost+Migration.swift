@@ -53,12 +53,14 @@ extension SystemContainerHost: MigrationHost {
     package func dumpLazily(
         _ key: ContainerKey,
         into folders: CheckpointFolders,
-        specification: JobSpecification
+        specification: JobSpecification,
+        whenReady: @escaping DumpPause
     ) async throws -> any HeldMemory {
         let (_, memory) = try await runtime.dumpLazily(
             id(key),
             folder: folders.root,
-            tcpEstablished: specification.checkpoint.tcpEstablished
+            tcpEstablished: specification.checkpoint.tcpEstablished,
+            whenReady: whenReady
         )
         do { try completeImages(of: key, in: folders) } catch {
             await memory.abort()
