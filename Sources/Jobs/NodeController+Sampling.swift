@@ -142,14 +142,17 @@ extension NodeController {
 
     /// The live jobs that this node looks at by the clock: its own, and the first of those that no node has.
     func jobsOfConcern(_ state: ClusterState) -> [JobRecord] {
-        let groups: [JobGroup] =
-            state.nodes.isEmpty ? [.interrupted, .waitingDeadline, .waiting] : [.interrupted, .waitingDeadline]
         let own = state.activeJobs(on: node)
-        let others = groups.flatMap { state.jobs(in: $0).prefix(Self.waitingLimit) }
+        let others = Self.unplacedGroups(state).flatMap { state.jobs(in: $0).prefix(Self.waitingLimit) }
         // Each group is in order, and records are dear to move.
         guard !others.isEmpty else { return own }
         var seen: Set<JobID> = []
         return (own + others).filter { seen.insert($0.id).inserted }.sorted { $0.mark < $1.mark }
+    }
+
+    /// Where the jobs are that no node has and that every node looks at.
+    static func unplacedGroups(_ state: ClusterState) -> [JobGroup] {
+        state.nodes.isEmpty ? [.interrupted, .waitingDeadline, .waiting] : [.interrupted, .waitingDeadline]
     }
 
     private static let waitingLimit = 256

@@ -297,7 +297,8 @@ package actor NodeController {
     /// Whether nothing is here or waits, so that only a change of the state can give this node something to do.
     private func isIdle() async -> Bool {
         guard containers.isEmpty, operations.isEmpty else { return false }
-        return await jobsOfConcern(replica.state).isEmpty
+        let state = await replica.state
+        return ([.on(node)] + Self.unplacedGroups(state)).allSatisfy { state.count(of: $0) == 0 }
     }
 
     /// Ends what this node has no right to run any more.

@@ -30,6 +30,15 @@ struct MaintenanceServiceTests {
         return (ended, running)
     }
 
+    @Test func `A pass with nothing to forget writes no entry`() async throws {
+        let bench = try await Bench.started()
+        let before = await bench.replica.lastIndex
+        bench.time.advance(.seconds(60))
+        await service(bench).pass()
+        #expect(await bench.replica.lastIndex == before)
+        await bench.stop()
+    }
+
     @Test func theOutputOfAJobThatIsForgottenGoesWithIt() async throws {
         let bench = try await Bench.started()
         let (ended, running) = try await ended(bench)
