@@ -75,6 +75,7 @@ let package = Package(
         .systemLibrary(name: "CLZ4", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"])]),
         .systemLibrary(name: "CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
         .systemLibrary(name: "CYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
+        .systemLibrary(name: "CPOSIX"),
         .target(name: "CLinux"),
         .target(name: "CNVML"),
         .target(name: "CCurl"),
@@ -259,7 +260,7 @@ let package = Package(
                 "Transport", "YAML", nio, protobuf, argumentParser,
             ]
         ),
-        .executableTarget(name: "godwit-shim", dependencies: ["CLinux"]),
+        .executableTarget(name: "godwit-shim", dependencies: ["CLinux", "CPOSIX"]),
         // Without any library, so that it runs in every image; the linker is told through the Swift compiler.
         .executableTarget(
             name: "godwit-init",
@@ -345,7 +346,7 @@ let package = Package(
         .testTarget(name: "StorageTests", dependencies: ["Storage", "ClusterModel", "CSQLite"]),
         .testTarget(
             name: "ContainersTests",
-            dependencies: ["Containers", "AccessRules", "LinuxSystem", "Checkpointing", "ClusterModel", "godwit-shim"],
+            dependencies: ["Containers", "AccessRules", "LinuxSystem", "Checkpointing", "ClusterModel"],
             exclude: ["Recorded"]
         ),
         .testTarget(name: "ImageStoreTests", dependencies: ["ImageStore", "Checkpointing", "ClusterModel"]),
@@ -484,6 +485,13 @@ for target in package.targets where target.type != .system {
         target.linkerSettings =
             (target.linkerSettings ?? []) + [.unsafeFlags(["-use-ld=lld"] + options, .when(configuration: .release))]
     }
+    #if arch(x86_64)
+    // Only where that was tried. The toolchain keeps the embedded library among the shared ones.
+    if target.name == "godwit-shim" {
+        target.swiftSettings? += [.enableExperimentalFeature("Embedded"), .unsafeFlags(["-wmo", "-no-static-stdlib"])]
+        target.linkerSettings?.append(.unsafeFlags(["-no-static-stdlib"]))
+    }
+    #endif
     if waiting.contains(target.name) {
         target.swiftSettings?.append(.unsafeFlags(["-Osize"], .when(configuration: .release)))
     }

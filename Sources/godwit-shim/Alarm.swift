@@ -1,5 +1,5 @@
 internal import CLinux
-internal import Glibc
+internal import CPOSIX
 
 /// Warns and kills the container at the moments that the agent has named, whether or not the agent still runs.
 ///

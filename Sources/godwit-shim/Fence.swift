@@ -1,5 +1,5 @@
 internal import CLinux
-internal import Glibc
+internal import CPOSIX
 internal import Synchronization
 
 /// Tells when the node may not run this container any more, because its agent has not extended the lease.

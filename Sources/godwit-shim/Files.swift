@@ -1,5 +1,8 @@
 internal import CLinux
-internal import Glibc
+internal import CPOSIX
+
+/// Why this thread's last call to the C library failed.
+var errno: Int32 { godwit_errno() }
 
 /// Reads up to `limit` bytes of a file; nil when it cannot be opened.
 func readFile(_ path: String, limit: Int) -> [UInt8]? {

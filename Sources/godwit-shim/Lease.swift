@@ -22,10 +22,12 @@ struct Lease {
 
     /// What is not understood changes nothing.
     private mutating func take(_ text: [UInt8]) {
-        let words = text.split { $0 <= 32 }.map { String(decoding: $0, as: UTF8.self) }
-        if words == ["none"] { end = .max }
-        guard words.count == 4, words[0] == "boot", words[2] == "until", let moment = Int64(words[3]) else { return }
+        let words = text.split { $0 <= 32 }
+        if words.count == 1, "none" ~= words[0] { end = .max }
+        guard words.count == 4, "boot" ~= words[0], "until" ~= words[2],
+            let moment = Int64(String(decoding: words[3], as: UTF8.self))
+        else { return }
         // This container began in this boot, so what is left of another was not meant for it.
-        end = words[1] == boot ? moment : 0
+        end = boot ~= words[1] ? moment : 0
     }
 }

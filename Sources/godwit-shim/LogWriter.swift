@@ -1,5 +1,5 @@
 internal import CLinux
-internal import Glibc
+internal import CPOSIX
 
 /// Lines that came out of one read, as they stand in the file: `<unix ns> <stdout|stderr> <F|P> text`.
 struct LogBatch {
@@ -89,6 +89,6 @@ struct LogWriter {
 
     private func path(_ number: Int) -> String {
         let digits = String(number)
-        return "\(folder)/\(String(repeating: "0", count: max(0, 10 - digits.count)))\(digits).log"
+        return "\(folder)/\(String(repeating: "0", count: max(0, 10 - digits.utf8.count)))\(digits).log"
     }
 }

@@ -1,4 +1,4 @@
-internal import Glibc
+internal import CPOSIX
 
 /// One of the container's two outputs: reads the pipe and cuts it into lines.
 struct OutputStream {

@@ -1,5 +1,5 @@
 internal import CLinux
-internal import Glibc
+internal import CPOSIX
 
 /// The program that fetches a restored container's memory while the container runs: `criu lazy-pages`.
 ///

@@ -1,5 +1,5 @@
 internal import CLinux
-internal import Glibc
+internal import CPOSIX
 
 /// The life of a shim: start runc, tell who the first process is, copy its output, tell how it ended.
 struct Shim {
@@ -61,10 +61,10 @@ struct Shim {
     private func detach() {
         setsid()
         _ = godwit_set_subreaper(1)
-        for number in ignoredSignals { signal(number, SIG_IGN) }
+        for number in ignoredSignals { godwit_ignore_signal(number) }
         let null = unsafe godwit_open("/dev/null", O_RDWR | O_CLOEXEC, 0)
         for number: Int32 in 0...2 { dup2(null, number) }
-        _ = fcntl(Self.reportDescriptor, F_SETFD, FD_CLOEXEC)
+        godwit_close_on_exec(Self.reportDescriptor)
     }
 
     /// Starts runc with the pipes as output; runc's own log goes to a file, so only its last words meet the

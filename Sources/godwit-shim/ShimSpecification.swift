@@ -27,7 +27,7 @@ struct ShimSpecification {
         for line in text.split(separator: UInt8(ascii: "\n")) {
             guard let blank = line.firstIndex(of: UInt8(ascii: " ")) else { return nil }
             let value = String(decoding: line[line.index(after: blank)...], as: UTF8.self)
-            switch String(decoding: line[..<blank], as: UTF8.self) {
+            switch line[..<blank] {
             case "command": command.append(value)
             case "search-path": searchPath = value
             case "process-file": processFile = value

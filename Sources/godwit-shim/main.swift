@@ -1,12 +1,14 @@
 // godwit-shim FOLDER: the parent of one container, which outlives the agent that started it.
 //
-// No Foundation, and no thread but for the fence's: there is one of these per container, so start-up time and memory
-// count.
+// There is one of these per container, so start-up time and memory count: it has no thread but for the fence's, and is
+// Embedded Swift, which has no run-time library, no `any` and no reflection.
 
 internal import CLinux
-internal import Glibc
+internal import CPOSIX
 
-guard CommandLine.arguments.count == 2, !CommandLine.arguments[1].hasPrefix("-") else {
+// Nor has it `CommandLine`.
+let arguments = (readFile("/proc/self/cmdline", limit: 1 << 16) ?? []).split(separator: 0).dropFirst()
+guard arguments.count == 1, let argument = arguments.first, argument.first != UInt8(ascii: "-") else {
     let usage = """
         Usage: godwit-shim FOLDER
 
@@ -15,12 +17,12 @@ guard CommandLine.arguments.count == 2, !CommandLine.arguments[1].hasPrefix("-")
         there is no reason to start it by hand.
 
         """
-    let asked = CommandLine.arguments.dropFirst().first.map { $0 == "--help" || $0 == "-h" } ?? false
+    let asked = arguments.first.map { "--help" ~= $0 || "-h" ~= $0 } ?? false
     writeAll(Array(usage.utf8), to: asked ? 1 : 2)
     exit(asked ? 0 : 2)
 }
 
-let folder = CommandLine.arguments[1]
+let folder = String(decoding: argument, as: UTF8.self)
 guard unsafe chdir(folder) == 0 else { fail("cannot enter \(folder): error \(errno)") }
 guard let text = readFile("shim.spec", limit: 1 << 20), let spec = ShimSpecification(parsing: text) else {
     fail("\(folder)/shim.spec cannot be read or is damaged")
@@ -28,5 +30,7 @@ guard let text = readFile("shim.spec", limit: 1 << 20), let spec = ShimSpecifica
 // runc makes the mount points that an image lacks under this umask, and the container's users must be able to enter
 // them. The container's folder is closed to all but root, so nothing of the shim's own is opened by it.
 umask(0o022)
-var shim = Shim(spec)
-shim.run()
+do {
+    var shim = Shim(spec)
+    shim.run()
+}

@@ -1,8 +1,8 @@
 import Testing
 
-@testable import godwit_shim
-
 /// What a shim makes of the lease file, on a clock of the tests' own.
+///
+/// `Shim/` has links to its source, since the module of an embedded program cannot be imported.
 struct LeaseTests {
     private static let second: Int64 = 1_000_000_000
     private static let boot = "6c1b5a02-3f7e-4d1c-9f5e-0a9b8c7d6e5f"

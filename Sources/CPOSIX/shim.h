@@ -1,0 +1,19 @@
+/* The C library for godwit-shim: Embedded Swift has no module Glibc. */
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <pthread.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+/* What it offers as a macro or with variable arguments only. */
+static inline int godwit_errno(void) { return errno; }
+static inline void godwit_ignore_signal(int number) { signal(number, SIG_IGN); }
+static inline void godwit_close_on_exec(int descriptor) { fcntl(descriptor, F_SETFD, FD_CLOEXEC); }

@@ -1,0 +1,1 @@
+../../../Sources/godwit-shim/Words.swift
