@@ -24,7 +24,10 @@ struct ClassRecord: Sendable {
     var wake: Double
     /// What the jobs on its machines hold, in thousandths of a vCPU.
     var heldMillis: Int64 = 0
-    var paidCount = 0
+    private(set) var paidCount = 0
+    /// Of those, how many are on, and how many boot or stop.
+    private(set) var (onCount, changingCount) = (0, 0)
+    var barredCount = 0
     var spendings: [Spending]
     var pausedUntil = -Double.infinity
     /// Rounds of failed starts since a machine last joined.
@@ -59,6 +62,17 @@ struct ClassRecord: Sendable {
         (history.pausedUntil, history.lastFailure) = (max(0, pausedUntil), max(0, lastFailure))
         (history.failureCount, history.flapCount, history.chargedUntil) = (failureCount, flapCount, chargedUntil)
         history.spendings = spendings.map { .init(amount: $0.amount, end: max(0, $0.end), hasWarned: $0.hasWarned) }
+    }
+
+    /// Counts a machine in, or with -1 out.
+    mutating func count(_ power: Power, times: Int = 1) {
+        switch power {
+        case .off, .suspended: return
+        case .on: onCount += times
+        case .booting, .stopping: changingCount += times
+        case .draining: break
+        }
+        paidCount += times
     }
 
     /// Adds what the machines have cost since the last time; due before their number changes.

@@ -29,7 +29,7 @@ extension Fleet {
         }
         for kind in classes.indices where !classes[kind].isFrozen {
             let allowance = allowances[kind] - chosen.count { $0.kind == kind }
-            level(kind, allowance: allowance, outlook, &plan, now: now)
+            if !isFixed(kind) { level(kind, allowance: allowance, outlook, &plan, now: now) }
             if isPaused(kind, now: now) { plan.deadline = min(plan.deadline, records[kind].pausedUntil) }
             planBudget(of: kind, &plan, now: now)
         }
@@ -47,6 +47,15 @@ extension Fleet {
     /// Seconds: jobs that come later than this change nothing now.
     package var foresight: Double { 2 * (records.map { max($0.boot, $0.wake) }.max() ?? 0) + Self.patience + pace }
 
+    /// Whether no look can decide anything, whatever the jobs are.
+    package var isFixed: Bool { classes.indices.allSatisfy { isFixed($0) && records[$0].spendings.isEmpty } }
+
+    /// Whether all machines of a class are on and must be, so that none of them need be looked at.
+    private func isFixed(_ kind: Int) -> Bool {
+        let count = machines(of: kind).count
+        return records[kind].onCount == count && classes[kind].minimum >= count && records[kind].barredCount == 0
+    }
+
     // MARK: What the jobs need
 
     private func forecast(
@@ -56,7 +65,7 @@ extension Fleet {
     ) -> (chosen: [Growth.Arrival], outlook: Growth.Outlook) {
         var (sources, coming, horizon) = ([Growth.Source](), [Growth.Arrival](), -Double.infinity)
         let isWanted = demand.pools.indices.map(demand.concerns)
-        for kind in classes.indices where demand.seats != nil || isWanted[kind] {
+        for kind in classes.indices where (demand.seats != nil || isWanted[kind]) && !isFixed(kind) {
             let first = sources.count
             for number in machines(of: kind) {
                 let (machine, seat) = (machines[number], demand.seat(of: number, kind: kind))
@@ -129,7 +138,7 @@ extension Fleet {
     /// Waiting as long as coming back takes never costs more than twice the best choice (Karlin, Manasse, Rudolph and
     /// Sleator's rule for renting skis).
     package func idleEnd(of number: Int) -> Double {
-        guard machines[number].power == .on, machines[number].jobCount == 0, !machines[number].isKept else {
+        guard machines[number].jobCount == 0, !machines[number].isKept, case .on = machines[number].power else {
             return .infinity
         }
         let kind = machines[number].kind

@@ -37,7 +37,8 @@ package struct Fleet: Sendable {
         isKept: Bool,
         isBarred: Bool
     ) {
-        records[machines[number].kind].paidCount += record.power.isPaid ? 1 : 0
+        records[machines[number].kind].count(record.power)
+        records[machines[number].kind].barredCount += isBarred ? 1 : 0
         (machines[number].power, machines[number].since) = (record.power, record.since.seconds)
         (machines[number].suspends, machines[number].lastUsed) = (record.suspends, lastUsed)
         (machines[number].isKept, machines[number].isBarred) = (isKept, isBarred)
@@ -123,6 +124,7 @@ package struct Fleet: Sendable {
 
     /// Gives up the machines that have not joined in time, and repeats orders to stop that were not carried out.
     package mutating func enforceLimits(_ plan: inout Plan, now: Double) {
+        guard records.contains(where: { $0.changingCount > 0 }) else { return }
         for number in machines.indices where machines[number].power == .booting || machines[number].power == .stopping {
             let (machine, settings) = (machines[number], classes[machines[number].kind])
             let limit = machine.power == .booting ? settings.effectiveBootLimit : settings.shutdownLimit
@@ -159,7 +161,8 @@ package struct Fleet: Sendable {
     package mutating func change(_ machine: Int, to power: Power, now: Double) {
         let kind = machines[machine].kind
         records[kind].charge(price: classes[kind].price, until: now)
-        records[kind].paidCount += (power.isPaid ? 1 : 0) - (machines[machine].power.isPaid ? 1 : 0)
+        records[kind].count(machines[machine].power, times: -1)
+        records[kind].count(power)
         (machines[machine].power, machines[machine].since) = (power, now)
     }
 }

@@ -47,10 +47,15 @@ struct JobMap<Value: Sendable>: Sendable {
         set { pieces[piece(id)][id.rawValue] = newValue }
     }
 
+    mutating func remove(_ id: JobID) -> Value? { pieces[piece(id)].removeValue(forKey: id.rawValue) }
+
     /// In no particular order.
     var values: [Value] { pieces.flatMap(\.values) }
 
-    private func piece(_ id: JobID) -> Int { Int(id.rawValue.hashValue.magnitude % 251) }
+    /// Not by `hashValue`, which the dictionary computes once more; an uneven spread only makes copies larger.
+    private func piece(_ id: JobID) -> Int {
+        Int(id.rawValue.utf8.reduce(UInt(0)) { $0 &* 33 &+ UInt($1) } % 251)
+    }
 }
 
 /// Numbers of nodes, one bit each.

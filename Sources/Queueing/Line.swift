@@ -202,14 +202,13 @@ package struct Line: Sendable {
 
     /// Forgets a job, whether it waits or runs.
     package mutating func remove(_ id: JobID) {
-        if let place = places[id] {
+        if let place = places.remove(id) {
             let ticket = lanes[place.lane].shelves[place.shelf].remove(place.rank)
             if ticket.isPromised { promises.remove(at: promises.firstSortedIndex(where: { $0.rank >= place.rank })) }
             shapes[lanes[place.lane].shelves[place.shelf].shape].count -= 1
             lanes[place.lane].tally(ticket, times: -1)
-            places[id] = nil
             waitingCount -= 1
-        } else if let run = runs[id] {
+        } else if let run = runs.remove(id) {
             let (account, size) = (run.ticket.account, run.ticket.size)
             accounts[account].held -= size
             if accounts[account].hasQuota { accounts[account].quota.giveBack(size, takenUntil: run.end) }
@@ -219,7 +218,6 @@ package struct Line: Sendable {
                     shapes[shape].roomy[node] = true
                 }
             }
-            runs[id] = nil
         }
     }
 

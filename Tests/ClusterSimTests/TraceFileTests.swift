@@ -81,4 +81,15 @@ struct TraceFileTests {
         }
         #expect(words.isEmpty ? said.isEmpty : said.contains(words), "\(said)")
     }
+
+    @Test func aWorkloadMayHaveTabsFractionsAndCommentsAnywhere() throws {
+        let text = "1\t0.5 -1  1e2 2 -1 -1 2 0000000000000000300 -1 1 ada\n\n ; late\n2 7 -1 20 1 -1 -1 1 -1 -1 1 3\n"
+        let jobs = try JobTrace(text: text, seed: 1).jobs
+        #expect(jobs.map(\.submitted) == [0.5, 7] && jobs.map(\.length) == [100, 20])
+        #expect(jobs.map(\.declared) == [300, nil] && jobs.map(\.account) == ["ada", "3"])
+        let problem = #expect(throws: TableProblem.self) {
+            try JobTrace(text: text + "3 9x 1 1 1 1 1 1 1 1 1 1", seed: 1)
+        }
+        #expect(problem?.description.hasPrefix("line 5, field 2") == true)
+    }
 }

@@ -130,4 +130,15 @@ struct FleetTests {
         yard.hear(.joined, "a-1", at: 86400)
         #expect(yard.fleet.lead(of: 0, isSuspended: false) == 200)
     }
+
+    @Test func aClassThatIsAlwaysOnIsFixedOnlyWhileAllItsMachinesAre() {
+        var yard = Yard(Yard.kind("a", maximum: 2) { $0.minimum = 2 })
+        for name in ["a-1", "a-2"] { yard.adopt(name) }
+        #expect(yard.fleet.isFixed && yard.look(at: 5000) == "")
+        #expect(yard.hear(.lost, "a-2", at: 5001) == .destroy)
+        yard.hear(.stopped, "a-2", at: 5002)
+        #expect(!yard.fleet.isFixed && yard.look(at: 5003) == "start a-2")
+        yard.hear(.joined, "a-2", at: 5100)
+        #expect(yard.fleet.isFixed)
+    }
 }

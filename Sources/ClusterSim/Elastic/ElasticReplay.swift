@@ -26,7 +26,7 @@ package struct ElasticReplay {
     private let setup: Double
     private let longestRun: Double
     private let poolsOfClass: [[Int]]
-    private var jobs: [ReplayJobs.Job]
+    private let jobs: [ReplayJobs.Job]
     private var fleet: Fleet
     private var line = Line()
     private var provider: SimulatedProvider
@@ -36,12 +36,16 @@ package struct ElasticReplay {
     private var tell: ((Double, String) -> Void)?
 
     private var now = 0.0
-    /// Jobs before this one are submitted.
-    private var submitted = 0
+    /// When each job was submitted, of those that are.
+    private var submissions: [Double] = []
     /// The jobs that are known to come, the next one last.
     private var scheduled: [Int]
-    private var runs: [Int: (number: Int, machine: Int, start: Double)] = [:]
-    private var runCount = 0
+    /// By job.
+    private var runs: [(number: Int, machine: Int, start: Double)?]
+    /// By machine.
+    private var residents: [[Int]]
+    /// All that have begun, and those that have not ended.
+    private var (runCount, runningCount) = (0, 0)
     /// By machine: whether it has had a job since it joined.
     private var isSetUp: [Bool]
     private var onCount = 0
@@ -62,10 +66,11 @@ package struct ElasticReplay {
         poolsOfClass = classes.indices.map { kind in prepared.pools.indices.filter { prepared.pools[$0].contains(kind) }
         }
         scheduled = prepared.jobs.indices.filter { prepared.jobs[$0].isScheduled }.reversed()
+        runs = Array(repeating: nil, count: prepared.jobs.count)
         fleet = Fleet(classes.map(\.settings), now: 0)
         provider = SimulatedProvider(classes, machineCount: fleet.machines.count, seed: seed)
         reactive = ReactivePolicy(isSerial: policy == .serial)
-        isSetUp = fleet.machines.map { _ in false }
+        (isSetUp, residents) = (fleet.machines.map { _ in false }, fleet.machines.map { _ in [] })
         books = ReplayBooks(prepared, of: trace, classes: classes, machineCount: fleet.machines.count)
 
         line.packs = true
@@ -98,14 +103,16 @@ package struct ElasticReplay {
             while events.firstTime == first, let (_, event) = events.pop() { hasChanged = handle(event) || hasChanged }
             if hasChanged {
                 pass()
-                wantLook(at: now)
+                if !fleet.isFixed { wantLook(at: now) }
             }
             if now >= times.nextLook { look() }
-            books.sample(waiting: line.waitingCount, running: runs.count, on: onCount, provider, now: now)
+            books.sample(waiting: line.waitingCount, running: runningCount, on: onCount, provider, now: now)
         }
         return books.close(provider)
     }
 
+    /// Jobs before this one are submitted.
+    private var submitted: Int { submissions.count }
     private var isDone: Bool { books.doneCount == jobs.count }
 
     private func isOver(at time: Double) -> Bool {
@@ -126,8 +133,8 @@ package struct ElasticReplay {
             guard let run = runs[job], run.number == number else { return false }
             release(job)
             line.learn(now - run.start, of: jobs[job].ticket.account)
-            let isOnTime = jobs[job].deadline != nil && now <= jobs[job].ticket.deadline
-            books.end(waited: run.start - (jobs[job].submitted ?? 0), meetsDeadline: isOnTime, now: now)
+            let isOnTime = jobs[job].deadline.map { now <= submissions[job] + $0 } ?? false
+            books.end(waited: run.start - submissions[job], meetsDeadline: isOnTime, now: now)
             times.progress = now
             if books.doneCount == submitted, !isDone, jobs[submitted].submitted == nil { expectSubmission() }
         case .answer(let answer):
@@ -150,9 +157,8 @@ package struct ElasticReplay {
     private mutating func submit() {
         let isBlock = jobs[submitted].submitted == nil
         repeat {
-            (jobs[submitted].ticket, jobs[submitted].submitted) = (ticket(of: submitted, at: now), now)
-            line.add(jobs[submitted].ticket)
-            submitted += 1
+            line.add(ticket(of: submitted, at: now))
+            submissions.append(now)
         } while isBlock && submitted < jobs.count && jobs[submitted].pause == nil
         if !isBlock { expectSubmission() }
     }
@@ -175,8 +181,9 @@ package struct ElasticReplay {
             line.run(offer.ticket, on: [machine], since: now)
             books.arrive(on: machine, now: now)
             fleet.hold(offer.ticket.size, on: machine, now: now)
-            runCount += 1
+            (runCount, runningCount) = (runCount + 1, runningCount + 1)
             runs[job] = (runCount, machine, now)
+            residents[machine].append(job)
             push(.end(job: job, run: runCount), at: now + jobs[job].length + (isSetUp[machine] ? 0 : setup))
             isSetUp[machine] = true
         }
@@ -184,7 +191,9 @@ package struct ElasticReplay {
     }
 
     private mutating func release(_ job: Int) {
-        guard let machine = runs.removeValue(forKey: job)?.machine else { return }
+        guard let machine = runs[job].take()?.machine else { return }
+        residents[machine].removeAll { $0 == job }
+        runningCount -= 1
         line.remove(jobs[job].ticket.id)
         fleet.hold(jobs[job].ticket.size, count: -1, on: machine, now: now)
         books.leave(machine, kind: fleet.machines[machine].kind, now: now)
@@ -263,9 +272,9 @@ package struct ElasticReplay {
             tell?(now, "The provider refuses \(machine.name).")
         case .lost:
             books.report.classes[machine.kind].failures += 1
-            for job in runs.filter({ $0.value.machine == number }).keys.sorted() {
+            for job in residents[number].sorted() {
                 release(job)
-                line.add(jobs[job].ticket)
+                line.add(ticket(of: job, at: submissions[job]))
                 books.report.lostRuns += 1
             }
         }

@@ -25,26 +25,27 @@ struct ReplayJobs {
     init(_ trace: JobTrace, classes: [MachineClass], knowsLengths: Bool) throws(TableProblem) {
         var (accounts, unfit, changed) = ([String: Int](), [String](), 0)
         var pause: Double?
-        let usable = classes.indices.filter { classes[$0].maximum > 0 }
+        let (usable, names) = (classes.indices.filter { classes[$0].maximum > 0 }, classes.map(\.name))
+        jobs.reserveCapacity(trace.jobs.count)
         for traced in trace.jobs {
             pause = traced.pause.map { $0 + (pause ?? 0) } ?? pause
-            let isBound = classes.contains { $0.name == traced.nodeClass }
+            let isBound = names.contains(traced.nodeClass)
             guard isBound || traced.nodeClass == "any" || trace.isOfBatchSystem else {
                 throw TableProblem(
                     "job \(traced.name) needs the class '\(traced.nodeClass)', and there are only "
-                        + "\(classes.map(\.name).joined(separator: ", ")); add a line for it to the classes."
+                        + "\(names.joined(separator: ", ")); add a line for it to the classes."
                 )
             }
-            var kinds = usable.filter { !isBound || classes[$0].name == traced.nodeClass }
+            var kinds = isBound ? usable.filter { names[$0] == traced.nodeClass } : usable
             let wanted = traced.cpus.map { Int64(($0 * 1000).rounded(.up)) }
             var size = Room(bytes: Int64(min(traced.megabytes * 0x1p20, 0x1p60)), gpus: Int64(traced.gpus), jobs: 1)
             var parts: Int64 = 1
-            if trace.isOfBatchSystem, let wanted, let widest = kinds.map({ classes[$0].room.millis }).max() {
+            if trace.isOfBatchSystem, let wanted, let widest = kinds.lazy.map({ classes[$0].room.millis }).max() {
                 parts = (wanted + widest - 1) / widest
                 size.bytes /= parts
             }
             kinds.removeAll { !classes[$0].holds(size) }
-            guard let widest = kinds.map({ classes[$0].room.millis }).max() else {
+            guard let widest = kinds.lazy.map({ classes[$0].room.millis }).max() else {
                 unfit.append(traced.name)
                 continue
             }
@@ -60,7 +61,7 @@ struct ReplayJobs {
             ticket.pool = pools.firstIndex(of: kinds) ?? pools.count
             if ticket.pool == pools.count { pools.append(kinds) }
             ticket.account = accounts[traced.account] ?? accounts.count
-            accounts[traced.account] = ticket.account
+            if ticket.account == accounts.count { accounts[traced.account] = ticket.account }
             if knowsLengths {
                 ticket.expected = max(1, (traced.declared ?? traced.length) * stretch)
                 ticket.length = ticket.expected + trace.setup

@@ -59,33 +59,25 @@ extension JobTrace {
 
     // MARK: The Parallel Workloads Archive
 
-    private static func fields(of line: Substring.UTF8View) -> [Substring.UTF8View] {
-        let fields = line.split { $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t") }
-        return fields.first?.first == UInt8(ascii: ";") ? [] : fields
-    }
-
     /// Whether its first line that is no comment has numbers between spaces.
     static func isStandardWorkload(_ text: String) -> Bool {
-        guard let first = text.lines(limit: 2000).lazy.map(fields).first(where: { !$0.isEmpty }) else { return false }
-        return first.count >= 12 && first.prefix(5).allSatisfy { Double(Substring($0)) != nil }
+        var line = WorkloadLine(text)
+        return line.advance() && line.fieldCount >= 12 && (1...5).allSatisfy { line.value($0) != nil }
     }
 
     /// Reads the Standard Workload Format: 18 numbers for each job, -1 for what is not known.
     mutating func readStandardWorkload(_ text: String) throws(TableProblem) {
-        var idle = 0
-        for (index, line) in text.lines().enumerated() {
-            let fields = Self.fields(of: line)
-            if fields.isEmpty { continue }
-            /// Fields count from 1, as the format's description has them.
-            func number(_ field: Int, limit: Double) throws(TableProblem) -> Double? {
-                guard fields.count >= 12, let value = Double(Substring(fields[field - 1])), value <= limit else {
-                    throw TableProblem(
-                        "line \(index + 1), field \(field): write 18 numbers between spaces, this one up to "
-                            + "\(limit.documentText)."
-                    )
-                }
-                return value > 0 ? value : nil
+        var (line, idle) = (WorkloadLine(text), 0)
+        func number(_ field: Int, limit: Double) throws(TableProblem) -> Double? {
+            guard line.fieldCount >= 12, let value = line.value(field), value <= limit else {
+                throw TableProblem(
+                    "line \(line.number), field \(field): write 18 numbers between spaces, this one up to "
+                        + "\(limit.documentText)."
+                )
             }
+            return value > 0 ? value : nil
+        }
+        while line.advance() {
             // The states 2 to 4 mark parts of a job, which has a line of its own as well.
             if let state = try number(11, limit: 1e9), (2...4).contains(state) { continue }
             let (given, wanted) = (try number(5, limit: 1e7), try number(8, limit: 1e7))
@@ -93,12 +85,12 @@ extension JobTrace {
                 idle += 1
                 continue
             }
-            var job = Job(name: String(Substring(fields[0])), cpus: cpus, length: length)
+            var job = Job(name: line.text(1), cpus: cpus, length: length)
             (job.submitted, job.declared) = (try number(2, limit: 1e10) ?? 0, try number(9, limit: 1e10))
             // KiB for each processor.
             let (asked, used) = (try number(10, limit: 1e12), try number(7, limit: 1e12))
-            (job.megabytes, job.account) = ((asked ?? used ?? 0) * cpus / 1024, String(Substring(fields[11])))
-            try add(job, at: "line \(index + 1)")
+            (job.megabytes, job.account) = ((asked ?? used ?? 0) * cpus / 1024, line.text(12))
+            try add(job, at: "line \(line.number)")
         }
         finishBatchSystem(leftOut: idle)
     }

@@ -70,9 +70,9 @@ package struct JobTrace: Sendable {
         order()
     }
 
-    mutating func add(_ job: Job, at place: String) throws(TableProblem) {
+    mutating func add(_ job: Job, at place: @autoclosure () -> String) throws(TableProblem) {
         guard jobs.count < Self.jobLimit else {
-            throw TableProblem("\(place): a trace has \(Self.jobLimit) jobs at most; split it.")
+            throw TableProblem("\(place()): a trace has \(Self.jobLimit) jobs at most; split it.")
         }
         jobs.append(job)
     }
