@@ -122,4 +122,15 @@ struct DayCommandsTests {
         }
         #expect(sent == [expected])
     }
+
+    @Test func severalFilesGoOverOneConnectionUntilThatFails() async throws {
+        let folder = try TemporaryFolder()
+        for name in ["a.yaml", "b.yaml", "c.yaml"] { _ = try folder.write(name, "name: x\n") }
+        let cut = CommandFailure(.unreachable, "the agent closed the connection")
+        for (agent, connections, requests) in [(agent(), 1, 3), (agent().fail(nil, cut), 2, 4)] {
+            #expect(await execute("job", "submit", folder.path, agent: agent).status == .success)
+            #expect(agent.requests(WireJobSubmitRequest.self).count == requests)
+            #expect(agent.state.withLock { [$0.connections.count, $0.closedCount] } == [connections, connections])
+        }
+    }
 }

@@ -221,7 +221,7 @@ struct JobSubmit: GodwitCommand {
         let submission = Submission(options: options, accepted: accepted.all, allowInfeasible: allowInfeasible)
         let files = try document.files(in: surroundings)
         guard files.count == 1, let (file, source) = files.first else {
-            let jobs = try await submission.submitAll(files, in: surroundings)
+            let jobs = try await surroundings.keepingConnection { try await submission.submitAll(files, in: $0) }
             return wait ? try await JobFollower(options: options).waitForAll(jobs, in: surroundings) : .success
         }
         let reply = try await submission.submit(source, as: file, outcome: "nothing was submitted", in: surroundings)
