@@ -50,7 +50,9 @@ extension ControlService {
 
     /// The estimates of those of these jobs that stand in line.
     func estimates(of records: [JobRecord]) async -> [JobID: WireEstimate] {
-        let waiting = records.filter { $0.state == .queued && $0.assignment == nil && !$0.isOnHold }.map(\.id)
+        let waiting = records.indices
+            .filter { records[$0].state == .queued && records[$0].assignment == nil && !records[$0].isOnHold }
+            .map { records[$0].id }
         guard !waiting.isEmpty else { return [:] }
         let (found, state) = (await controller.outlook.estimates(of: waiting), await replica.state)
         var estimates: [JobID: WireEstimate] = [:]

@@ -65,7 +65,8 @@ extension ControlService {
                 reply.nextPageToken = last.token
             }
         }
-        rows += zip(records, await summaries(records, standings(of: records, for: call))).map { ($0.mark, $1) }
+        let summaries = await summaries(records, standings(of: records, for: call))
+        rows += records.indices.map { (records[$0].mark, summaries[$0]) }
         rows.sort { $0.mark < $1.mark }
         var room = isPaged ? Self.pageLimits.bytes : Int.max
         for (rank, row) in rows.enumerated() {

@@ -22,7 +22,7 @@ extension ControlService {
     /// What is known of jobs beyond their records, here and on the nodes that have them.
     func standings(of records: [JobRecord], for call: RPCCall) async -> [JobID: JobStanding] {
         let own = await controller.allStandings
-        let elsewhere = records.filter { $0.state.mayHaveContainer && $0.node != nil && $0.node != node.node }
+        let elsewhere = records.thoseWithContainers.filter { $0.node != nil && $0.node != node.node }
         guard let others = others(for: call), !elsewhere.isEmpty else { return own }
         let reports = await others.reports(of: Set(elsewhere.compactMap(\.node)).sorted())
         let told = Dictionary(reports.values.flatMap(\.jobs).map { ($0.id, $0) }) { first, _ in first }

@@ -25,11 +25,13 @@ extension ControlService {
     /// What lists and watches show of jobs, in their order.
     func summaries(_ records: [JobRecord], _ standings: [JobID: JobStanding]) async -> [WireJobSummary] {
         let moment = now()
-        let (unsure, held) = (await unsure(of: records), await heldUp(records))
+        let placed = records.thoseWithContainers
+        let (unsure, held) = (await unsure(of: placed), await heldUp(placed))
         let estimates = await estimates(of: records)
         return records.map { record in
             var summary = record.wireSummary(standing: standings[record.id], now: moment)
-            summary.waitsFor = held[record.id] ?? ""
+            summary.waitsFor =
+                held[record.id] ?? (record.shownState == .queued ? record.haltSentence ?? record.message : "")
             if let estimate = estimates[record.id] { summary.estimate = estimate }
             guard let reason = unsure[record.id] else { return summary }
             (summary.state, summary.message) = ("unknown", reason)
@@ -55,7 +57,7 @@ extension ControlService {
         return "\(sentence) So it seems to node \(node.node), which hears no leader."
     }
 
-    /// What holds up the start of jobs, or what was asked of them, where something does.
+    /// Those of these jobs whose start, or what was asked of them, waits for a silent node; each with the reason.
     private func heldUp(_ records: [JobRecord]) async -> [JobID: String] {
         func isBusy(_ record: JobRecord) -> Bool {
             record.state.mayHaveContainer && (record.state != .running || record.request != nil)
@@ -64,7 +66,6 @@ extension ControlService {
         let silent = holders.isEmpty ? [] : await silent(among: holders)
         var reasons: [JobID: String] = [:]
         for record in records {
-            if record.shownState == .queued { reasons[record.id] = record.haltSentence ?? record.message }
             guard isBusy(record), let holder = record.node, silent.contains(holder) else { continue }
             reasons[record.id] = "Node \(holder), where it is, does not answer."
         }
@@ -126,4 +127,9 @@ extension ControlService {
         }
         return reasons
     }
+}
+
+extension [JobRecord] {
+    /// By their indices: `filter` would copy each record, which is large, only to look at it.
+    var thoseWithContainers: Self { indices.filter { self[$0].state.mayHaveContainer }.map { self[$0] } }
 }
