@@ -50,9 +50,9 @@ package enum MigrationSourceEffect: Sendable, Equatable {
     case freeze
     /// Let CRIU's code inside the container run unthrottled. No answer.
     case liftQuota
-    /// Run CRIU, leaving the container frozen and its address cut off; lazily, it leaves the memory where it is.
-    /// Answer: `dumped`.
-    case dump(isLazy: Bool)
+    /// Run CRIU, leaving the container frozen and its address cut off; for a lazy request it leaves the memory
+    /// where it is. Answer: `dumped`.
+    case dump
     /// Archive the writable layer. Answer: `layerCaptured`.
     case captureLayer
     /// Note on the disk that the container may be another node's: who starts next must not thaw it. Answer: `marked`.
@@ -201,7 +201,7 @@ package struct MigrationSourceOperation: Sendable {
             enter(.freezing, until: now + limits.freeze, [.freeze])
         case (.freezing, .frozen):
             frozenAt = now
-            enter(.dumping, until: now + dumpLimit, [.liftQuota, .dump(isLazy: request.isLazy)])
+            enter(.dumping, until: now + dumpLimit, [.liftQuota, .dump])
         case (.dumping, .dumped):
             enter(.capturingLayer, until: now + limits.captureLayer, [.captureLayer])
         case (.capturingLayer, .layerCaptured):

@@ -151,7 +151,7 @@ package struct FoundContainer: Sendable, Equatable {
 /// `SystemContainerHost` is the real one, `SimulatedContainerHost` (in the tests) the in-memory twin. Every call is
 /// about one container; calls about different containers may run at once. Errors say what failed, why, and what to do,
 /// in one line.
-package protocol ContainerHost: MigrationHost {
+package protocol ContainerHost: CheckpointHost, MigrationHost, NetworkHost {
     /// Every container that exists on the node, whoever started it; what is half-made is removed first.
     func adopt() async throws -> [FoundContainer]
     /// The first of these files and folders, of which containers are made or which they mount, that is not there; nil
@@ -209,7 +209,10 @@ package protocol ContainerHost: MigrationHost {
     /// Freezes it until this is taken back, also across ``adopt()``.
     func setPaused(_ isPaused: Bool, of key: ContainerKey) async throws
     func isPaused(_ key: ContainerKey) -> Bool
+}
 
+/// What checkpoints and restores need of a ``ContainerHost``.
+package protocol CheckpointHost: Sendable {
     /// Says why this container cannot be checkpointed, before anything is touched; makes the folder for the images.
     func prepareCheckpoint(_ key: ContainerKey, specification: JobSpecification) async throws -> CheckpointFolders
     /// Stops every process and returns when all stand still.
@@ -229,11 +232,13 @@ package protocol ContainerHost: MigrationHost {
     func makeRestoreFolders(_ key: ContainerKey) async throws -> CheckpointFolders
     /// Deletes images and archive.
     func removeFolders(_ folders: CheckpointFolders) async
+}
 
-    // The network of a container that has one of its own; for all others these do nothing. Each may be repeated.
-    // `Containers.docc`, The network of a container, says in which order a move needs them.
-
-    /// Holds what arrives from now on; ``freeze(_:)`` does so by itself, and ``thaw(_:)`` ends it.
+/// The network of a container that has one of its own; for all others these do nothing.
+///
+/// Each may be repeated. `Containers.docc`, The network of a container, says in which order a move needs them.
+package protocol NetworkHost: Sendable {
+    /// Holds what arrives from now on; `freeze` does so by itself, and `thaw` ends it.
     func lockNetwork(_ key: ContainerKey) async throws
     /// Ends the part of this node in the container's network, and returns what was held.
     func handOverNetwork(_ key: ContainerKey) async throws -> HeldFrames

@@ -9,75 +9,8 @@ import Metrics
 import Placement
 package import QoS
 package import Replication
-package import ResourceSamples
+import ResourceSamples
 package import Telemetry
-
-import struct Containers.ContainerAlarm
-
-/// What the node can give to containers, and how often it looks.
-package struct NodeControllerSettings: Sendable {
-    /// vCPUs that containers share.
-    package var capacity: VCPUCount
-    /// Memory that the limits of all containers together may promise.
-    package var memory: ByteCount
-    /// What of the disk all containers together may be promised; nil is no bound.
-    package var disk: ByteCount?
-    /// Indexes of the GPU devices of this node.
-    package var devices: [Int]
-    /// What they are, by index.
-    package var deviceKinds: [Int: GPUKind] = [:]
-    /// What containers with an address of their own get here; nil means that none can run.
-    package var network: NodeNetwork?
-    /// Between two readings of the counters.
-    package var period: Duration = .seconds(1)
-    /// Between two passes of the policy; events in between decide at once.
-    package var controlPeriod: Duration = .seconds(1)
-    /// Between two points of a job's history.
-    package var recordPeriod: Duration = .seconds(1)
-    /// Between two writes of history and ledgers.
-    var historyPeriod: Duration = .seconds(5)
-    /// What the policy has learned outlasts the agent there.
-    package var policyMemory = PolicyMemory(path: nil)
-    /// The Linux capabilities that jobs may add here.
-    package var allowedCapabilities: [String] = []
-    /// Whether this node starts containers.
-    package var startsContainers = true
-    /// Why there is no room on the disk for another container; nil when there is.
-    ///
-    /// ``StateDisk`` knows.
-    package var diskProblem: @Sendable () -> String? = { nil }
-    /// Where the time of all processors went, for what programs outside take; nil where nobody knows.
-    package var processorTimes: @Sendable () -> ProcessorTimes? = { nil }
-    /// Jobs that may have a container at once.
-    package var containerLimit = 1000
-    /// Where the node is and what it is for, which constraints of jobs may ask for.
-    package var site = SiteID(rawValue: "")
-    package var role = NodeRole.worker
-    /// What it is called by, beside its name.
-    package var labels: [JobSpecification.Label] = []
-    /// Checkpoints that may be taken at once.
-    package var checkpointLimit = 2
-    /// Whether jobs that give no interval get one by what checkpoints cost.
-    package var intervalByCost = false
-    var checkpointLimits = CheckpointLimits()
-    var restoreLimits = RestoreLimits()
-    /// Waits before a failed write is tried again: at first, and doubled up to the second.
-    var writeRetry: (first: Duration, maximum: Duration) = (.milliseconds(200), .seconds(10))
-    /// Waits before a restore that lacked something is tried again, as `writeRetry`.
-    var restoreRetry: (first: Duration, maximum: Duration) = (.seconds(1), .seconds(60))
-    /// Wait before a container that could not be stopped is stopped again.
-    var stopRetry: Duration = .seconds(2)
-    /// How long an agent that stops waits for the checkpoints that it has called off.
-    var checkpointPatience: Duration = .seconds(15)
-    /// How long an agent that stops waits for the memory of restored containers, which end with it otherwise.
-    var arrivalPatience: Duration = .seconds(20)
-
-    package init(capacity: VCPUCount, memory: ByteCount, devices: [Int] = []) {
-        self.capacity = capacity
-        self.memory = memory
-        self.devices = devices
-    }
-}
 
 /// Holds what should run on this node against what runs, and carries out the difference.
 ///
@@ -158,64 +91,6 @@ package actor NodeController {
     /// Files that could not be deleted, of which people were told.
     private var removalsFailed: Set<JobGeneration> = []
     var isStopping = false
-
-    /// A container, its last counters, and the limits that are written to its cgroup.
-    struct ContainerStatus {
-        var key: ContainerKey
-        /// Newest last; the ones of the last five seconds.
-        var recent: [CgroupSample] = []
-        var allocation: VCPUCount
-        var cpuLimit: VCPUCount?
-        var memoryLimit: ByteCount?
-        /// vCPU seconds that it could have used since its start: what the speed-up model relates its time to.
-        var availableSeconds = 0.0
-        var watchedSeconds = 0.0
-        var isFrozen = false
-        /// Whether it is frozen for a user.
-        var isPaused = false
-        /// What its shim was told last; unknown when that was by another agent.
-        var alarm: ContainerAlarm?
-        var isAlarmUnknown = false
-        /// Whether it is being ended because this node may run nothing any more.
-        var isFenced = false
-        /// Why the last allocation, or a limit, is not in its cgroup; nil when all is.
-        var allocationProblem: String?
-        var limitsProblem: String?
-        /// The newest memory limit that the container did not fit into, and what the kernel said.
-        var refusedMemory: (limit: ByteCount, problem: String)?
-        /// Processes that the kernel ended for want of memory and that the job's story tells of.
-        var toldMemoryKills: UInt64 = 0
-        /// When the last of them was told, or the container was first seen.
-        var memoryKillsToldAt = Timestamp.epoch
-        /// Tells what is wrong with a limit, and takes a refused one back.
-        var telling: Task<Void, Never>?
-        var exit: ContainerExit?
-        var watch: Task<Void, Never>?
-        /// Gives up storing its output, which is kept then.
-        var abandonOutput: (@Sendable () -> Void)?
-    }
-
-    /// Memory, devices and disk that are promised to a job.
-    struct Claim: Equatable {
-        var memory: ByteCount
-        var devices: [Int]
-        var disk: ByteCount?
-    }
-
-    /// Something that takes time, done for one job.
-    struct Operation {
-        /// What it is; the word goes into logs.
-        enum Kind: String { case start, restore, stop, checkpoint, migrate, pause, report }
-        var kind: Kind
-        /// Hears that the container ended, while a checkpoint is being taken.
-        var containerEnded: (@Sendable () -> Void)?
-        /// Ends it early, with the reason, where that is possible.
-        var giveUp: (@Sendable (String) -> Void)?
-        /// Hears of each change of the job's record.
-        var recordChanged: (@Sendable (JobRecord?) -> Void)?
-        /// Whether a container would stand still with nobody to thaw it if the agent ended now.
-        var isUnsafeToLeave: (@Sendable () async -> Bool)?
-    }
 
     /// Makes a controller that has not looked at anything yet; `open` does that, `run` keeps on.
     package init(

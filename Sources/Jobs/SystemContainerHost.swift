@@ -4,7 +4,7 @@ package import ClusterModel
 import ClusterState
 package import Containers
 package import ControlMessages
-package import Copies
+import Copies
 package import GPU
 import Glibc
 package import LinuxSystem
@@ -19,17 +19,13 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     package let images: ImageCache
     let archive: LogArchive
     let scratch: String
-    private let cacheLimit: ByteCount
+    let cacheLimit: ByteCount
     private let devices: GPUInventory
     private let pathSearch = PathSearch()
-    private let logger: Logger
+    let logger: Logger
     private let open = Mutex<[ContainerKey: OpenContainer]>([:])
     let jobImages: JobImages
     let lateSupplier = Mutex<any JobSupplier>(NoSupplier())
-
-    /// Names of what travels with CRIU's images: CRIU leaves files alone that it does not know.
-    private static let specificationName = "godwit-container.json"
-    private static let imageKeyName = "godwit-image"
 
     private struct OpenContainer {
         let cgroup: Cgroup
@@ -229,56 +225,6 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         return MemoryArrival(end: end, bytes: arrival.bytesServed, duration: duration)
     }
 
-    /// The image of a checkpoint, which alone fits to it.
-    private func prepareImage(_ plan: ContainerPlan, pinned: PinnedImage) async throws -> PreparedImage {
-        let access = await supplier.imageAccess(of: plan.key.job)
-        let image = try await images.prepare(
-            plan.specification.image,
-            pinned: pinned,
-            under: plan.confinement,
-            access: access
-        )
-        note(pinned.completed(by: image.pin), of: plan.key.job, isStored: image.size > .zero)
-        return image
-    }
-
-    /// The image that the job had at its first start, so that a registry is asked once and all iterations run the same
-    /// program, as do the tasks of an array on this node.
-    private func prepareImage(_ plan: ContainerPlan) async throws -> PreparedImage {
-        let owner = plan.array ?? plan.key.job
-        if let known = jobImages.image(of: plan.key.job) ?? jobImages.image(of: owner),
-            let image = await images.image(known.key)
-        {
-            note(known, of: plan.key.job, isStored: image.size > .zero)
-            return image
-        }
-        let access = await supplier.imageAccess(of: plan.key.job)
-        let image = try await images.prepare(plan.specification.image, under: plan.confinement, access: access)
-        for job in [plan.key.job, owner] { note(image.pin, of: job, isStored: image.size > .zero) }
-        if image.size > .zero { await collectImages() }
-        return image
-    }
-
-    /// Remembers the image of a job; where that cannot be written, it is known at least until the agent ends.
-    func note(_ image: PinnedImage, of job: JobID, isStored: Bool) {
-        do { try jobImages.note(image, of: job, isStored: isStored) } catch {
-            logger.warning("image.note.failed", metadata: ["job": "\(job)", "error": "\(error)"])
-        }
-    }
-
-    /// Removes images that no job can need any more, when all together are too large.
-    private func collectImages() async {
-        do {
-            // One that was prepared in this moment is not noted yet.
-            let removed = try await images.collectGarbage(
-                limit: cacheLimit,
-                keeping: jobImages.all,
-                sparing: .seconds(60)
-            )
-            for key in removed { logger.info("image.removed", metadata: ["image": "\(key)"]) }
-        } catch { logger.warning("image.removal.failed", metadata: ["error": "\(error)"]) }
-    }
-
     private func containerDevices(_ indexes: [Int]) async throws -> [ContainerDevice] {
         guard !indexes.isEmpty else { return [] }
         let present = try await devices.devices()
@@ -408,121 +354,6 @@ package final class SystemContainerHost: ContainerHost, LogSource {
             throw MemoryLimitRefused(description: error.code == EBUSY ? inUse ?? "\(error)" : "\(error)")
         }
     }
-
-    // MARK: Checkpoints
-
-    package func prepareCheckpoint(
-        _ key: ContainerKey,
-        specification: JobSpecification
-    ) async throws -> CheckpointFolders {
-        let folders = try makeFolders(key, "checkpoint")
-        do {
-            try await runtime.requireCheckpointable(
-                id(key),
-                tcpEstablished: specification.checkpoint.tcpEstablished,
-                in: folders.root
-            )
-        } catch {
-            await removeFolders(folders)
-            throw error
-        }
-        return folders
-    }
-
-    package func makeRestoreFolders(_ key: ContainerKey) async throws -> CheckpointFolders {
-        try makeFolders(key, "restore")
-    }
-
-    /// Whether a name is one that ``makeFolders(_:_:)`` gives; nothing else in that folder is ours to remove.
-    static func isFolderName(_ name: String) -> Bool {
-        guard let dash = name.lastIndex(of: "-"),
-            ["checkpoint", "restore", "migration"].contains(name[name.index(after: dash)...])
-        else { return false }
-        return ContainerID(rawValue: String(name[..<dash])).parts != nil
-    }
-
-    func makeFolders(_ key: ContainerKey, _ purpose: String) throws -> CheckpointFolders {
-        let root = "\(scratch)/\(key)-\(purpose)"
-        try FileSystem.removeAll(root)
-        try FileSystem.createFolder(root, mode: 0o700)
-        return CheckpointFolders(root: root)
-    }
-
-    package func freeze(_ key: ContainerKey) async throws {
-        // While it still runs, so that no frame finds it frozen.
-        try await runtime.lockNetwork(of: id(key))
-        // A throttled process can be frozen only when its next period begins, so the quota goes first.
-        let cgroup = try runtime.cgroup(of: id(key))
-        try? cgroup.setCPUQuota(nil)
-        do { try await cgroup.freeze() } catch {
-            try? await unlockNetwork(key)
-            throw error
-        }
-    }
-
-    package func thaw(_ key: ContainerKey) async throws {
-        try await runtime.thaw(id(key))
-        try runtime.cgroup(of: id(key)).thaw()
-        do { try await unlockNetwork(key) } catch {
-            // It runs, and that is what was asked for; the next thaw tries again.
-            logger.error("container.network.failed", metadata: ["container": "\(key)", "error": "\(error)"])
-        }
-    }
-
-    package func dump(
-        _ key: ContainerKey,
-        into folders: CheckpointFolders,
-        specification: JobSpecification,
-        whenReady: @escaping DumpPause
-    ) async throws {
-        let keepsConnections = specification.checkpoint.tcpEstablished
-        var options = CheckpointOptions(folder: folders.root, afterwards: .stayFrozen, tcpEstablished: keepsConnections)
-        options.whenReady = whenReady
-        _ = try await runtime.checkpoint(id(key), options)
-        try completeImages(of: key, in: folders)
-    }
-
-    /// Puts beside CRIU's images what a restore needs besides them.
-    func completeImages(of key: ContainerKey, in folders: CheckpointFolders) throws {
-        try FileSystem.move("\(folders.root)/container.json", to: "\(folders.images)/\(Self.specificationName)")
-        let image = jobImages.image(of: key.job)?.text ?? "\n"
-        try FileSystem.writeAtomically(image, to: "\(folders.images)/\(Self.imageKeyName)", mode: 0o600)
-    }
-
-    package func captureLayer(_ key: ContainerKey, into folders: CheckpointFolders) async throws -> Bool {
-        // The runtime copies the layer while CRIU dumps: both read what stands still.
-        FileSystem.exists(folders.layer)
-    }
-
-    // MARK: Networks
-
-    package func lockNetwork(_ key: ContainerKey) async throws { try await runtime.lockNetwork(of: id(key)) }
-
-    package func handOverNetwork(_ key: ContainerKey) async throws -> HeldFrames {
-        try await runtime.handOverNetwork(of: id(key))
-    }
-
-    package func cutNetwork(_ key: ContainerKey) async throws { try await runtime.cutNetwork(of: id(key)) }
-
-    package func inject(_ held: HeldFrames, into key: ContainerKey) async throws {
-        try await runtime.inject(held, into: id(key))
-    }
-
-    package func announce(_ key: ContainerKey) async throws { try await runtime.announce(id(key)) }
-
-    package func unlockNetwork(_ key: ContainerKey) async throws {
-        let held = try await runtime.unlockNetwork(of: id(key))
-        guard held.dropped > 0 else { return }
-        logger.warning(
-            "container.frames.dropped",
-            metadata: [
-                "container": "\(key)", "dropped": "\(held.dropped)", "held": "\(held.frames)",
-                "remedy": "raise network.holdBuffer",
-            ]
-        )
-    }
-
-    package func removeFolders(_ folders: CheckpointFolders) async { try? FileSystem.removeAll(folders.root) }
 
     // MARK: Output
 

@@ -31,7 +31,7 @@ struct MigrationOperationTests {
         let effects = tell(&operation, Self.untilMarked + [.handedOver, .released, .stopped])
         #expect(
             effects == [
-                .prepare, .freeze, .liftQuota, .dump(isLazy: false), .captureLayer, .mark, .serve,
+                .prepare, .freeze, .liftQuota, .dump, .captureLayer, .mark, .serve,
                 .handOver(stoodStill: .zero), .serve, .stopServing, .stop, .removeWorkFiles, .finished(.released),
             ]
         )

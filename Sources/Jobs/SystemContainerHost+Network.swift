@@ -1,0 +1,30 @@
+package import Containers
+import Logging
+
+extension SystemContainerHost: NetworkHost {
+    package func lockNetwork(_ key: ContainerKey) async throws { try await runtime.lockNetwork(of: id(key)) }
+
+    package func handOverNetwork(_ key: ContainerKey) async throws -> HeldFrames {
+        try await runtime.handOverNetwork(of: id(key))
+    }
+
+    package func cutNetwork(_ key: ContainerKey) async throws { try await runtime.cutNetwork(of: id(key)) }
+
+    package func inject(_ held: HeldFrames, into key: ContainerKey) async throws {
+        try await runtime.inject(held, into: id(key))
+    }
+
+    package func announce(_ key: ContainerKey) async throws { try await runtime.announce(id(key)) }
+
+    package func unlockNetwork(_ key: ContainerKey) async throws {
+        let held = try await runtime.unlockNetwork(of: id(key))
+        guard held.dropped > 0 else { return }
+        logger.warning(
+            "container.frames.dropped",
+            metadata: [
+                "container": "\(key)", "dropped": "\(held.dropped)", "held": "\(held.frames)",
+                "remedy": "raise network.holdBuffer",
+            ]
+        )
+    }
+}
