@@ -317,12 +317,12 @@ int godwit_set_file_rights(uid_t user, gid_t group, const gid_t *groups, size_t 
     return -1;
 }
 
-int godwit_take_lease(int descriptor) {
+int godwit_close_gate(int descriptor) {
     // Instead of SIGIO, which would end the process; this one is ignored.
     if (fcntl(descriptor, F_SETSIG, SIGURG) != 0) return -1;
     return fcntl(descriptor, F_SETLEASE, F_WRLCK);
 }
 
-int godwit_is_lease_wanted(int descriptor) { return fcntl(descriptor, F_GETLEASE) != F_WRLCK; }
+int godwit_is_gate_wanted(int descriptor) { return fcntl(descriptor, F_GETLEASE) != F_WRLCK; }
 
-void godwit_give_lease_up(int descriptor) { fcntl(descriptor, F_SETLEASE, F_UNLCK); }
+void godwit_open_gate(int descriptor) { fcntl(descriptor, F_SETLEASE, F_UNLCK); }

@@ -15,7 +15,7 @@ package final class FileGate: Sendable {
         guard let seconds = setting.flatMap({ Int($0) }), seconds >= 10 else { return nil }
         end = .now + .seconds(seconds - 1)
         do { file = try OwnedDescriptor(opening: path, O_RDWR) } catch { return nil }
-        guard godwit_take_lease(file.rawValue) == 0 else { return nil }
+        guard godwit_close_gate(file.rawValue) == 0 else { return nil }
     }
 
     /// Whether nobody can have passed yet, unless ``open()`` was called.
@@ -25,7 +25,7 @@ package final class FileGate: Sendable {
     @discardableResult
     package func waitForSomebody(within limit: Duration) -> Bool {
         let deadline = ContinuousClock.now + limit
-        while godwit_is_lease_wanted(file.rawValue) == 0 {
+        while godwit_is_gate_wanted(file.rawValue) == 0 {
             guard ContinuousClock.now < deadline else { return false }
             MonotonicClock.sleepThread(for: .microseconds(500))
         }
@@ -33,7 +33,7 @@ package final class FileGate: Sendable {
     }
 
     /// Lets everybody through from now on.
-    package func open() { godwit_give_lease_up(file.rawValue) }
+    package func open() { godwit_open_gate(file.rawValue) }
 
     /// The same, with this text alone in the file, if that can be written.
     package func open(showing text: String) {

@@ -206,9 +206,9 @@ int godwit_tap(const char *_Nonnull name);
 /// A packet(7) socket that sends frames with their link header through one interface, and receives none.
 int godwit_frame_socket(const char *_Nonnull interface);
 
-/// A write lease (fcntl(2)): whoever opens the file waits until it is given up. Fails while another has the file open.
-int godwit_take_lease(int descriptor);
-int godwit_is_lease_wanted(int descriptor);
-void godwit_give_lease_up(int descriptor);
+/// F_SETLEASE of fcntl(2): whoever opens the file waits until the gate is opened. Fails while another has the file open.
+int godwit_close_gate(int descriptor);
+int godwit_is_gate_wanted(int descriptor);
+void godwit_open_gate(int descriptor);
 
 #endif
