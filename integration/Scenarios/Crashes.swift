@@ -171,18 +171,26 @@ struct KillNine: Scenario {
             }
             steady[job] = try await agent.counting(job)
         }
+        // On a busy machine none may come about between two kills.
+        var generations: [String: UInt32] = [:]
+        for job in steady.keys {
+            generations[job] = try await run.eventually("a checkpoint") { try? await client.checkpoint(job).generation }
+        }
         await client.close()
 
         var acknowledged: [String] = []
-        var generations: [String: UInt32] = [:]
         var decisions: UInt64 = 0
         let began = ContinuousClock.now
         for kill in 1...run.options.killCount {
             // What is under way when the agent dies: submissions, cancellations, checkpoints, and whatever it does by
             // itself.
+            let (checkpoints, tell) = AsyncStream<Void>.makeStream()
             let load = Task { [steady, kill] in
-                await Self.load(agent, root: root, steady: steady.keys.sorted(), kill: kill)
+                defer { tell.finish() }
+                return await Self.load(agent, root: root, steady: steady.keys.sorted(), kill: kill) { tell.yield() }
             }
+            // So every fifth comes soon after one, however long that takes.
+            if kill.isMultiple(of: 5) { for await _ in checkpoints { break } }
             try await Task.sleep(for: .milliseconds(Int.random(in: 0...600, using: &generator)))
             try await agent.end(SIGKILL)
             let done = await load.value
@@ -257,7 +265,13 @@ struct KillNine: Scenario {
     }
 
     /// Works until the agent is gone; what is returned was acknowledged.
-    private static func load(_ agent: AgentProcess, root: String, steady: [String], kill: Int) async -> Done {
+    private static func load(
+        _ agent: AgentProcess,
+        root: String,
+        steady: [String],
+        kill: Int,
+        onCheckpoint: () -> Void
+    ) async -> Done {
         var done = Done()
         guard let client = try? await agent.connect() else { return done }
         do {
@@ -269,6 +283,7 @@ struct KillNine: Scenario {
                 done.submitted.append(id)
                 let job = steady[number % steady.count]
                 done.checkpoints[job] = try await client.checkpoint(job).generation
+                onCheckpoint()
                 done.lastDecision = try await client.decisions(job).last?.sequence ?? done.lastDecision
             }
         } catch {}
