@@ -24,6 +24,8 @@ struct ContainerStartBenchmark: Benchmark {
         for number in 0...context.rounds * Self.repetitions {
             let asked = WallClock.now().seconds
             let job = try await agent.submit("start-\(number)", ["wait"], root: root)
+            // The record has the moment. To ask meanwhile would take a processor that the peer's runc has to itself.
+            try await Task.sleep(for: .milliseconds(150))
             let shown = try await agent.waitForStart(of: job)
             try await agent.cancel(job)
 

@@ -81,7 +81,7 @@ struct NetworkBenchmark: Benchmark {
         let direct = try await measure([.ours, .wireGuard, .openVPN], relayed: false)
         try sites.network("swallow", ["north", "2", "100"])
         try sites.network("swallow", ["south", "1", "100"])
-        let relayed = try await measure([.ours], relayed: true)
+        let relayed = try await measure([.ours, .wireGuard], relayed: true)
         for site in ["north", "south"] { try sites.network("mend", [site]) }
         return ["one TCP stream", "eight TCP streams"].enumerated().flatMap { index, what in
             let (ours, unit) = (direct[index][0], "Mbit/s")
@@ -104,7 +104,8 @@ struct NetworkBenchmark: Benchmark {
                     "\(what) through a relay; peer: direct",
                     unit: unit,
                     ours: relayed[index][0],
-                    peer: ours,
+                    // The two cannot take turns; wireguard-go tells how the machine's speed has changed between them.
+                    peer: ours * relayed[index][1] / direct[index][1],
                     goal: .ratioAtLeast(0.9)
                 ),
             ]
