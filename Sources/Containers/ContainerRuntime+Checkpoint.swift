@@ -119,6 +119,7 @@ extension ContainerRuntime {
             upper: folder.upper
         )
         let watchedOptions = await onThread { watched.options() }
+        let yardOption = CgroupYard.option(in: "\(options.folder)/work")
         let specification = try FileSystem.read(folder.configuration, limit: 8 << 20)
         do {
             let quota = try cgroup.cpuQuota()
@@ -130,7 +131,7 @@ extension ContainerRuntime {
             let endsInCRIU = options.endsInCRIU && !isNetworkLocked(of: id)
             // A container that CRIU ends could not run on if what it then lacks were found out afterwards.
             let remapOption = endsInCRIU ? "" : "link-remap\n"
-            let dumpOptions = criuOptions + options.lazyOptions + watchedOptions + remapOption
+            let dumpOptions = criuOptions + options.lazyOptions + watchedOptions + yardOption + remapOption
             try explaining("writing CRIU's options") { () throws(SystemError) in
                 try FileSystem.writePlain(Array(dumpOptions.utf8), to: folder.criuOptions)
             }
@@ -315,11 +316,8 @@ extension ContainerRuntime {
 
     /// Options that runc's command line lacks; runc hands this file to CRIU (annotation `org.criu.config`).
     ///
-    /// Cgroups are left alone, since a restored container has others and runc has put it into them already.
     /// A connection that the program has not accepted yet is no part of it: its peer connects again.
-    var criuOptions: String {
-        "manage-cgroups ignore\nghost-limit \(configuration.deletedFileLimit.rawValue)\nskip-in-flight\n"
-    }
+    var criuOptions: String { "ghost-limit \(configuration.deletedFileLimit.rawValue)\nskip-in-flight\n" }
 
     // MARK: Restoring
 
