@@ -6,7 +6,7 @@ import Storage
 extension ClusterState {
     private static let jobsPerPart = 256
 
-    /// Whether writing it takes so long that the log must not wait for that.
+    /// Whether it has so many jobs that it is written in parts.
     var isLarge: Bool { version >= 9 && jobCount > Self.jobsPerPart }
 
     init(snapshot bytes: [UInt8]) throws {

@@ -54,7 +54,7 @@ extension Replica {
         guard snapshotting == nil, applied > pace.index || forgotten != nil,
             let metadata = node.snapshotMetadata(at: applied)
         else { return }
-        guard state.isLarge else { return await save(state, as: metadata, forgetting: forgotten) }
+        guard state.isLarge || pace.mayBeSlow else { return await save(state, as: metadata, forgetting: forgotten) }
         snapshotting = Task(name: "replica.snapshot") {
             await save(state, as: metadata, forgetting: forgotten)
             snapshotting = nil

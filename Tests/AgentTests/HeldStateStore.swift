@@ -7,8 +7,12 @@ final class HeldStateStore: StateStoring {
     private let store: InMemoryStateStore
     private let gate = Mutex<Gate?>(nil)
     private let loadGate = Mutex<Gate?>(nil)
+    /// Holds snapshots until it is opened; nil lets them through.
+    private let snapshotGate: Gate?
 
-    init(_ store: InMemoryStateStore) { self.store = store }
+    init(_ store: InMemoryStateStore, snapshotGate: Gate? = nil) {
+        (self.store, self.snapshotGate) = (store, snapshotGate)
+    }
 
     /// Holds every write from now on until the gate is opened.
     func hold() -> Gate {
@@ -39,6 +43,7 @@ final class HeldStateStore: StateStoring {
         return stored
     }
     func save(_ snapshot: StoredSnapshot, keeping count: Int) async throws {
+        try await snapshotGate?.pass()
         try await store.save(snapshot, keeping: count)
     }
     func decisions(of job: JobID?, after sequence: UInt64, limit: Int) async throws -> [NumberedDecision] {

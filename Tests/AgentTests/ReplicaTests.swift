@@ -26,7 +26,7 @@ struct ReplicaTests {
     }
 
     private static func replica(
-        _ store: InMemoryStateStore,
+        _ store: any StateStoring,
         snapshotInterval: Int = 2000
     ) async throws -> Replica {
         try await Replica(
@@ -129,6 +129,24 @@ struct ReplicaTests {
         // A restart counts what the log has grown by since.
         let next = try await Self.replica(store, snapshotInterval: 10)
         #expect(await next.state == replica.state)
+    }
+
+    @Test func `A state that is large without any job does not hold up the log for its snapshot`() async throws {
+        let (store, gate) = (InMemoryStateStore(), Gate())
+        let replica = try await Self.replica(HeldStateStore(store, snapshotGate: gate), snapshotInterval: 1000)
+        func revocation(_ number: Int) -> Command {
+            let subject = Revocation.Subject.identity("spiffe://flock/user/u\(number)")
+            return .trust(.revoke(Revocation(subject, by: Bench.user, time: Self.start, reason: nil)))
+        }
+        try await replica.propose((1...1500).map(revocation))
+        #expect(try await replica.propose(revocation(0)).refusal == nil)
+        #expect(try await store.load().snapshot?.index == 0)
+        gate.open()
+        await replica.snapshotting?.value
+        // What came meanwhile stays in the log.
+        #expect(try await store.load().entries.count == 1)
+        #expect(await replica.state.revocations.count == 1501)
+        #expect(try await Self.replica(store).state == replica.state)
     }
 
     @Test func decisionsGoOnBeingNumberedAfterARestart() async throws {
