@@ -67,8 +67,8 @@ package struct AuditLog: Sendable, Codable, Equatable {
         (entry.origin, entry.subject) = (act.origin, subject)
         switch subject {
         // What the right submit can cause.
-        case .job, .address: jobActs = (jobActs ?? Pages()).adding(entry)
-        case .node, nil: clusterActs = (clusterActs ?? Pages()).adding(entry)
+        case .job, .address: jobActs = (jobActs.take() ?? Pages()).adding(entry)
+        case .node, nil: clusterActs = (clusterActs.take() ?? Pages()).adding(entry)
         }
     }
 
