@@ -300,7 +300,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         guard let prefix = try? RequestPrefix.decode(payload.readableBytesUInt8Span) else { return }
         var message = payload
         message.moveReaderIndex(forwardBy: RequestPrefix.byteCount)
-        guard let method = WireMethod(rawValue: Int(prefix.method)), WireMethod.allCases.contains(method) else {
+        guard let method = WireMethod(rawValue: Int(prefix.method)), method.isKnown else {
             outbound.writeTrailer(
                 stream: stream,
                 RPCFailure(
@@ -691,4 +691,9 @@ extension ClosedRange<ProtocolVersion> {
 
 extension TimeAmount {
     var seconds: Int64 { nanoseconds / 1_000_000_000 }
+}
+
+extension WireMethod {
+    /// Whether `control.proto` names it; any number makes a value.
+    fileprivate var isKnown: Bool { if case .UNRECOGNIZED = self { false } else { true } }
 }
