@@ -13,7 +13,8 @@ struct GodwitBench: AsyncParsableCommand {
         RestingAgentBenchmark.self, RPCBenchmark.self, ImageStoreBenchmark.self, CheckpointBenchmark.self,
         CopiesBenchmark.self, MigrationBenchmark.self, PolicyBenchmark.self, DeadlineBenchmark.self,
         GossipBenchmark.self, QueueBenchmark.self, MachinesBenchmark.self,
-        ConsensusBenchmark.self, SitesBenchmark.self, NetworkBenchmark.self, SteadyPathsBenchmark.self,
+        ConsensusBenchmark.self, WritesBenchmark.self, SitesBenchmark.self, NetworkBenchmark.self,
+        SteadyPathsBenchmark.self,
     ]
 
     static let configuration = CommandConfiguration(
@@ -24,8 +25,8 @@ struct GodwitBench: AsyncParsableCommand {
             peer      the same work by the tool that the row names
             verdict   whether the goal was reached; a row without a goal is for information
 
-            Needs root, runc, CRIU and cc, for gossip also serf, for consensus also etcd, for queue also Slurm, for migration \
-            also socat, for network also iperf3, openvpn, babeld and wireguard-tools, and the programs as \
+            Needs root, runc, CRIU and cc, for gossip also serf, for consensus and writes also etcd, for queue also Slurm, \
+            for migration also socat, for network also iperf3, openvpn, babeld and wireguard-tools, and the programs as \
             `agents/packaging/build` makes them. Run it from the project's folder on a machine that does nothing else. What it makes carries
             its own name and is removed at the end.
 
@@ -56,7 +57,7 @@ struct GodwitBench: AsyncParsableCommand {
     var agents: [Int] = []
     @Flag(
         help:
-            "Count rounds of gossip and consensus that begin while other work uses the machine, which are discarded else."
+            "Count rounds of gossip, consensus and writes that begin while other work uses the machine, which are discarded else."
     )
     var anyLoad = false
     @Option(help: ArgumentHelp("Also write the figures to this file.", valueName: "file"))
