@@ -346,7 +346,9 @@ let package = Package(
         .testTarget(name: "StorageTests", dependencies: ["Storage", "ClusterModel", "CSQLite"]),
         .testTarget(
             name: "ContainersTests",
-            dependencies: ["Containers", "AccessRules", "LinuxSystem", "Checkpointing", "ClusterModel"],
+            dependencies: [
+                "Containers", "AccessRules", "LinuxSystem", "ResourceSamples", "Checkpointing", "ClusterModel",
+            ],
             exclude: ["Recorded"]
         ),
         .testTarget(name: "ImageStoreTests", dependencies: ["ImageStore", "Checkpointing", "ClusterModel"]),
