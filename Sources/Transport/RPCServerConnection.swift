@@ -11,7 +11,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    private enum State {
+    enum State {
         case handshaking
         case awaitingHello(PeerIdentity, timeout: Scheduled<Void>)
         case open(PeerIdentity)
@@ -21,44 +21,28 @@ final class RPCServerConnection: ChannelDuplexHandler {
         case ended
     }
 
-    /// A call that is not answered at once.
-    private struct Stream {
-        var task: Task<Void, Never>?
-        /// Bytes that the caller takes; a message may be sent while this is above zero and may make it negative.
-        var credit: Int
-        var deadline: NIODeadline?
-        var request: RPCRequest
-        var requestByteCount: Int
-        var waiting: [(bytes: ByteBuffer, sent: CheckedContinuation<Void, any Error>?)] = []
-        /// The last frame was sent, or the caller wants none; the entry stays until the handler has returned, so that
-        /// the bound on streams bounds the work as well.
-        var isSilent = false
-        /// What the handler ended with while messages were still waiting.
-        var ending: RPCFailure??
-    }
-
-    private let server: RPCServer
+    let server: RPCServer
     /// Those of the server until the peer is known, then those that hold for it.
-    private var limits: RPCLimits
-    private var state = State.handshaking
-    private var certificate: CertificateSummary?
+    var limits: RPCLimits
+    var state = State.handshaking
+    var certificate: CertificateSummary?
     private var reader = FrameReader(payloadLimit: helloPayloadLimit)
-    private var streams: [UInt32: Stream] = [:]
+    var streams: [UInt32: Stream] = [:]
     /// Of those streams that go both ways, until they fall silent.
-    private var inboxes: [UInt32: Inbox] = [:]
-    private var allowsBothWays = false
-    private var outbound = ByteBuffer()
+    var inboxes: [UInt32: Inbox] = [:]
+    var allowsBothWays = false
+    var outbound = ByteBuffer()
     /// Answers that wait for others to leave with.
     private var patient = (frames: ByteBuffer(), count: 0)
     private var patienceEnd: Scheduled<Void>?
-    private var queue: LoopQueue<ServerEvent>?
-    private var context: ChannelHandlerContext?
-    private var initialCredit = 0
-    private var peerFrameLimit = 1 << 20
-    private var heldByteCount = 0
-    private var requestByteCount = 0
+    var queue: LoopQueue<ServerEvent>?
+    var context: ChannelHandlerContext?
+    var initialCredit = 0
+    var peerFrameLimit = 1 << 20
+    var heldByteCount = 0
+    var requestByteCount = 0
     private var lastFrameAt = NIODeadline.now()
-    private var wakeUpAt: NIODeadline?
+    var wakeUpAt: NIODeadline?
     private var slowReaderCheck: Scheduled<Void>?
     private var idleCheck: Scheduled<Void>?
     private var isReadHeldBack = false
@@ -208,7 +192,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         context.fireChannelWritabilityChanged()
     }
 
-    private func resumeReading() {
+    func resumeReading() {
         guard let context, context.channel.isWritable else { return }
         receiveFrames(context)
         flushFrames()
@@ -250,7 +234,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         if !hasCrossedTheEnd { refuse(misplaced: "a \(header.kind) frame") }
     }
 
-    private func refuse(misplaced frame: String) {
+    func refuse(misplaced frame: String) {
         refuse(RPCFailure(.invalid, "\(frame) has no place here: the client does not follow the Godwit protocol"))
     }
 
@@ -294,273 +278,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         watchIdleness()
     }
 
-    private func receiveRequest(_ peer: PeerIdentity, _ header: FrameHeader, _ payload: ByteBuffer) {
-        let (stream, isBothWays) = (header.stream, header.flags & FrameHeader.bothWaysFlag != 0)
-        guard allowsBothWays || !isBothWays else { return refuse(misplaced: "a request that streams both ways") }
-        guard let prefix = try? RequestPrefix.decode(payload.readableBytesUInt8Span) else { return }
-        var message = payload
-        message.moveReaderIndex(forwardBy: RequestPrefix.byteCount)
-        guard let method = WireMethod(rawValue: Int(prefix.method)), method.isKnown else {
-            outbound.writeTrailer(
-                stream: stream,
-                RPCFailure(
-                    .unimplemented,
-                    "this agent (\(server.configuration.software)) does not know method \(prefix.method): upgrade the agent"
-                )
-            )
-            return
-        }
-        // EchoRequest and EchoReply have the same form, so the answer to the one is the other's bytes.
-        if method == .echo {
-            outbound.writeFrame(.message, flags: FrameHeader.endFlag, stream: stream, message)
-            return
-        }
-        let request = RPCRequest(method: method, payload: message, peer: peer, certificate: certificate, address: host)
-        if let answer = server.handler.answerAtOnce(request) {
-            if server.handler.mayWait(request) { return writePatiently(answer, stream) }
-            outbound.writeFrame(.message, flags: FrameHeader.endFlag, stream: stream, answer)
-            return
-        }
-        if let refusal = refusal(of: stream, message.readableBytes, isBothWays: isBothWays) {
-            outbound.writeTrailer(stream: stream, refusal)
-            return
-        }
-        open(stream, request, timeoutMilliseconds: prefix.timeoutMilliseconds, isBothWays: isBothWays)
-    }
-
-    private func refusal(of stream: UInt32, _ byteCount: Int, isBothWays: Bool) -> RPCFailure? {
-        if streams[stream] != nil {
-            return RPCFailure(.invalid, "stream \(stream) is open already: the client uses a stream number twice")
-        }
-        if streams.count >= limits.maximumStreamsPerConnection {
-            return RPCFailure(
-                .exhausted,
-                "\(streams.count) calls are in progress on this connection, the most that this agent takes: wait for one to end",
-                wasNotBegun: true
-            )
-        }
-        if isBothWays, inboxes.count >= limits.maximumExchangesPerConnection {
-            return RPCFailure(
-                .exhausted,
-                "\(inboxes.count) calls stream both ways on this connection, the most that this agent takes:"
-                    + " wait for one to end",
-                wasNotBegun: true
-            )
-        }
-        if requestByteCount + byteCount > limits.maximumRequestBytesInProgress {
-            return RPCFailure(
-                .exhausted,
-                "the requests in progress on this connection hold \(requestByteCount) bytes: wait for one to end",
-                wasNotBegun: true
-            )
-        }
-        return nil
-    }
-
-    private func open(_ stream: UInt32, _ request: RPCRequest, timeoutMilliseconds: UInt32, isBothWays: Bool) {
-        guard let queue else { return }
-        let inbox = isBothWays ? Inbox(stream: stream, window: limits.receiveWindowBytes, queue: queue) : nil
-        if let inbox { inboxes[stream] = inbox }
-        let byteCount = request.payload.readableBytes
-        let timeout = Duration.milliseconds(Int64(timeoutMilliseconds))
-        let call = RPCCall(
-            request: request,
-            deadline: timeoutMilliseconds == 0 ? nil : .now + timeout,
-            sink: ConnectionSink(stream: stream, queue: queue),
-            incoming: inbox?.incoming ?? RPCIncoming()
-        )
-        var opened = Stream(credit: initialCredit, request: request, requestByteCount: byteCount)
-        requestByteCount += byteCount
-        if timeoutMilliseconds > 0 {
-            let deadline = NIODeadline.now() + .milliseconds(Int64(timeoutMilliseconds))
-            opened.deadline = deadline
-            wakeUp(at: deadline)
-        }
-        opened.task = Self.start(server.handler, call, stream, queue)
-        streams[stream] = opened
-    }
-
-    private static func start(
-        _ handler: any RPCHandler,
-        _ call: RPCCall,
-        _ stream: UInt32,
-        _ queue: LoopQueue<ServerEvent>
-    ) -> Task<Void, Never> {
-        Task(name: "rpc \(call.method)") {
-            let failure: RPCFailure?
-            do {
-                try await handler.handle(call)
-                failure = nil
-            } catch let error as RPCFailure {
-                failure = error
-            } catch is CancellationError {
-                failure = RPCFailure(.cancelled, "the call was cancelled")
-            } catch {
-                failure = RPCFailure(.internal, "the agent failed to answer: \(error); look at its log")
-            }
-            queue.push(.finished(stream: stream, failure))
-        }
-    }
-
-    // MARK: What tasks tell
-
-    private func receive(_ events: [ServerEvent]) {
-        for event in events {
-            switch event {
-            case .reply(let stream, let bytes): send(bytes, on: stream, sent: nil, isLast: true)
-            case .send(let stream, let bytes, let sent): send(bytes, on: stream, sent: sent, isLast: false)
-            case .stopSending(let stream): stopSending(stream)
-            case .credit(let stream, let bytes):
-                if inboxes[stream] != nil { outbound.writeCredit(stream: stream, bytes: UInt32(clamping: bytes)) }
-            case .finished(let stream, let failure): finish(stream, failure)
-            case .drain: drain()
-            case .disconnect(let failure): refuse(failure)
-            case .abort: abort()
-            }
-        }
-        flushFrames()
-        resumeReading()
-    }
-
-    /// Answers those who still wait for a connection that is gone.
-    private static func answerAfterEnd(_ events: [ServerEvent]) {
-        for case .send(_, _, let sent) in events { sent.resume(throwing: CancellationError()) }
-    }
-
-    private func send(
-        _ bytes: ByteBuffer,
-        on stream: UInt32,
-        sent: CheckedContinuation<Void, any Error>?,
-        isLast: Bool
-    ) {
-        guard let entry = streams[stream], !entry.isSilent else {
-            sent?.resume(throwing: CancellationError())
-            return
-        }
-        guard bytes.readableBytes <= peerFrameLimit else {
-            let failure = RPCFailure(
-                .exhausted,
-                "the answer is \(bytes.readableBytes) bytes long, more than the \(peerFrameLimit) that the client accepts: ask for less"
-            )
-            silence(stream, failure)
-            sent?.resume(throwing: failure)
-            return
-        }
-        if isLast { streams[stream]?.ending = .some(nil) }
-        streams[stream]?.waiting.append((bytes, sent))
-        heldByteCount += bytes.readableBytes
-        sendWaiting(stream)
-        if heldByteCount > limits.maximumHeldBytes { giveUpSlowReader("\(heldByteCount) bytes wait for it") }
-    }
-
-    /// Sends what credit and the connection allow.
-    private func sendWaiting(_ stream: UInt32) {
-        guard let context, var entry = streams[stream], !entry.isSilent else { return }
-        while let (bytes, sent) = entry.waiting.first {
-            let isLast = sent == nil && entry.waiting.count == 1
-            // The one message of a unary answer needs no credit: its caller waits for it and can do nothing else.
-            guard context.channel.isWritable, isLast || entry.credit > 0 else { break }
-            outbound.writeFrame(.message, flags: isLast ? FrameHeader.endFlag : 0, stream: stream, bytes)
-            heldByteCount -= bytes.readableBytes
-            entry.waiting.removeFirst()
-            if isLast {
-                entry.isSilent = true
-            } else {
-                entry.credit -= bytes.readableBytes
-            }
-            // A flush can make the connection writable once more, which sends what waits: it must not find this message
-            // again.
-            streams[stream] = entry
-            sent?.resume()
-            guard outbound.readableBytes > gatherLimit else { continue }
-            flushFrames()
-            guard let again = streams[stream] else { return }
-            entry = again
-        }
-        if entry.waiting.isEmpty, case .some(let failure) = entry.ending, !entry.isSilent, entry.task == nil {
-            outbound.writeTrailer(stream: stream, failure)
-            entry.isSilent = true
-        }
-        streams[stream] = entry
-        removeIfDone(stream)
-    }
-
-    private func finish(_ stream: UInt32, _ failure: RPCFailure?) {
-        guard var entry = streams[stream] else { return }
-        entry.task = nil
-        if entry.ending == nil || failure != nil { entry.ending = .some(failure) }
-        streams[stream] = entry
-        sendWaiting(stream)
-        removeIfDone(stream)
-    }
-
-    private func removeIfDone(_ stream: UInt32) {
-        guard let entry = streams[stream], entry.isSilent else { return }
-        // The caller sends no more: a handler that still reads would wait for ever.
-        if !inboxes.isEmpty { inboxes.removeValue(forKey: stream)?.breakOff() }
-        guard entry.task == nil else { return }
-        streams[stream] = nil
-        requestByteCount -= entry.requestByteCount
-        if streams.isEmpty, case .draining = state { closeGently() }
-    }
-
-    private func cancel(_ stream: UInt32) {
-        guard streams[stream] != nil else { return }
-        silence(stream, nil)
-    }
-
-    private func stopSending(_ stream: UInt32) {
-        guard let waiting = streams[stream]?.waiting, !waiting.isEmpty else { return }
-        streams[stream]?.waiting = []
-        for (bytes, sent) in waiting {
-            heldByteCount -= bytes.readableBytes
-            sent?.resume(throwing: CancellationError())
-        }
-    }
-
-    /// Cancels the handler and sends nothing more on the stream than the failure.
-    private func silence(_ stream: UInt32, _ failure: RPCFailure?) {
-        stopSending(stream)
-        if let failure, streams[stream]?.isSilent == false { outbound.writeTrailer(stream: stream, failure) }
-        streams[stream]?.isSilent = true
-        streams[stream]?.deadline = nil
-        streams[stream]?.task?.cancel()
-        removeIfDone(stream)
-    }
-
-    private func addCredit(_ bytes: Int, to stream: UInt32) {
-        guard let credit = streams[stream]?.credit else { return }
-        streams[stream]?.credit = min(credit + bytes, creditLimit)
-        sendWaiting(stream)
-        resumeReading()
-    }
-
-    // MARK: Time
-
-    /// Wakes the connection when the earliest call runs out of time; exact, and one timer however many calls there are.
-    private func wakeUp(at deadline: NIODeadline) {
-        if let wakeUpAt, wakeUpAt <= deadline { return }
-        wakeUpAt = deadline
-        context?.eventLoop.assumeIsolated().scheduleTask(deadline: deadline) { [weak self] in
-            guard let self, self.wakeUpAt == deadline else { return }
-            self.wakeUpAt = nil
-            self.expire(.now())
-        }
-    }
-
-    private func expire(_ now: NIODeadline) {
-        for stream in streams.filter({ $0.value.deadline.map { $0 <= now } ?? false }).keys.sorted() {
-            silence(
-                stream,
-                RPCFailure(
-                    .deadlineExceeded,
-                    "the agent did not finish in the time that the caller gave: allow more time, or look at the agent's load"
-                )
-            )
-        }
-        flushFrames()
-        if let next = streams.values.compactMap(\.deadline).min() { wakeUp(at: next) }
-    }
+    // MARK: End
 
     /// Closes the connection when nobody has used it for the idle time.
     private func watchIdleness() {
@@ -575,14 +293,12 @@ final class RPCServerConnection: ChannelDuplexHandler {
         }
     }
 
-    // MARK: End
-
     private static let stopping = RPCFailure(
         .unavailable,
         "this agent is stopping: ask another agent, or this one again in a moment"
     )
 
-    private func drain() {
+    func drain() {
         switch state {
         case .open(let peer):
             state = .draining(peer)
@@ -598,13 +314,13 @@ final class RPCServerConnection: ChannelDuplexHandler {
         }
     }
 
-    private func abort() {
+    func abort() {
         for stream in streams.keys.sorted() { silence(stream, Self.stopping) }
         flushFrames()
         closeGently()
     }
 
-    private func closeGently() {
+    func closeGently() {
         if case .ended = state { return }
         flushFrames()
         end()
@@ -612,7 +328,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
     }
 
     /// Tells the peer why and closes, leaving it time to read that.
-    private func refuse(_ failure: RPCFailure) {
+    func refuse(_ failure: RPCFailure) {
         if case .ended = state { return }
         if case .awaitingHello(_, let timeout) = state { timeout.cancel() }
         report(.refused(address: address, failure.message))
@@ -626,7 +342,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         context.read()
     }
 
-    private func giveUpSlowReader(_ why: String) {
+    func giveUpSlowReader(_ why: String) {
         if case .ended = state { return }
         report(.refused(address: address, "the client reads too slowly: \(why)"))
         end()
@@ -650,7 +366,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         reader = FrameReader(payloadLimit: 0)
     }
 
-    private func writePatiently(_ answer: ByteBuffer, _ stream: UInt32) {
+    func writePatiently(_ answer: ByteBuffer, _ stream: UInt32) {
         patient.frames.writeFrame(.message, flags: FrameHeader.endFlag, stream: stream, answer)
         patient.count += 1
         guard patient.count < patientAnswerLimit else { return takePatient() }
@@ -670,7 +386,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         patient.count = 0
     }
 
-    private func flushFrames() {
+    func flushFrames() {
         if outbound.readableBytes > 0 { takePatient() }
         guard outbound.readableBytes > 0, let context else { return }
         let frames = outbound
@@ -678,7 +394,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         context.writeAndFlush(wrapOutboundOut(frames), promise: nil)
     }
 
-    private lazy var host = context?.remoteAddress?.ipAddress ?? ""
+    lazy var host = context?.remoteAddress?.ipAddress ?? ""
     private var address: String { context?.remoteAddress?.description ?? "unknown address" }
 
     private func report(_ event: RPCServerEvent) { server.configuration.observe(event) }
@@ -691,9 +407,4 @@ extension ClosedRange<ProtocolVersion> {
 
 extension TimeAmount {
     var seconds: Int64 { nanoseconds / 1_000_000_000 }
-}
-
-extension WireMethod {
-    /// Whether `control.proto` names it; any number makes a value.
-    fileprivate var isKnown: Bool { if case .UNRECOGNIZED = self { false } else { true } }
 }
