@@ -85,6 +85,10 @@ extension AgentProgram {
             criu: probed.facts.criu,
             capacity: settings.controller.capacity,
             inventory: inventory,
+            clusterVersion: { [replica = base.replica] in
+                let state = await replica.state
+                return state.nodes.isEmpty ? ClusterState.newestVersion : state.version
+            },
             logger: logger
         )
         let group = MultiThreadedEventLoopGroup(numberOfThreads: min(4, Machine.processorCount))

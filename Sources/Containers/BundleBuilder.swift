@@ -104,7 +104,7 @@ struct BundleBuilder {
                 resources: resources(request, devices: devices, processLimit: processLimit),
                 devices: devices.nodes.isEmpty ? nil : devices.nodes,
                 seccomp: SeccompProfile.standard.opened(for: granted),
-                maskedPaths: Self.maskedPaths + hidden,
+                maskedPaths: (Self.maskedFiles + MaskedFolders.all).sorted() + hidden,
                 readonlyPaths: Self.readonlyPaths
             )
         )
@@ -288,10 +288,9 @@ struct BundleBuilder {
         )
     }
 
-    private static let maskedPaths = [
-        "/proc/acpi", "/proc/asound", "/proc/interrupts", "/proc/kcore", "/proc/keys", "/proc/latency_stats",
-        "/proc/sched_debug", "/proc/scsi", "/proc/timer_list", "/proc/timer_stats", "/sys/devices/virtual/powercap",
-        "/sys/firmware",
+    private static let maskedFiles = [
+        "/proc/interrupts", "/proc/kcore", "/proc/keys", "/proc/latency_stats", "/proc/sched_debug", "/proc/timer_list",
+        "/proc/timer_stats",
     ]
 
     private static let readonlyPaths = ["/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"]

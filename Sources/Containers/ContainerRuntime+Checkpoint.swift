@@ -74,7 +74,8 @@ extension ContainerRuntime {
         )
         let cgroup = try cgroup(of: id)
         let patience = Patience()
-        let work = Task(name: "checkpoint \(id)") { try await dump(id, folder, cgroup, options, patience) }
+        let masks = try await maskOptions(of: process.identity.pid)
+        let work = Task(name: "checkpoint \(id)") { try await dump(id, folder, cgroup, options, masks, patience) }
         return try await withTaskCancellationHandler {
             try await work.value
         } onCancel: {
@@ -99,11 +100,19 @@ extension ContainerRuntime {
         try? FileSystem.removeAll(folder.freezeMark)
     }
 
+    /// Empty for a process that has just ended; the dump says so.
+    private func maskOptions(of pid: Int32) async throws -> String {
+        guard let text = try? FileSystem.read("/proc/\(pid)/mountinfo", limit: 64 << 20) else { return "" }
+        let mounts = try MountEntry.parse(text.span)
+        return MaskedFolders.dumpOptions(mounts: mounts, leavesOut: await leavesOutMasks())
+    }
+
     private func dump(
         _ id: ContainerID,
         _ folder: ContainerFolder,
         _ cgroup: Cgroup,
         _ options: CheckpointOptions,
+        _ maskOptions: String,
         _ patience: Patience
     ) async throws -> CheckpointDump {
         try explaining("preparing the checkpoint's folder") { () throws(SystemError) in
@@ -131,7 +140,8 @@ extension ContainerRuntime {
             let endsInCRIU = options.endsInCRIU && !isNetworkLocked(of: id)
             // A container that CRIU ends could not run on if what it then lacks were found out afterwards.
             let remapOption = endsInCRIU ? "" : "link-remap\n"
-            let dumpOptions = criuOptions + options.lazyOptions + watchedOptions + yardOption + remapOption
+            let dumpOptions =
+                criuOptions + options.lazyOptions + watchedOptions + yardOption + maskOptions + remapOption
             try explaining("writing CRIU's options") { () throws(SystemError) in
                 try FileSystem.writePlain(Array(dumpOptions.utf8), to: folder.criuOptions)
             }
@@ -373,9 +383,12 @@ extension ContainerRuntime {
                 stopSignal: request.stopSignal ?? request.image.stopSignal,
                 network: request.network
             )
-            try folder.write(record, specification, criuOptions: criuOptions)
+            let maskOptions = try explaining("preparing the restore") { () throws(SystemError) in
+                try MaskedFolders.restoreOptions(in: folder)
+            }
+            try folder.write(record, specification, criuOptions: criuOptions + maskOptions)
             defer { stage(of: request.id).clear() }
-            try paths.stage(specification, of: folder, on: stage(of: request.id))
+            try paths.stage(specification, of: folder, on: stage(of: request.id), isRestore: true)
             try prepareOpenFiles("\(request.folder)/images/files.img", specification)
             let running: RunningContainer
             do { running = try await restoreInspected(request, as: paths.account, folder, cgroup) } catch {

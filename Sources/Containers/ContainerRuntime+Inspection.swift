@@ -41,7 +41,8 @@ extension ContainerRuntime {
         let script = folder.inspection
         try FileSystem.writePlain(Array(Self.question.utf8), to: script)
         try FileSystem.setMode(script, 0o700)
-        try FileSystem.writePlain(Array("\(criuOptions)action-script \"\(script)\"\n".utf8), to: folder.criuOptions)
+        let options = try FileSystem.read(folder.criuOptions) + Array("action-script \"\(script)\"\n".utf8)
+        try FileSystem.writePlain(options, to: folder.criuOptions)
         let inspecting = Task(name: "inspect \(request.id)") {
             while !FileSystem.exists("\(script).asked") { try await Task.sleep(for: .milliseconds(2)) }
             let verdict = await onThread { Result { try Self.inspect(cgroup, folder, as: account) } }

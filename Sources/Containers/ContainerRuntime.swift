@@ -13,6 +13,7 @@ package final class ContainerRuntime: Sendable {
     package let slice: CgroupSlice
     /// nil when the node has none; when it does not work, checkpoints are refused with its complaint.
     package let criu: CRIUFacts?
+    let leavesOutMasks: @Sendable () async -> Bool
     let watcher: ProcessWatcher
     let runc: Tool
     private let shim: String
@@ -27,7 +28,15 @@ package final class ContainerRuntime: Sendable {
     let holds = Mutex<[ContainerID: NetworkHold]>([:])
 
     /// Makes the folders that are missing and finds the programs; starts and changes no container.
-    package init(_ configuration: ContainersConfiguration, slice: CgroupSlice, criu: CRIUFacts?) throws {
+    ///
+    /// `leavesOutMasks` says whether all who may restore a dump can do so without its ``MaskedFolders``.
+    package init(
+        _ configuration: ContainersConfiguration,
+        slice: CgroupSlice,
+        criu: CRIUFacts?,
+        leavesOutMasks: @escaping @Sendable () async -> Bool = { true }
+    ) throws {
+        self.leavesOutMasks = leavesOutMasks
         self.configuration = configuration
         self.slice = slice
         self.criu = criu

@@ -36,12 +36,23 @@ struct HeldPaths {
     /// Mounts the sources where only root can change a name, and writes the bundle that has runc take them from there.
     ///
     /// runc takes no descriptors. The container's own configuration keeps the job's names, for its checkpoints.
-    func stage(_ specification: RuntimeSpecification, of folder: ContainerFolder, on stage: MountStage) throws {
-        guard !sources.isEmpty else { return }
+    ///
+    /// For a restore all sources are mounted there, with their restrictions. Where one source lies within another and
+    /// both have the same ones, CRIU does not set them again, and the container gets those of the source.
+    func stage(
+        _ specification: RuntimeSpecification,
+        of folder: ContainerFolder,
+        on stage: MountStage,
+        isRestore: Bool = false
+    ) throws {
+        guard isRestore || !sources.isEmpty else { return }
         var staged = specification
         for (index, mount) in staged.mounts.enumerated() where mount.type == "bind" {
-            guard let file = sources[Array(mount.source.utf8)] else { continue }
-            staged.mounts[index].source = try stage.add(file, as: index, isRecursive: isRecursive)
+            let held = sources[Array(mount.source.utf8)]
+            guard let file = try held ?? (isRestore ? HeldFile(mount.source) : nil) else { continue }
+            let source = try stage.add(file, as: index, isRecursive: isRecursive || held == nil)
+            if isRestore { try Mounts.restrict(source, by: mount.options) }
+            staged.mounts[index].source = source
         }
         try FileSystem.createFolder(folder.stagedBundle)
         try FileSystem.writePlain(Array(try JSONEncoder().encode(staged)), to: folder.stagedBundle + "/config.json")

@@ -34,19 +34,27 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         let restoreTime: Duration
     }
 
+    /// The version of the state from which all agents restore a dump that lacks the masked folders.
+    private static let masksVersion = 9
+
     /// Finds the programs and makes the cgroups' parent; throws with the remedy when containers cannot run here.
+    ///
+    /// `clusterVersion` gives the version of the state that all agents know.
     package init(
         _ configuration: AgentConfiguration,
         criu: CRIUFacts?,
         capacity: VCPUCount,
         inventory: GPUInventory,
+        clusterVersion: @escaping @Sendable () async -> Int,
         logger: Logger
     ) throws {
         let slice = try CgroupSlice(in: try CgroupHierarchy.detect(), path: configuration.cgroup.parent)
         try slice.setUp()
         try slice.setCPUWeight(capacity: capacity)
         let containers = Self.containersConfiguration(configuration)
-        runtime = try ContainerRuntime(containers, slice: slice, criu: criu)
+        runtime = try ContainerRuntime(containers, slice: slice, criu: criu) {
+            await clusterVersion() >= Self.masksVersion
+        }
         images = try ImageCache(containers)
         jobImages = try JobImages(folder: configuration.folders.state + "/job-images")
         archive = LogArchive(folder: configuration.folders.state + "/logs")

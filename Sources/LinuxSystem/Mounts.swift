@@ -69,6 +69,19 @@ package enum Mounts {
         }
     }
 
+    /// Adds those of `ro`, `nosuid`, `nodev` and `noexec` to a bind mount that are among `options`, and takes none away.
+    package static func restrict(_ target: String, by options: [String]) throws(SystemError) {
+        var present = statvfs()
+        _ = try retrying("look at the mount", target) { unsafe statvfs(target, &present) }
+        // A remount clears what it does not name; these four have the same numbers in statvfs(3).
+        let known = [
+            "ro": GODWIT_MS_RDONLY, "nosuid": GODWIT_MS_NOSUID, "nodev": GODWIT_MS_NODEV, "noexec": GODWIT_MS_NOEXEC,
+        ]
+        let flags = known.filter { options.contains($0.key) || present.f_flag & $0.value != 0 }.values
+            .reduce(GODWIT_MS_BIND | GODWIT_MS_REMOUNT, |)
+        _ = try retrying("restrict", target) { unsafe godwit_mount(nil, target, nil, flags, nil) }
+    }
+
     /// Keeps mounts made below a mount point from showing in other mount namespaces.
     package static func makePrivate(_ target: String) throws(SystemError) {
         let flags = GODWIT_MS_PRIVATE | GODWIT_MS_REC

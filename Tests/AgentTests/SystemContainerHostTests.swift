@@ -129,6 +129,7 @@ struct SystemContainerHostTests {
             criu: nil,
             capacity: 1,
             inventory: GPUInventory(),
+            clusterVersion: { 9 },
             logger: Logger(label: "test")
         )
     }

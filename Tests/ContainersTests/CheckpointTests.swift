@@ -85,6 +85,36 @@ struct CheckpointTests {
         }
     }
 
+    @Test func `Mounts keep their restrictions through restores, also when one source lies within another`()
+        async throws
+    {
+        try await TestNode.run { node in
+            let data = "\(node.folder)/data"
+            try FileSystem.createFolder("\(data)/part")
+            let request = node.request("a-1", ["/probe", "count"]) { request in
+                request.mounts = [("", true), ("", true), ("/part", true), ("", false), ("/part", false)].enumerated()
+                    .map { .init(source: data + $1.0, target: "/given\($0)", isReadOnly: $1.1) }
+            }
+            func options(of running: RunningContainer) throws -> [String] {
+                let lines = try FileSystem.readText("/proc/\(running.process.pid)/mountinfo").split(separator: "\n")
+                // Masked files are the node's /dev/null from then on.
+                return lines.map { $0.split(separator: " ") }.filter { $0[3] != "/null" }
+                    .map { "\($0[4]) \($0[5])" }.sorted()
+            }
+            var running = try await node.runtime.start(request)
+            _ = try await node.line(of: running.id) { $0 == "count 1" }
+            let first = try options(of: running)
+            #expect(first.count { $0.hasPrefix("/given") && $0.contains(" ro,nosuid,nodev") } == 3)
+            for name in ["a-2", "a-3"] {
+                let dump = CheckpointOptions(folder: try node.memoryFolder(), afterwards: .kill)
+                _ = try await node.runtime.checkpoint(running.id, dump)
+                let id = ContainerID(rawValue: name)
+                running = try await node.runtime.restore(RestoreRequest(id: id, image: node.image, folder: dump.folder))
+                #expect(try options(of: running) == first)
+            }
+        }
+    }
+
     @Test func `A restored container has its memory, its changed files and its deleted ones`() async throws {
         try await TestNode.run { node in
             let first = try await node.runtime.start(node.request("a-1", ["/probe", "count", "8"]))

@@ -249,6 +249,14 @@ enum ProbeProgram {
                     say(unshare(0) ? "filtered" : "open");
                 }
             }
+            if (!strcmp(what, "masked")) {
+                int folder = open("/sys/firmware", O_RDONLY | O_DIRECTORY);
+                for (;; usleep(10000)) {
+                    struct statvfs mounted;
+                    int isCovered = !fstatvfs(folder, &mounted) && mounted.f_flag & ST_RDONLY;
+                    say(isCovered && openat(folder, "file", O_CREAT | O_WRONLY, 0600) < 0 ? "read-only" : "open");
+                }
+            }
             if (!strcmp(what, "answer")) {
                 while (access("/data/question", F_OK)) usleep(10000);
                 say("answer");

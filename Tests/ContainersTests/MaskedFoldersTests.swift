@@ -1,0 +1,50 @@
+import LinuxSystem
+import ResourceSamples
+import Testing
+
+@testable import Containers
+
+@Suite(.timeLimit(.minutes(5)))
+struct MaskedFoldersTests {
+    @Test func `Only covers are left out, and those of a restore always`() throws {
+        let text = """
+            2 1 0:2 / /proc/acpi ro - tmpfs tmpfs ro
+            3 1 8:1 /state/a-2/godwit-mask-scsi /proc/scsi ro - ext4 /dev/sda rw
+            4 1 0:4 / /proc/asound rw - tmpfs tmpfs rw
+            5 1 8:1 /given /sys/firmware ro - ext4 /dev/sda rw
+            6 5 0:6 / /sys/firmware ro - tmpfs tmpfs ro
+            7 1 0:7 / /data ro - tmpfs tmpfs ro
+
+            """
+        let bytes = Array(text.utf8)
+        let mounts = try MountEntry.parse(bytes.span)
+        let restored = "external mnt[/proc/scsi]:godwit-mask-scsi\n"
+        #expect(MaskedFolders.dumpOptions(mounts: mounts, leavesOut: false) == restored)
+        #expect(
+            MaskedFolders.dumpOptions(mounts: mounts, leavesOut: true)
+                == "external mnt[/proc/acpi]:godwit-mask-acpi\n" + restored
+        )
+    }
+
+    @Test func `A masked folder stays empty and read-only through dumps with and without it`() async throws {
+        try await TestNode.run { node in
+            let careful = try ContainerRuntime(node.configuration, slice: node.slice, criu: node.runtime.criu) { false }
+            var running = try await node.runtime.start(node.request("a-1", ["/probe", "masked"]))
+            var packed: [Int] = []
+            for (number, runtime) in [careful, node.runtime, careful].enumerated() {
+                #expect(try await node.line(of: running.id) { _ in true } == "read-only")
+                let options = CheckpointOptions(folder: try node.memoryFolder(), afterwards: .kill)
+                _ = try await runtime.checkpoint(running.id, options)
+                packed.append(try FileSystem.list("\(options.folder)/images").count { $0.hasPrefix("tmpfs-") })
+                try await node.runtime.remove(running.id)
+                let id = ContainerID(rawValue: "a-\(number + 2)")
+                running = try await node.runtime.restore(
+                    RestoreRequest(id: id, image: node.image, folder: options.folder)
+                )
+                #expect(try FileSystem.list("/proc/\(running.process.pid)/root/sys/firmware").isEmpty)
+            }
+            #expect(try await node.line(of: running.id) { _ in true } == "read-only")
+            #expect(packed[1] < packed[0] && packed[2] == packed[1], "\(packed)")
+        }
+    }
+}
