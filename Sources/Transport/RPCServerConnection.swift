@@ -373,7 +373,6 @@ final class RPCServerConnection: ChannelDuplexHandler {
         guard patienceEnd == nil else { return }
         patienceEnd = context?.eventLoop.assumeIsolated().scheduleTask(in: patience) { [weak self] in
             guard let self else { return }
-            patienceEnd = nil
             takePatient()
             flushFrames()
         }
@@ -384,6 +383,8 @@ final class RPCServerConnection: ChannelDuplexHandler {
         outbound.writeBuffer(&patient.frames)
         patient.frames.clear()
         patient.count = 0
+        patienceEnd?.cancel()
+        patienceEnd = nil
     }
 
     func flushFrames() {
