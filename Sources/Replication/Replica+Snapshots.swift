@@ -48,13 +48,13 @@ extension Replica {
         try await store.erase(noting: number)
     }
 
-    func takeSnapshot() async {
+    /// Begins a snapshot of the state as it is; the log goes on meanwhile.
+    func takeSnapshot() {
         wantsSnapshot = false
         let (forgotten, state) = (forgetsThrough, state)
         guard snapshotting == nil, applied > pace.index || forgotten != nil,
             let metadata = node.snapshotMetadata(at: applied)
         else { return }
-        guard state.isLarge || pace.mayBeSlow else { return await save(state, as: metadata, forgetting: forgotten) }
         snapshotting = Task(name: "replica.snapshot") {
             await save(state, as: metadata, forgetting: forgotten)
             snapshotting = nil

@@ -11,7 +11,6 @@ struct SnapshotPace {
     private var byteCount: (last: Int, since: Int)
 
     private static let longestLog = 8 << 20
-    private static let quickBytes = 128 << 10
 
     init(interval: Int, after snapshot: Raft.Snapshot) {
         self.interval = UInt64(max(1, interval))
@@ -25,9 +24,6 @@ struct SnapshotPace {
         let packed = packedJobs * (256 + Int(member % 251))
         return applied >= index + interval && byteCount.since >= max(min(byteCount.last, Self.longestLog), packed)
     }
-
-    /// Whether the next snapshot may be large enough to take many milliseconds: only entries make a state grow.
-    var mayBeSlow: Bool { byteCount.last + byteCount.since > Self.quickBytes }
 
     mutating func noteApplied(_ entry: Entry) { byteCount.since += entry.byteCount }
 

@@ -98,7 +98,10 @@ struct ReplicaTests {
     @Test func aSnapshotReplacesTheLogAndAFailedOneCostsNothing() async throws {
         let store = InMemoryStateStore()
         let replica = try await Self.replica(store, snapshotInterval: 10)
-        for number in 1...25 { try await replica.propose(Self.submission(number)) }
+        for number in 1...25 {
+            try await replica.propose(Self.submission(number))
+            await replica.snapshotting?.value
+        }
         let stored = try await store.load()
         let last = try #require(stored.snapshot?.index)
         #expect(last >= 10)
@@ -121,6 +124,7 @@ struct ReplicaTests {
         var saved: [UInt64] = []
         for number in 1...300 {
             try await replica.propose(Self.submission(number))
+            await replica.snapshotting?.value
             let index = try await store.load().snapshot?.index ?? 0
             if index > 0, index != saved.last { saved.append(index) }
         }
