@@ -27,7 +27,7 @@ package actor Reign {
     /// Members whose certificates are being revoked, and until when the replicated state need not say so.
     private var shutOut: [RaftMemberID: ContinuousClock.Instant] = [:]
 
-    /// Nothing new is placed on a node that has not asked for its right to run for so long; it asks once a second.
+    /// Nothing new is placed on a node that is silent for so long; it asks for its right to run once a second.
     private let silenceLimit: Duration = .seconds(4)
 
     package init(
@@ -52,10 +52,10 @@ package actor Reign {
     /// Renews a node's right to run containers; nil when this member does not lead, or the node is being declared lost.
     ///
     /// The answer is the last entry of the log: the node counts it only when it has applied that, so it has seen
-    /// whatever was decided about it before.
-    package func renew(_ node: NodeID, keeping revision: UInt64 = 0) async -> LogIndex? {
+    /// whatever was decided about it before. A `pause` is by how much its next request is to come later than usual.
+    package func renew(_ node: NodeID, keeping revision: UInt64 = 0, pause: Duration = .zero) async -> LogIndex? {
         let heard = steady()
-        await replica.wasAsked(by: node)
+        await replica.wasAsked(by: node, pause: pause)
         guard await replica.isUpToDate(isUnhurried: true), let term = await replica.leadingTerm,
             await !replica.state.isSettling
         else { return nil }
@@ -63,7 +63,7 @@ package actor Reign {
         // Nothing is awaited between these two: who is not being declared lost now will not be before its time is over
         // again, and what was decided about it before is in the log by now.
         guard liveness?.term == term, !condemned.contains(node) else { return nil }
-        liveness?.heard(from: node, keeping: revision, at: heard)
+        liveness?.heard(from: node, keeping: revision, pause: pause, at: heard)
         return await replica.lastIndex
     }
 
@@ -76,8 +76,13 @@ package actor Reign {
         let moment = steady()
         return state.nodes.filter { record in
             record.state.isLive && record.node != node
-                && liveness.lastContact(with: record.node).duration(to: moment) > silenceLimit
+                && liveness.silence(of: record.node, at: moment) > silenceLimit
         }.map(\.node)
+    }
+
+    /// Whether a node asks for its right to run as it should; nil when this member does not lead.
+    package func isAsking(_ node: NodeID) -> Bool? {
+        liveness.map { $0.silence(of: node, at: steady()) <= silenceLimit }
     }
 
     /// When a node last asked for its right to run; nil when this member does not lead.

@@ -110,8 +110,7 @@ package actor TrustService: Service {
     /// Asks another agent whom the cluster trusts, if no leader is heard.
     func ask(turn: Int) async {
         let status = await replica.status
-        let isHeard = status.lastLeaderContact.map { $0.duration(to: replica.clock()) < period * 3 } ?? false
-        guard !status.isLeader, !isHeard,
+        guard !status.hearsLeader(at: replica.clock()),
             let reply = await sources?.ask(turn: turn, after: max(status.applied, told?.index ?? 0), status)
         else { return }
         told = (Trust(reply), reply.index, isOfSeed: !status.membership.contains(status.member))

@@ -20,8 +20,8 @@ extension ClusterNode: PeerDelegate {
         inboxEntry.yield(decoded)
     }
 
-    package func renewRightToRun(of node: NodeID, keeping revision: UInt64) async -> LogIndex? {
-        await reign.renew(node, keeping: revision)
+    package func renewRightToRun(of node: NodeID, keeping revision: UInt64, pause: Duration) async -> LogIndex? {
+        await reign.renew(node, keeping: revision, pause: pause)
     }
 
     package func propose(_ commands: [[UInt8]], of identity: PeerIdentity) async throws -> ProposeAnswer {

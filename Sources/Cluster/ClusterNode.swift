@@ -199,14 +199,17 @@ package final class ClusterNode: CallRouting, Service {
 
     package func run() async throws {
         await repeatUntilShutdown(every: fence.period, unless: replica.calm) {
-            await self.look()
-            return await self.replica.state.nodes.isEmpty ? .cluster : nil
+            let isPausing = await self.look()
+            return await self.replica.state.nodes.isEmpty ? .cluster : isPausing ? .jobs : nil
         }
         inboxEntry.finish()
     }
 
     /// One look at the group: learns addresses, tells others how things stand, and asks for the right to run.
-    func look() async {
+    ///
+    /// - Returns: whether the leader knows that the next look may wait while it is calm.
+    @discardableResult
+    func look() async -> Bool {
         let status = await replica.status
         await learn()
         await tell(status)
@@ -214,26 +217,41 @@ package final class ClusterNode: CallRouting, Service {
             // A node of before a recovery may still run what the log says is ours: nobody has a right until that is
             // over.
             fence.note(isAlone: false, applied: status.applied)
-            return
+            return false
         }
         guard !status.isAlone || view.withLock(\.isTakingIn) else {
             fence.note(isAlone: true, applied: status.applied)
             // It may have a record all the same, by which machines come.
-            return await register()
+            await register()
+            return false
         }
         let revision = await keepToSite()
+        let pause = await pause(under: status.isLeader ? facts.node : status.leader.flatMap(directory.node(of:)))
         let sent = replica.clock()
         var answer: LogIndex?
         if status.isLeader {
-            answer = await reign.renew(facts.node, keeping: revision)
+            answer = await reign.renew(facts.node, keeping: revision, pause: pause)
         } else if let member = status.leader, let leader = directory.node(of: member) {
-            answer = try? await peers.renewRightToRun(from: leader, keeping: revision, timeout: .seconds(2))
-            if answer != nil { await replica.wasAnswered(by: member) }
+            answer = try? await peers.renewRightToRun(
+                from: leader,
+                keeping: revision,
+                pause: pause,
+                timeout: .seconds(2)
+            )
+            if answer != nil { await replica.wasAnswered(by: member, pause: pause) }
         }
         let applied = await replica.status.applied
         _ = await keepToSite()
         fence.note(isAlone: false, applied: applied, answer: answer.map { ($0, sent) })
         await register()
+        return answer != nil && pause > .zero
+    }
+
+    /// By how much the next look may come later than usual.
+    private func pause(under leader: NodeID?) async -> Duration {
+        let (calm, state) = (replica.calm, await replica.state)
+        guard let leader, calm.isCalm(minding: .jobs), state.mayPause(facts.node, under: leader) else { return .zero }
+        return fence.pause(askingEvery: calm.period)
     }
 
     /// Tells the fence the time of this node's site; gives the revision that may be confirmed to the leader, or 0.

@@ -53,7 +53,7 @@ struct VoterDuty: LeaderDuty {
                         in: view
                     ),
                     isCaughtUp: member == status.member || peer.map { $0.match + 1000 >= status.lastIndex } ?? false,
-                    isAnswering: peer.map { $0.contact.duration(to: moment) < answerLimit } ?? false,
+                    isAnswering: peer.map { $0.heardUntil.duration(to: moment) < answerLimit } ?? false,
                     mayVote: record?.label(NodeOffer.noVote.key) != NodeOffer.noVote.value && record?.machineRank == nil
                         && record.map { state.access.mayVote($0.node) } ?? state.access.voters.isEmpty
                 )
@@ -115,7 +115,7 @@ struct VoterDuty: LeaderDuty {
         if hasLeft { return .left }
         if view.shutOut.contains(member) { return .shutOut }
         guard let peer else { return .silent(.zero) }
-        let silence = peer.contact.duration(to: moment)
+        let silence = peer.heardUntil.duration(to: moment)
         guard silence < answerLimit else {
             seen[member] = nil
             // Who has been heard well after a revocation has a new certificate; connections end within seconds of one.

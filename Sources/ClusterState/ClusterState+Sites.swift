@@ -17,6 +17,15 @@ extension ClusterState {
         return sites[site].partitionTimeout.shorter
     }
 
+    /// Whether a node may announce a pause between its requests for the right to run.
+    ///
+    /// Not with jobs, which would end so much sooner in a partition; nor at another site than the leader's, whose cut
+    /// would be noticed later; nor before version 9, whose leaders would take it for silent.
+    package func mayPause(_ node: NodeID, under leader: NodeID) -> Bool {
+        guard version >= 9, let record = self.node(node), record.state == .active else { return false }
+        return record.site == self.node(leader)?.site && count(of: .on(node)) == 0
+    }
+
     /// How long a leader must suppose that a node's containers go on; zero is `cluster.partitionTimeout`.
     package func timeout(supposedOf record: NodeRecord) -> Duration {
         // A recovered log may not know what was settled last, nor every node.

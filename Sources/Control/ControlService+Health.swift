@@ -82,9 +82,7 @@ extension ControlService {
         for record in nodes where record.state == .active && record.node != node.node {
             if survey.isSilent(record.node) ?? doubted.contains(record.node) {
                 health.suspectNodes.append(record.node.rawValue)
-            } else if let contact = await leader?.lastContact(with: record.node),
-                contact.duration(to: moment) > .seconds(4)
-            {
+            } else if await leader?.isAsking(record.node) == false {
                 health.suspectNodes.append(record.node.rawValue)
             }
         }

@@ -16,8 +16,7 @@ extension ControlService {
         let id = NodeID(rawValue: request.node)
         let state = await replica.state
         if let record = state.node(id), record.state.isLive {
-            let contact = await leader?.lastContact(with: id)
-            let isAnswering = contact.map { $0.duration(to: replica.clock()) < .seconds(4) } ?? false
+            let isAnswering = await leader?.isAsking(id) ?? false
             if id == node.node {
                 throw RPCFailure(
                     .conflict,

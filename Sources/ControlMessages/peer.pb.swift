@@ -107,6 +107,9 @@ package nonisolated struct WireProposeRequest: Sendable {
   /// without commands: the revision of the sites' times that the caller keeps to
   package var siteRevision: UInt64 = 0
 
+  /// without commands: by so much the caller's next request comes later than usual; more than 5000 counts as that
+  package var pauseMilliseconds: UInt32 = 0
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -1071,7 +1074,7 @@ nonisolated extension WireRaftReceipt: SwiftProtobuf.Message, SwiftProtobuf._Mes
 
 nonisolated extension WireProposeRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ProposeRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}commands\0\u{1}lineage\0\u{3}site_revision\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}commands\0\u{1}lineage\0\u{3}site_revision\0\u{3}pause_milliseconds\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1082,6 +1085,7 @@ nonisolated extension WireProposeRequest: SwiftProtobuf.Message, SwiftProtobuf._
       case 1: try { try decoder.decodeRepeatedBytesField(value: &self.commands) }()
       case 2: try { try decoder.decodeSingularFixed64Field(value: &self.lineage) }()
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.siteRevision) }()
+      case 4: try { try decoder.decodeSingularUInt32Field(value: &self.pauseMilliseconds) }()
       default: break
       }
     }
@@ -1097,6 +1101,9 @@ nonisolated extension WireProposeRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if self.siteRevision != 0 {
       try visitor.visitSingularUInt64Field(value: self.siteRevision, fieldNumber: 3)
     }
+    if self.pauseMilliseconds != 0 {
+      try visitor.visitSingularUInt32Field(value: self.pauseMilliseconds, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1104,6 +1111,7 @@ nonisolated extension WireProposeRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if lhs.commands != rhs.commands {return false}
     if lhs.lineage != rhs.lineage {return false}
     if lhs.siteRevision != rhs.siteRevision {return false}
+    if lhs.pauseMilliseconds != rhs.pauseMilliseconds {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -14,6 +14,7 @@ package struct NodeLiveness: Sendable, Equatable {
     package let configuration: FencingConfiguration
     private let leadingSince: Instant
     private var contacts: [NodeID: Instant] = [:]
+    private var pauses: [NodeID: Duration] = [:]
     private var revisions: [NodeID: UInt64] = [:]
 
     /// Knows of no contact yet: each node counts as heard from when the reign began.
@@ -33,8 +34,15 @@ package struct NodeLiveness: Sendable, Equatable {
     /// - Parameters:
     ///   - node: who asked.
     ///   - revision: of the sites' times, which the node says that it keeps to.
+    ///   - pause: by how much its next request is to come later than usual.
     ///   - now: read after the request had come.
-    package mutating func heard(from node: NodeID, keeping revision: UInt64 = 0, at now: Instant) {
+    package mutating func heard(
+        from node: NodeID,
+        keeping revision: UInt64 = 0,
+        pause: Duration = .zero,
+        at now: Instant
+    ) {
+        if now >= lastContact(with: node) { pauses[node] = pause > .zero ? pause : nil }
         if revision > self.revision(of: node) { revisions[node] = revision }
         contacts[node] = max(contacts[node] ?? leadingSince, now)
     }
@@ -47,6 +55,11 @@ package struct NodeLiveness: Sendable, Equatable {
 
     /// Since when a node has not been heard from.
     package func lastContact(with node: NodeID) -> Instant { contacts[node] ?? leadingSince }
+
+    /// For how long a node has not been heard from, beside a pause that it announced; its loss does not go by this.
+    package func silence(of node: NodeID, at now: Instant) -> Duration {
+        max(.zero, lastContact(with: node).duration(to: now) - (pauses[node] ?? .zero))
+    }
 
     /// From when on the node may be declared lost, unless it is heard from before.
     ///
@@ -62,5 +75,5 @@ package struct NodeLiveness: Sendable, Equatable {
     }
 
     /// Forgets a node that has left, so that the table does not grow.
-    package mutating func forget(_ node: NodeID) { (contacts[node], revisions[node]) = (nil, nil) }
+    package mutating func forget(_ node: NodeID) { (contacts[node], pauses[node], revisions[node]) = (nil, nil, nil) }
 }

@@ -52,14 +52,20 @@ extension PeerLink {
 
     /// Asks the leader to renew this node's right to run containers, and confirms a revision of the sites' times.
     ///
+    /// With a `pause` it says that its next request comes so much later than usual.
+    ///
     /// - Returns: the end of the leader's log, which must be applied before the right counts; nil when it is not given.
     package func renewRightToRun(
         from leader: NodeID,
         keeping revision: UInt64 = 0,
+        pause: Duration = .zero,
         timeout: Duration
     ) async throws -> LogIndex? {
         // Every release understands a proposal without commands so.
-        let reply = try await call(.propose, .with { $0.siteRevision = revision }, on: leader, timeout: timeout)
+        let request = WireProposeRequest.with {
+            ($0.siteRevision, $0.pauseMilliseconds) = (revision, UInt32(pause / .milliseconds(1)))
+        }
+        let reply = try await call(.propose, request, on: leader, timeout: timeout)
         return reply.notLeader ? nil : reply.index
     }
 

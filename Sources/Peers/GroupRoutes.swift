@@ -24,7 +24,7 @@ package protocol PeerDelegate: Sendable {
 
     /// Renews a node's right to run containers, once this agent has made sure that it leads; gives the end of its log,
     /// or nil.
-    func renewRightToRun(of node: NodeID, keeping revision: UInt64) async -> LogIndex?
+    func renewRightToRun(of node: NodeID, keeping revision: UInt64, pause: Duration) async -> LogIndex?
 
     /// Makes an agent a member; only called while this agent leads, as far as it knows.
     ///
@@ -70,7 +70,8 @@ package struct GroupRoutes: Sendable {
         guard !request.commands.isEmpty else {
             let index = await delegate.renewRightToRun(
                 of: try call.request.callingNode(),
-                keeping: request.siteRevision
+                keeping: request.siteRevision,
+                pause: .milliseconds(min(request.pauseMilliseconds, 5000))
             )
             return .with { ($0.notLeader, $0.index) = (index == nil, index ?? 0) }
         }

@@ -49,8 +49,10 @@ struct Progress: Sendable {
     var roundTrip = RoundTrip()
     /// When it was last heard of.
     var contact: ContinuousClock.Instant
-    /// When the shell last said that it has asked for this leader by itself.
+    /// When the shell last said that it has asked for this leader by itself, plus the pause that it announced.
     var askedAt: ContinuousClock.Instant?
+    /// From when on its silence counts.
+    var heardUntil: ContinuousClock.Instant { max(contact, askedAt ?? contact) }
     /// The newest round of heartbeats when it was last told something else than that the leader lives, and when that
     /// was.
     private(set) var newsRound: UInt64 = 0

@@ -44,6 +44,14 @@ extension RaftNode {
         guard asLeader.rest.isResting else { return }
         (asLeader.rest.isResting, asLeader.rest.wokeAt) = (false, now)
         asLeader.heartbeatDeadline = now
+        // From now on only answers show that a learner is there.
+        for position in asLeader.progress.indices { endPause(at: position) }
+    }
+
+    private mutating func endPause(at position: Int) {
+        if let askedAt = asLeader.progress[position].askedAt, askedAt > now {
+            asLeader.progress[position].askedAt = now
+        }
     }
 
     /// Wakes for new entries and for a hand-over.
@@ -80,14 +88,15 @@ extension RaftNode {
 
     /// Takes note that a learner has asked whether this member leads, and will take the answer for a heartbeat.
     ///
-    /// It counts only at rest; at other times a learner shows by its answers that the leader can reach it.
-    package mutating func wasAsked(by learner: RaftMemberID, now: Instant) {
+    /// It counts only at rest; at other times a learner shows by its answers that the leader can reach it. It
+    /// asks again within two intervals of its heartbeats, and `pause`.
+    package mutating func wasAsked(by learner: RaftMemberID, pause: Duration = .zero, now: Instant) {
         self.now = max(self.now, now)
         guard isResting, let position = asLeader.position(of: learner) else { return }
         guard !asLeader.progress[position].isVoter, asLeader.progress[position].isSettled(at: log.lastIndex) else {
             return
         }
-        asLeader.progress[position].askedAt = self.now
+        asLeader.progress[position].askedAt = self.now + pause
         asLeader.progress[position].contact = self.now
     }
 
@@ -101,15 +110,20 @@ extension RaftNode {
     }
 
     /// Takes a member's answer that it leads for a heartbeat, if this member follows it and has no vote.
-    package mutating func wasAnswered(by member: RaftMemberID, now: Instant) {
+    ///
+    /// `pause` is the one that it announced with the question.
+    package mutating func wasAnswered(by member: RaftMemberID, pause: Duration = .zero, now: Instant) {
         self.now = max(self.now, now)
-        if !mayStand, !isLeader, leader == member { leaderContact = self.now }
+        if !mayStand, !isLeader, leader == member { (leaderContact, pauseEnd) = (self.now, self.now + pause) }
     }
 
-    /// Stops waiting longer for a leader that rests, since the connection to this member has ended.
+    /// Stops waiting longer for a leader that rests, or a learner that pauses, since the connection to it has ended.
     package mutating func lostConnection(to member: RaftMemberID, now: Instant) {
         self.now = max(self.now, now)
-        guard leaderRests, leader == member, let leaderContact else { return }
+        if isLeader, let position = asLeader.position(of: member) { endPause(at: position) }
+        guard leader == member else { return }
+        pauseEnd = pauseEnd.map { [now = self.now] in min($0, now) }
+        guard leaderRests, let leaderContact else { return }
         leaderRests = false
         let timeout = configuration.electionTimeout
         // All voters see it at the same moment, and must not stand at the same one.

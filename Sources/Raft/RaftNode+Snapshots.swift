@@ -61,7 +61,7 @@ extension RaftNode {
     /// Whether a member was heard from lately, by the pace at which it is spoken to.
     func isAlive(_ progress: Progress) -> Bool {
         let patience = configuration.electionTimeout + (asLeader.rest.isResting ? configuration.restSlack : .zero)
-        return progress.contact
+        return progress.heardUntil
             + (progress.isVoter ? patience : max(patience, configuration.learnerHeartbeatInterval * 3))
             > now
     }

@@ -8,6 +8,9 @@ extension RaftNode {
     /// timeout older than its quorum.
     package var lastLeaderContact: Instant? { isLeader ? quorumContact : leaderContact }
 
+    /// From when on the leader's silence counts: that, or the end of a pause that this member announced to it.
+    package var leaderHeardUntil: Instant? { lastLeaderContact.map { max($0, pauseEnd ?? $0) } }
+
     /// The term of an entry; nil when the log does not hold it.
     package func term(at index: LogIndex) -> Term? { log.term(at: index) }
 
@@ -19,6 +22,7 @@ extension RaftNode {
                 id: $0.id,
                 match: $0.match,
                 contact: $0.contact,
+                heardUntil: $0.heardUntil,
                 receivesSnapshot: $0.receivesSnapshot,
                 roundTrip: $0.roundTrip.shortest
             )
@@ -33,6 +37,8 @@ package struct PeerStatus: Sendable, Equatable {
     package var match: LogIndex
     /// When it last answered; when it became a member or this leader's term began, if it has not since.
     package var contact: ContinuousClock.Instant
+    /// From when on its silence counts: that, or the end of a pause that it announced at rest.
+    package var heardUntil: ContinuousClock.Instant
     /// Whether it is being sent a snapshot.
     package var receivesSnapshot: Bool
     /// The shortest of the latest round trips to it; nil before a few heartbeats were answered.

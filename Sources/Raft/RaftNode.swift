@@ -46,6 +46,8 @@ package struct RaftNode: Sendable {
     var leaderContact: Instant?
     /// Whether the leader's last word was that it rests.
     var leaderRests = false
+    /// The end of the pause that this learner last announced to its leader.
+    var pauseEnd: Instant?
 
     // What was handed to the shell, and what the shell said about it.
     var lastReadyNumber: UInt64 = 0
@@ -167,8 +169,8 @@ extension RaftNode {
     /// When `tick` must be called next.
     package var deadline: Instant {
         guard case .leader(let leader) = state else {
-            guard !mayStand, let leaderContact else { return electionDeadline }
-            return max(electionDeadline, leaderContact + configuration.learnerPatience)
+            guard !mayStand, let leaderHeardUntil else { return electionDeadline }
+            return max(electionDeadline, leaderHeardUntil + configuration.learnerPatience)
         }
         var earliest = min(leader.heartbeatDeadline, quorumDeadline)
         if let answerDeadline { earliest = min(earliest, answerDeadline) }
@@ -212,7 +214,8 @@ extension RaftNode {
             if !mayStand {
                 // Who cannot be elected asks for no votes, but should not name a leader either that it does not hear
                 // any more.
-                if !hearsFromLeader(within: configuration.learnerPatience) { state = .follower(leader: nil) }
+                let isHeard = leaderHeardUntil.map { self.now < $0 + configuration.learnerPatience } ?? false
+                if !isHeard { state = .follower(leader: nil) }
             } else if !isDiskStalled {
                 campaign(.preVote)
             }
@@ -327,13 +330,9 @@ extension RaftNode {
 extension RaftNode {
     /// Whether a leader is alive as far as this member knows, so that nobody else should become one.
     var hearsFromLeader: Bool {
-        hearsFromLeader(within: configuration.electionTimeout + (leaderRests ? configuration.restSlack : .zero))
-    }
-
-    private func hearsFromLeader(within limit: Duration) -> Bool {
         if isLeader { return true }
         guard let leaderContact else { return false }
-        return now < leaderContact + limit
+        return now < leaderContact + configuration.electionTimeout + (leaderRests ? configuration.restSlack : .zero)
     }
 
     /// Enters a term, or stays in it, without leading it.

@@ -24,7 +24,7 @@ package final class Calm: Sendable {
     private let state = Mutex(State())
     private let delay: Duration
     /// Between two looks when it is calm: what only the clock or a file changes is seen so late at most.
-    private let period: Duration
+    package let period: Duration
 
     init(after delay: Duration = .seconds(10), period: Duration = .seconds(5)) {
         (self.delay, self.period) = (delay, period)
@@ -32,6 +32,13 @@ package final class Calm: Sendable {
 
     /// Whether somebody waits longer than his own period.
     var hasSleepers: Bool { state.withLock { !$0.naps.isEmpty } }
+
+    /// Whether ``wait(_:minding:)`` would take longer now.
+    package func isCalm(minding concern: Concern) -> Bool { state.withLock { isCalm($0, concern) } }
+
+    private func isCalm(_ state: State, _ concern: Concern) -> Bool {
+        state.isLeaderKnown && (concern == .cluster ? state.stirred.cluster : state.stirred.jobs) + delay <= .now
+    }
 
     /// Sleeps until the next ``Beat`` of `period`, or a later one while it is calm; throws when cancelled.
     ///
@@ -49,8 +56,7 @@ package final class Calm: Sendable {
 
     private func beginNap(minding concern: Concern) -> (UInt64, Task<Void, any Error>)? {
         state.withLock { state in
-            let stirred = concern == .cluster ? state.stirred.cluster : state.stirred.jobs
-            guard state.isLeaderKnown, stirred + delay <= .now else { return nil }
+            guard isCalm(state, concern) else { return nil }
             let nap = Task(name: "calm") { [period] in try await Beat.wait(period) }
             state.lastNap += 1
             state.naps[state.lastNap] = (concern, nap)

@@ -228,6 +228,8 @@ package struct ReplicaStatus: Sendable {
     package var lastIndex: LogIndex
     /// When a leader with a quorum was last known to exist.
     package var lastLeaderContact: ContinuousClock.Instant?
+    /// From when on the leader's silence counts: later than that during a pause of this member.
+    var leaderHeardUntil: ContinuousClock.Instant?
     /// What a leader knows about the others.
     package var peers: [PeerStatus]
     /// Why this member applies nothing any more; nil when it does.
@@ -235,4 +237,9 @@ package struct ReplicaStatus: Sendable {
 
     /// Whether this member leads.
     package var isLeader: Bool { leader == member }
+
+    /// Whether this member leads, or a leader has been silent for less than three seconds beside a pause.
+    package func hearsLeader(at now: ContinuousClock.Instant) -> Bool {
+        isLeader || [lastLeaderContact, leaderHeardUntil].contains { $0.map { now < $0 + .seconds(3) } == true }
+    }
 }

@@ -29,6 +29,7 @@ extension Replica {
             committed: node.commitIndex,
             lastIndex: node.lastIndex,
             lastLeaderContact: [node.lastLeaderContact, ledUntil].compactMap(\.self).max(),
+            leaderHeardUntil: node.leaderHeardUntil,
             peers: node.peers,
             standstill: standstill
         )
@@ -43,18 +44,26 @@ extension Replica {
     }
 
     /// Takes note that a node has asked for its right to run, which at rest spares it its heartbeats.
-    package func wasAsked(by other: NodeID) {
+    package func wasAsked(by other: NodeID, pause: Duration) {
         guard node.isResting, let record = state.node(other) else { return }
-        node.wasAsked(by: RaftMemberID(rawValue: record.member), now: clock())
+        node.wasAsked(by: RaftMemberID(rawValue: record.member), pause: pause, now: clock())
     }
 
     /// Takes note that a member has renewed this node's right to run, and so leads.
-    package func wasAnswered(by leader: RaftMemberID) { node.wasAnswered(by: leader, now: clock()) }
+    package func wasAnswered(by leader: RaftMemberID, pause: Duration) {
+        node.wasAnswered(by: leader, pause: pause, now: clock())
+    }
 
     /// Takes note that the connection to a node has ended, as it does when its agent is killed.
     package func lostConnection(to other: NodeID) {
         guard let record = state.node(other) else { return }
-        node.lostConnection(to: RaftMemberID(rawValue: record.member), now: clock())
+        let member = RaftMemberID(rawValue: record.member)
+        if node.leader == member {
+            unrest.leaderEnded()
+            // A pause ends with the connection, so the leader has to be asked again.
+            calm.stir(.jobs)
+        }
+        node.lostConnection(to: member, now: clock())
         rearm()
     }
 

@@ -43,7 +43,7 @@ package actor Replica {
     var applied: LogIndex
     var pace: SnapshotPace
     var wantsSnapshot = false
-    /// Writes a large snapshot while the log goes on.
+    /// Writes a snapshot while the log goes on.
     var snapshotting: Task<Void, Never>?
     /// Up to where the log is to go without a rest for members that lag; nil when that is done.
     var forgetsThrough: LogIndex?
@@ -65,6 +65,7 @@ package actor Replica {
     private var wasLeader = false
     private var wasResting = false
     private var knownLeader: RaftMemberID?
+    var unrest = Unrest()
     /// When a majority last answered this member as its leader: until then it knew everything.
     var ledUntil: ContinuousClock.Instant?
 
@@ -139,7 +140,8 @@ package actor Replica {
     /// Takes all that the member wants done and begins with it.
     func pump() {
         guard standstill == nil, !isClosed else { return }
-        node.stretch(waiting: state.sites.electionTimeout.longer, leading: state.sites.electionTimeout.shorter)
+        let agreed = state.sites.electionTimeout
+        node.stretch(waiting: max(agreed.longer, restlessTimeout), leading: agreed.shorter)
         node.yieldsToRivals = state.sites.firstJoined != nil
         node.mayRest = state.version >= Self.restVersion
         while let ready = node.ready() {
@@ -181,7 +183,7 @@ package actor Replica {
             if wantsSnapshot
                 || pace.isDue(at: applied, packedJobs: state.isLarge ? state.jobCount : 0, member: member.rawValue)
             {
-                await takeSnapshot()
+                takeSnapshot()
             }
         }
         isWorking = false
@@ -282,12 +284,23 @@ package actor Replica {
         ticker = nil
     }
 
+    private var restlessTimeout: Duration { raft.electionTimeout * unrest.factor(at: clock()) }
+
     private func noteLeadership() {
         if node.leader != knownLeader {
             knownLeader = node.leader
             calm.leaderChanged(isKnown: knownLeader != nil)
         }
         if let leader = node.leader {
+            if unrest.hasLeader(in: node.term, at: clock()), !isAlone {
+                logger.warning(
+                    "leader.unsteady",
+                    metadata: [
+                        "electionTimeout": "\(restlessTimeout.text)",
+                        "remedy": "if that happens often, give the voters more CPU time or faster disks",
+                    ]
+                )
+            }
             proposals.leaderIs(leader)
             let waiting = leaderWaiters
             leaderWaiters = [:]

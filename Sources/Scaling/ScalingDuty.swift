@@ -50,7 +50,7 @@ struct ScalingDuty: LeaderDuty {
         for record in state.nodes {
             if view.group.membership.isVoter(RaftMemberID(rawValue: record.member)) { sight.voters.insert(record.node) }
             guard view.liveness.hasHeard(record.node) else { continue }
-            sight.silences[record.node] = view.liveness.lastContact(with: record.node).duration(to: view.steady)
+            sight.silences[record.node] = view.liveness.silence(of: record.node, at: view.steady)
         }
         let commands = try desk.with(view.group.term) { papers in
             sight.reports = papers.reports

@@ -69,9 +69,7 @@ package struct SiteService: Sendable {
         return addresses
     }
 
-    func hearsLeader(_ status: ReplicaStatus) -> Bool {
-        status.isLeader || status.lastLeaderContact.map { $0.duration(to: replica.clock()) < .seconds(3) } == true
-    }
+    func hearsLeader(_ status: ReplicaStatus) -> Bool { status.hearsLeader(at: replica.clock()) }
 }
 
 extension Capability {

@@ -38,7 +38,9 @@ struct CalmTests {
         try await calm(after: .seconds(3600)).wait(Self.period, minding: .cluster)
         let calm = calm()
         let task = await sleeper(calm, minding: .cluster)
+        #expect(calm.isCalm(minding: .cluster))
         calm.leaderChanged(isKnown: false)
+        #expect(!calm.isCalm(minding: .cluster))
         try await task.value
         try await calm.wait(Self.period, minding: .cluster)
         #expect(!calm.hasSleepers)

@@ -86,6 +86,17 @@ struct LeaderLoopTests {
         #expect(await rig.replica.state.node(NodeID(rawValue: "a"))?.state == .active, "a leader does not lose itself")
     }
 
+    @Test func `A node that has announced a pause is doubted so much later`() async throws {
+        let rig = try await Self.rig(["b", "c"])
+        #expect(await rig.reign.renew(Self.b, pause: .seconds(4)) != nil)
+        #expect(await rig.reign.renew(Self.c) != nil)
+        rig.clocks.advance(.seconds(7))
+        #expect(await rig.reign.doubted(rig.replica.state) == [Self.c])
+        #expect(await [rig.reign.isAsking(Self.b), rig.reign.isAsking(Self.c)] == [true, false])
+        rig.clocks.advance(.seconds(2))
+        #expect(await rig.reign.doubted(rig.replica.state) == [Self.b, Self.c])
+    }
+
     @Test func aLossIsNotDeclaredAfterARenewalNorInAnotherTerm() async throws {
         let rig = try await Self.rig(["b", "c"])
         let term = try #require(await rig.reign.follow())

@@ -268,8 +268,8 @@ final class RecordingDelegate: PeerDelegate {
 
     func receive(_ messages: [[UInt8]], from member: RaftMemberID) { continuation.yield((messages, member)) }
 
-    func renewRightToRun(of node: NodeID, keeping revision: UInt64) async -> LogIndex? {
-        node.rawValue == "a" ? 42 : nil
+    func renewRightToRun(of node: NodeID, keeping revision: UInt64, pause: Duration) async -> LogIndex? {
+        node.rawValue == "a" ? 42 + LogIndex(pause.components.seconds) : nil
     }
 
     func propose(_ commands: [[UInt8]], of identity: PeerIdentity) async -> ProposeAnswer {

@@ -69,6 +69,9 @@ struct PeersConnectionTests {
                     == .notLeader(leader: NodeID(rawValue: "elsewhere"), address: elsewhere)
             )
             #expect(try await link.renewRightToRun(from: other, timeout: Self.wait) == 42)
+            // The twin adds the seconds of the pause, which has a bound.
+            #expect(try await link.renewRightToRun(from: other, pause: .seconds(4), timeout: Self.wait) == 46)
+            #expect(try await link.renewRightToRun(from: other, pause: .seconds(60), timeout: Self.wait) == 47)
             #expect(try await agents[1].link.renewRightToRun(from: agents[0].node, timeout: Self.wait) == nil)
             #expect(try await link.ping(other, timeout: Self.wait) == agents[1].delegate.standing())
             #expect(link.statistics.connections == 1)

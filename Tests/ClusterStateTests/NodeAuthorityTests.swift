@@ -82,6 +82,16 @@ struct NodeLivenessTests {
         #expect(liveness.lastContact(with: node) == at(0))
     }
 
+    @Test func `A pause is no silence, and does not put the loss off`() {
+        var liveness = NodeLiveness(configuration: configuration, term: Term(rawValue: 3), leadingSince: at(0))
+        liveness.heard(from: node, pause: .seconds(4), at: at(50))
+        liveness.heard(from: node, at: at(49))
+        #expect([53, 55].map { liveness.silence(of: node, at: at($0)) } == [.zero, .seconds(1)])
+        #expect(liveness.lossDeadline(of: node, siteTimeout: .zero) == at(50) + configuration.lossDelay)
+        liveness.heard(from: node, at: at(51))
+        #expect(liveness.silence(of: node, at: at(53)) == .seconds(2))
+    }
+
     @Test func theDelayCoversTheWorstClocks() {
         for timeout in [Duration.seconds(1), .milliseconds(1234), .seconds(30), .seconds(86_400)] {
             for drift in [Int64(0), 1, 100, 1000, 100_000] {

@@ -65,6 +65,16 @@ struct SitePlanTests {
         #expect(times == [0, 60])
     }
 
+    @Test(arguments: [8, 9])
+    func `Only a node without jobs at the site of its leader may pause, once all agents know of that`(version: Int) {
+        var bench = Bench()
+        for number in 1...4 { bench.node(number) { ($0.speaks, $0.site) = (version, number == 4 ? south : $0.site) } }
+        bench.job(1) { $0.constraints.nodes = [Bench.node(3)] }
+        bench.plan()
+        let pausing = (1...5).filter { bench.state.mayPause(Bench.node($0), under: Bench.node(1)) }
+        #expect(pausing == (version == 9 ? [1, 2] : []))
+    }
+
     @Test mutating func aRecoveredLogWaitsForWhatMayHaveBeenSettled() {
         bench.apply(Self.set(600))
         bench.state.begin(Recovery(lineage: 7, node: Bench.node(1), time: Bench.at(1)), member: 9)

@@ -139,4 +139,44 @@ struct RestTests {
             #expect(group[4].leader == id(1))
         }
     }
+
+    private func pausingGroup() throws -> Group {
+        var group = try restingGroup(learners: 1)
+        group[1].wasAsked(by: id(4), pause: .seconds(4), now: group.now)
+        group[4].wasAnswered(by: id(1), pause: .seconds(4), now: group.now)
+        return group
+    }
+
+    @Test func `A learner that pauses hears nothing, keeps its leader, and hears again when it is overdue`() throws {
+        var group = try pausingGroup()
+        let began = group.now
+        for step in 1...800 {
+            group.pass(.milliseconds(10))
+            #expect(group[4].leader == id(1) && group[1].isResting)
+            guard step == 500 else { continue }
+            #expect(!group.delivered.contains { $0.to == id(4) })
+            let peer = try #require(group[1].peers.last)
+            #expect(peer.contact == began && peer.heardUntil == began + .seconds(4))
+            #expect(group[4].lastLeaderContact == began && group[4].leaderHeardUntil == peer.heardUntil)
+        }
+        #expect(group.delivered.contains { $0.to == id(4) })
+    }
+
+    @Test func `A pause ends with the rest, and with the connection on either side`() throws {
+        var (woken, ended) = (try pausingGroup(), try pausingGroup())
+        woken.isolated = [id(4)]
+        _ = try woken[1].propose([[1]], now: woken.now)
+        woken.pass(.seconds(1))
+        #expect(try #require(woken[1].peers.last).heardUntil < woken.now)
+
+        var cut = ended
+        ended[1].lostConnection(to: id(4), now: ended.now)
+        ended.pass(.seconds(2))
+        #expect(ended.delivered.contains { $0.to == id(4) })
+
+        cut.isolated = [id(4)]
+        cut[4].lostConnection(to: id(1), now: cut.now)
+        cut.pass(.seconds(3))
+        #expect(cut[4].leader == nil)
+    }
 }

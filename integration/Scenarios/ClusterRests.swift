@@ -2,6 +2,7 @@ import ClusterModel
 import ControlAPI
 import ControlMessages
 import Glibc
+import Methods
 
 /// Three voters and a learner have nothing to do, and lose their leader just then.
 struct ClusterRests: Scenario {
@@ -25,19 +26,18 @@ struct ClusterRests: Scenario {
         try await cluster.start()
         try await cluster.expectVoters(3, within: .seconds(60))
         let killed = try await restingLeader(cluster, run)
-        // Longer than anybody waits for a word of another.
-        try await Task.sleep(for: .seconds(5))
+        let learner = try await pausingLearner(of: killed, cluster, run)
         for agent in cluster.agents {
             let text = try await cluster.statusText(of: agent)
             try expectInTime(text.contains("health healthy"), "at rest, \(agent.name) says: \(text)")
         }
         try await killed.end(SIGKILL)
-        try await runJob("after-a-kill", in: root, cluster, without: killed, run)
+        try await runJob("after-a-kill", in: root, on: learner, without: killed, run)
         try await killed.start()
 
         let stopped = try await restingLeader(cluster, run)
         try await stopped.pause()
-        try await runJob("while-it-hangs", in: root, cluster, without: stopped, run)
+        try await runJob("while-it-hangs", in: root, on: cluster.others(than: stopped)[0], without: stopped, run)
         try await stopped.goOn()
         _ = try await cluster.expectEqualViews(within: .seconds(30))
     }
@@ -50,15 +50,27 @@ struct ClusterRests: Scenario {
         }
     }
 
+    /// Waits until the leader has not heard the learner for longer than it would bear without a pause.
+    private func pausingLearner(
+        of leader: AgentProcess,
+        _ cluster: AgentCluster,
+        _ run: ScenarioRun
+    ) async throws -> AgentProcess {
+        try await run.eventually("a learner's pause", within: .seconds(60), every: .milliseconds(200)) {
+            let members = try await leader.ask { try await $0.call(.clusterVoters) }.members
+            let pausing = members.first { $0.role == "learner" && $0.lastContactSeconds > 4 }
+            return cluster.agents.first { $0.name == pausing?.node }
+        }
+    }
+
     private func runJob(
         _ name: String,
         in root: String,
-        _ cluster: AgentCluster,
+        on asked: AgentProcess,
         without gone: AgentProcess,
         _ run: ScenarioRun
     ) async throws {
         let began = ContinuousClock.now
-        let asked = cluster.others(than: gone)[0]
         let place = "image: {rootfs: \(root)}, constraints: {node: \(asked.name)}"
         let document = "{name: \(name), command: [/ends, open], \(place)}"
         let job = try await run.eventually("a submission without \(gone.name)", within: .seconds(10)) {
