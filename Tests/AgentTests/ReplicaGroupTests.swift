@@ -215,6 +215,17 @@ struct ReplicaGroupTests {
         await network.close()
     }
 
+    @Test func `Members that see short reigns wait longer for their leader`() async throws {
+        let network = Network()
+        let replicas = try await Self.group(of: 3, voters: 3, on: network)
+        try await Self.until {
+            for replica in replicas { await replica.handOver() }
+            return await replicas[0].node.configuration.electionTimeout == Self.calm.electionTimeout * 4
+        }
+        #expect(try await replicas[0].propose(Self.submission(1)).acceptance != nil)
+        await network.close()
+    }
+
     @Test func whatAnyMemberProposesAllHave() async throws {
         let network = Network()
         let replicas = try await Self.group(of: 4, voters: 3, on: network)
