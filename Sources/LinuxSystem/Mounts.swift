@@ -69,7 +69,7 @@ package enum Mounts {
         }
     }
 
-    /// Adds those of `ro`, `nosuid`, `nodev` and `noexec` to a bind mount that are among `options`, and takes none away.
+    /// Gives a bind mount those of `ro`, `nosuid`, `nodev` and `noexec` that `options` names, and takes none away.
     package static func restrict(_ target: String, by options: [String]) throws(SystemError) {
         var present = statvfs()
         _ = try retrying("look at the mount", target) { unsafe statvfs(target, &present) }
