@@ -13,7 +13,7 @@ extension NodeController {
         // In this order: the disk may come while this goes on.
         let absence = await images.absence()
         let stored = try await images.catalog()
-        let state = await replica.state
+        let state = await newestState
         var seen: Set<JobID> = []
         for container in found {
             let record = state.job(container.key.job)
@@ -71,9 +71,9 @@ extension NodeController {
         if let absence {
             logger.error("checkpoints.absent", metadata: ["reason": "\(absence)"])
         } else {
-            await compareCatalog(await replica.state, stored: stored)
+            await compareCatalog(await newestState, stored: stored)
         }
-        await reconcile(jobsOfConcern(await replica.state).map(\.id))
+        await reconcile(jobsOfConcern(await newestState).map(\.id))
     }
 
     private func adopt(_ container: FoundContainer, _ record: JobRecord, stored: [CheckpointRecord]) async {
@@ -101,7 +101,7 @@ extension NodeController {
             await settleInterruptedCheckpoint(record, stored: stored)
             await failInterruptedCheckpoint(record)
             // A container whose checkpoint was to stop it, and is complete, does nothing more.
-            guard await replica.state.job(key.job)?.state.mayHaveContainer == true else { return }
+            guard await newestState.job(key.job)?.state.mayHaveContainer == true else { return }
             // Whatever was being done with it when the last agent ended, only a pause lets it stand still.
             if !host.isPaused(key) { try? await host.thaw(key) }
             try? host.setCPULimit(record.cpuLimit, of: key)

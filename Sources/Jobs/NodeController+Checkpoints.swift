@@ -23,7 +23,7 @@ extension NodeController {
             let outcome = await report([
                 .checkpoint(.beginCheckpoint(job: key.job, incarnation: key.incarnation, time: now()))
             ])
-            guard outcome.first?.acceptance != nil, let begun = await replica.state.job(key.job),
+            guard outcome.first?.acceptance != nil, let begun = await newestState.job(key.job),
                 let open = begun.openCheckpoint
             else { return }
             await take(open, of: begun, key)
@@ -114,7 +114,7 @@ extension NodeController {
 
     /// Lets a container go on whose checkpoint could not be called off in time.
     private func abandonCheckpoint(of job: JobID) async {
-        guard let status = containers[job], status.exit == nil, let record = await replica.state.job(job),
+        guard let status = containers[job], status.exit == nil, let record = await newestState.job(job),
             record.state.mayHaveContainer
         else { return }
         logger.warning("checkpoint.abandoned", metadata: ["container": "\(status.key)"])
@@ -134,7 +134,7 @@ extension NodeController {
         containers[key.job]?.isFrozen = isFrozen
         guard !isFrozen else { return }
         containers[key.job]?.cpuLimit = cpuLimit
-        if let record = await replica.state.job(key.job), record.incarnation == key.incarnation { applyLimits(record) }
+        if let record = await newestState.job(key.job), record.incarnation == key.incarnation { applyLimits(record) }
     }
 
     private nonisolated func catalogEntry(_ stored: CheckpointRecord, completedIterations: Int) -> CatalogEntry {
@@ -200,7 +200,7 @@ extension NodeController {
                     guard passedOver.isEmpty, await isStillWanted(key), !Task.isCancelled else {
                         return await restoreFailed(key, generation, passedOver.last?.reason ?? reason)
                     }
-                    if await replica.state.keepsWaitingRestores {
+                    if await newestState.keepsWaitingRestores {
                         return await restoreFailed(key, generation, Self.sentence(reason), isOutside: true)
                     }
                     // Some node does not know jobs that wait so, while the cluster is being upgraded.
@@ -221,7 +221,7 @@ extension NodeController {
         tries: Int
     ) async -> Bool {
         guard tries > 0, !passedOver.isEmpty, !isStopping, await isStillWanted(key),
-            let entry = await replica.state.job(key.job)?.checkpoint(generation)
+            let entry = await newestState.job(key.job)?.checkpoint(generation)
         else { return false }
         return entry.state == .complete && damagedHere.remove(key.job) != nil
     }
@@ -261,7 +261,7 @@ extension NodeController {
 
     /// Whether nobody else has a checkpoint, and this node's disk is there, can be read, and does not have it.
     private func isGoneForGood(_ checkpoint: CheckpointRecord) async -> Bool {
-        let entry = await replica.state.job(checkpoint.job)?.checkpoint(checkpoint.generation)
+        let entry = await newestState.job(checkpoint.job)?.checkpoint(checkpoint.generation)
         guard entry?.holders == [node], await images.absence() == nil, let stored = try? await images.catalog() else {
             return false
         }
@@ -278,7 +278,7 @@ extension NodeController {
     }
 
     private func isStillWanted(_ key: ContainerKey) async -> Bool {
-        guard let record = await replica.state.job(key.job) else { return false }
+        guard let record = await newestState.job(key.job) else { return false }
         return record.state == .restoring && record.incarnation == key.incarnation
     }
 
@@ -300,7 +300,7 @@ extension NodeController {
     func offerGivingUp(of job: JobID, _ giveUp: @escaping @Sendable (String) -> Void) async {
         operations[job]?.giveUp = giveUp
         if isStopping, operations[job]?.kind == .checkpoint { return giveUp(Self.stopReason) }
-        if await replica.state.job(job)?.state == .stopping { giveUp("the job is being stopped") }
+        if await newestState.job(job)?.state == .stopping { giveUp("the job is being stopped") }
     }
 
     /// A reason as a sentence of its own, which others follow.
@@ -348,7 +348,7 @@ extension NodeController {
 
     /// A checkpoint that was not complete is none; a user's request for it is tried again.
     func failInterruptedCheckpoint(_ record: JobRecord) async {
-        guard let current = await replica.state.job(record.id), current.state == .checkpointing,
+        guard let current = await newestState.job(record.id), current.state == .checkpointing,
             let open = current.openCheckpoint
         else { return }
         await report([

@@ -11,8 +11,8 @@ import Transport
 // Starting, stopping and losing containers.
 extension NodeController {
     func plan(_ record: JobRecord, _ key: ContainerKey) async -> ContainerPlan {
-        let confinement = record.account == nil ? nil : await replica.state.confinement(of: record)
-        let routed = record.routedAddress == nil ? nil : await replica.state.network.settings
+        let confinement = record.account == nil ? nil : await newestState.confinement(of: record)
+        let routed = record.routedAddress == nil ? nil : await newestState.network.settings
         // An agent that was restarted between the decision and the start knows of no promise yet.
         let claim = claims[key.job] ?? claim(key.job, record.specification, memoryLimit: record.memoryLimit)
         return ContainerPlan(
@@ -91,7 +91,7 @@ extension NodeController {
         watch(plan.key, allocation: plan.allocation, cpuLimit: cpuLimit, memoryLimit: memoryLimit)
         let moment = now()
         // Before a leader is asked: there may be none.
-        if plan.specification.terms.longestRun != nil, let record = await replica.state.job(plan.key.job) {
+        if plan.specification.terms.longestRun != nil, let record = await newestState.job(plan.key.job) {
             setAlarm(record, started: moment)
         }
         let outcome = await report(
@@ -167,7 +167,7 @@ extension NodeController {
         await discard(key)
         await decideNow()
         // Those that were given to this node before its room was free would wait for the next pass.
-        await reconcile([key.job] + replica.state.activeJobs(on: node).filter { $0.state == .queued }.map(\.id))
+        await reconcile([key.job] + newestState.activeJobs(on: node).filter { $0.state == .queued }.map(\.id))
     }
 
     /// Deletes what is left of a container that has ended.

@@ -15,7 +15,7 @@ extension NodeController {
         let exit = settled(exit, last, containers[job])
         guard exit == .signalled(number: 9, isOutOfMemory: false), let last, last.isMachineOutOfMemory,
             filledNode(last, before: containers[job]?.recent.last),
-            let record = await replica.state.job(job), record.memoryLimit == nil, record.openCheckpoint?.stops != true
+            let record = await newestState.job(job), record.memoryLimit == nil, record.openCheckpoint?.stops != true
         else { return exit }
         return .signalled(number: 9, isOutOfMemory: true)
     }
@@ -52,7 +52,7 @@ extension NodeController {
     /// Tells of processes that the kernel ended for want of memory, when the container's end does not say so itself.
     func memoryWarning(_ job: JobID, _ exit: ContainerExit, _ last: CgroupSample) async -> Decision? {
         if case .signalled(_, isOutOfMemory: true) = exit { return nil }
-        return memoryWarning(await replica.state.job(job), last)
+        return memoryWarning(await newestState.job(job), last)
     }
 
     /// Tells of such processes of which nothing was told yet.
@@ -85,7 +85,7 @@ extension NodeController {
 
     /// Says why a job ended after its deadline although it was granted in time what it had declared.
     func noteLateEnd(of job: JobID) async {
-        guard let record = await replica.state.job(job), record.state == .completed,
+        guard let record = await newestState.job(job), record.state == .completed,
             let ended = record.ended, let deadline = record.deadline, ended > deadline,
             case .cpuTime(let amount, _) = record.specification.objective,
             // Not granted in time, it was told so at the deadline; that it needed more comes on top.

@@ -54,7 +54,7 @@ extension NodeController {
     private func tell(_ news: LimitNews) async {
         var commands: [Command] = [.job(.note([news.warning]))]
         // Somebody may have chosen another limit meanwhile.
-        if let (limit, undo) = news.refused, await replica.state.job(undo.job)?.memoryLimit == limit {
+        if let (limit, undo) = news.refused, await newestState.job(undo.job)?.memoryLimit == limit {
             commands.append(.job(.requestResize(undo)))
         }
         let outcomes = await report(commands)

@@ -5,7 +5,7 @@ import Replication
 extension NodeController {
     /// Stores what a job wants kept of a container that has ended, and gives what to report before that end.
     func storeOutput(of key: ContainerKey, after exit: ContainerExit) async -> [Command] {
-        let state = await replica.state
+        let state = await newestState
         guard let record = state.job(key.job), let output = record.specification.files.output,
             record.incarnation == key.incarnation, record.node == node, record.endsForGood(with: exit)
         else { return [] }

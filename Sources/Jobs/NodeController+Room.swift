@@ -116,7 +116,7 @@ extension NodeController {
                 + "`godwit node show` lists them"
         }
         if let network = specification.network {
-            let routed = await replica.state.network.offer(of: node)
+            let routed = await newestState.network.offer(of: node)
             guard let offered = settings.network ?? routed else {
                 return
                     "it asks for an address of its own, and the node has no bridge for that; run `godwit network enable`, "

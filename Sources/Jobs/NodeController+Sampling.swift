@@ -18,7 +18,7 @@ extension NodeController {
         let began = ContinuousClock.now
         sample(at: moment)
         metrics.samplingPass.record(duration: began.duration(to: .now))
-        let state = await replica.state
+        let state = await newestState
         tellMemoryKills(state)
         let records = jobsOfConcern(state)
         var changes: [AllocationChange] = []
@@ -261,7 +261,7 @@ extension NodeController {
 
     /// Decides about all jobs now, since one more is about to run or has just ended.
     func decideNow() async {
-        let state = await replica.state
+        let state = await newestState
         let changes = decide(state)
         guard !changes.isEmpty else { return }
         await write([.job(.allocate(changes: changes, time: now()))])
@@ -269,7 +269,7 @@ extension NodeController {
 
     /// The same without a write of its own, which would be one in five of a short job's.
     func decideForStart() async {
-        let changes = decide(await replica.state)
+        let changes = decide(await newestState)
         unwrittenChanges += changes
     }
 
@@ -298,7 +298,7 @@ extension NodeController {
     /// Keeps the last point of a container's history, so that it reaches to the end; `reading` is the CPU time of the
     /// container.
     func rememberEnd(of key: ContainerKey, reading: Duration?, at moment: Timestamp) async {
-        if let reading, let settled = await replica.state.job(key.job)?.ledger.settled {
+        if let reading, let settled = await newestState.job(key.job)?.ledger.settled {
             standings[key.job]?.consumed = settled + reading
         }
         remember(key.job, at: moment)
@@ -374,7 +374,7 @@ extension NodeController {
 
     /// Writes what is in memory: at the end of the agent.
     func writeHistory(at moment: Timestamp) async {
-        let state = await replica.state
+        let state = await newestState
         lastHistoryWrite = nil
         await propose([], for: jobsOfConcern(state), at: moment)
     }
@@ -389,7 +389,7 @@ extension NodeController {
         at moment: Timestamp
     ) async -> AdmissionSummary {
         let candidate = JobView(id: JobID(rawValue: "candidate"), specification: specification, submitted: moment)
-        let state = await replica.state
+        let state = await newestState
         // Of jobs elsewhere the ledger is known, which is seconds old.
         let others =
             other.map { record in
@@ -443,7 +443,7 @@ extension NodeController {
         {
             try? await Task.sleep(for: .milliseconds(5))
         }
-        let state = await replica.state
+        let state = await newestState
         let began = ContinuousClock.now
         let changes = decide(state)
         if let record = state.job(job) { applyLimits(record) }

@@ -91,6 +91,22 @@ package actor NodeController {
     /// Files that could not be deleted, of which people were told.
     private var removalsFailed: Set<JobGeneration> = []
     var isStopping = false
+    /// Of the last state that ``newestState`` gave.
+    private var newestIndex: UInt64 = 0
+
+    /// The replicated state; never an older one than before.
+    ///
+    /// Tasks come back from the replica in any order, and the late one would undo what the other has done.
+    var newestState: ClusterState {
+        get async {
+            while true {
+                let (state, index) = await replica.indexedState
+                guard index >= newestIndex else { continue }
+                newestIndex = index
+                return state
+            }
+        }
+    }
 
     /// Makes a controller that has not looked at anything yet; `open` does that, `run` keeps on.
     package init(
@@ -138,7 +154,7 @@ package actor NodeController {
             group.addTask(name: "node.tick") { await self.tickUntilCancelled() }
             group.addTask(name: "node.fence") { await self.fenceUntilCancelled() }
             group.addTask(name: "node.retired") {
-                for await _ in self.collecting.stream { await self.collectRetired(await self.replica.state) }
+                for await _ in self.collecting.stream { await self.collectRetired(await self.newestState) }
             }
             group.addTask(name: "node.retired.tick") { await self.collectUntilCancelled() }
             await group.waitForAll()
@@ -172,7 +188,7 @@ package actor NodeController {
     /// Whether nothing is here or waits, so that only a change of the state can give this node something to do.
     private func isIdle() async -> Bool {
         guard containers.isEmpty, operations.isEmpty else { return false }
-        let state = await replica.state
+        let state = await newestState
         return ([.on(node)] + Self.unplacedGroups(state)).allSatisfy { state.count(of: $0) == 0 }
     }
 
@@ -181,7 +197,7 @@ package actor NodeController {
     /// Not with the samples: those wait for a leader to take them, and without one they wait for long.
     private func fenceUntilCancelled() async {
         while !Task.isCancelled {
-            if fence.mustEnd { endFenced(await replica.state) }
+            if fence.mustEnd { endFenced(await newestState) }
             endOverdue()
             let period = min(settings.period, .milliseconds(500))
             try? await replica.calm.wait(period, minding: await isIdle() ? .jobs : nil)
@@ -191,7 +207,7 @@ package actor NodeController {
     /// Tries again to delete what could not be deleted: nothing else may change here for long.
     private func collectUntilCancelled() async {
         while !Task.isCancelled {
-            let isDone = await replica.state.retiringCheckpoints.isEmpty
+            let isDone = await newestState.retiringCheckpoints.isEmpty
             try? await replica.calm.wait(settings.period, minding: isDone ? .jobs : nil)
             collecting.continuation.yield()
         }
@@ -199,7 +215,7 @@ package actor NodeController {
 
     /// Looks at jobs and does what is to be done for each, unless something is being done for it already.
     func reconcile(_ jobs: [JobID]) async {
-        let state = await replica.state
+        let state = await newestState
         for job in jobs {
             guard !isStopping else { return }
             let record = state.job(job)

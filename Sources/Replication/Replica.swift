@@ -18,6 +18,8 @@ package import Telemetry
 package actor Replica {
     /// The state after the last entry that was applied here.
     package private(set) var state: ClusterState
+    /// ``state`` with the index of that entry, which never falls.
+    package var indexedState: (state: ClusterState, index: UInt64) { (state, applied) }
     /// This log's number in the group.
     package nonisolated let member: RaftMemberID
 

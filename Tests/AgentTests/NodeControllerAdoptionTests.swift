@@ -144,6 +144,11 @@ struct NodeControllerAdoptionTests {
         #expect(bench.registry.render().contains(#"job="leaves""#))
         let far = NodeID(rawValue: "far")
         try await bench.propose(.job(.assign(job: id, node: far, reason: "It fits.", time: bench.time.now)))
+        // The controller hears of it in a task of its own.
+        while await bench.controller.standing(of: id) != nil {
+            try Task.checkCancellation()
+            await Task.yield()
+        }
         await bench.advance(5)
         #expect(!bench.registry.render().contains(#"job="leaves""#))
         await bench.stop()

@@ -64,7 +64,7 @@ extension NodeController {
     /// Calls a job's operation whenever its record changes, and at once.
     private func follow(_ job: JobID, _ changed: @escaping @Sendable (JobRecord?) -> Void) async {
         operations[job]?.recordChanged = changed
-        changed(await replica.state.job(job))
+        changed(await newestState.job(job))
     }
 
     // MARK: The source
@@ -182,7 +182,7 @@ extension NodeController {
         while true {
             let outcomes = await report(commands)
             if outcomes.isEmpty { return .undecided }
-            let record = await replica.state.job(key.job)
+            let record = await newestState.job(key.job)
             let verdict = record?.verdict(on: key.incarnation, at: node, move: number) ?? .released
             guard verdict == .undecided else { return verdict }
             // It was refused and the move goes on: once that is given up, no hand-over of it can be accepted any more.
@@ -225,7 +225,7 @@ extension NodeController {
                     record.specification,
                     of: job,
                     facts,
-                    under: replica.state.confinement(of: record)
+                    under: newestState.confinement(of: record)
                 )
             }
             await offerGivingUp(of: job) { _ in preparing.cancel() }
@@ -263,7 +263,7 @@ extension NodeController {
     }
 
     private func decline(_ job: JobID, _ number: UInt64, _ reason: String) async {
-        guard await replica.state.job(job)?.migration?.number == number else { return }
+        guard await newestState.job(job)?.migration?.number == number else { return }
         await report([
             .migration(.abortMigration(job: job, number: number, reason: reason, declinedBy: node, time: now()))
         ])
@@ -292,7 +292,7 @@ extension NodeController {
                 link: link,
                 mayRun: { [fence] in fence.mayRun },
                 logger: logger,
-                isLazy: { [self] in await replica.state.job(job)?.migration?.handover?.isLazy ?? false },
+                isLazy: { [self] in await newestState.job(job)?.migration?.handover?.isLazy ?? false },
                 onRunning: { [self] memory, sent in
                     // As with any restored one, the memory limit is written once more.
                     await watch(
@@ -330,7 +330,7 @@ extension NodeController {
                 let started = Command.job(.started(job: key.job, incarnation: key.incarnation, time: now()))
                 if await report([started]).first?.acceptance != nil { return true }
                 // It may have been told before, by an answer that got lost.
-                let record = await replica.state.job(key.job)
+                let record = await newestState.job(key.job)
                 return record?.incarnation == key.incarnation && record?.state == .running
             },
             conclude: { [self] sent in
@@ -351,7 +351,7 @@ extension NodeController {
                         )
                     ])
                 }
-                while let migration = await replica.state.job(key.job)?.migration, migration.number == number,
+                while let migration = await newestState.job(key.job)?.migration, migration.number == number,
                     migration.phase != .running
                 {
                     // A hand-over that came between failure and news is seen in the second round.
