@@ -2,11 +2,16 @@ import Checkpointing
 import ClusterModel
 import ClusterState
 import Copies
+import LinuxSystem
 import Logging
 import Replication
 
 // Taking over what an earlier agent has left.
 extension NodeController {
+    /// Containers that are dealt with at once: each takes a write or a run of the runtime, and the agent answers nobody
+    /// before all are done.
+    private static let adoptionsAtOnce = 16
+
     /// Finds what runs from before, takes over what belongs here, ends what does not, and reports what is gone.
     package func open() async throws {
         let found = try await host.adopt()
@@ -14,60 +19,12 @@ extension NodeController {
         let absence = await images.absence()
         let stored = try await images.catalog()
         let state = await newestState
-        var seen: Set<JobID> = []
-        for container in found {
-            let record = state.job(container.key.job)
-            if let number = container.heldMove, container.state == .running {
-                // Whose it is, only the log can tell: what is known here may be older than what the agent before has
-                // done.
-                if let record, record.node == node { seen.insert(record.id) }
-                let claim = Claim(
-                    memory: record?.memoryLimit ?? .zero,
-                    devices: container.devices,
-                    disk: record?.specification.container.disk
-                )
-                claims[container.key.job] = claim
-                watch(container.key, allocation: .zero, cpuLimit: record?.cpuLimit, memoryLimit: record?.memoryLimit)
-                hold(container.key, move: number, record)
-                continue
-            }
-            guard let record, record.incarnation == container.key.incarnation, record.state.mayHaveContainer,
-                record.node == node
-            else {
-                await endStray(container, record)
-                continue
-            }
-            if !container.mayHaveRun, record.migrationTask(on: node) == .receive(container.key.incarnation) {
-                // Its restore was cut short by the end of the agent, and the source has all of it still: the move goes
-                // on.
-                await endStray(container, record)
-                continue
-            }
-            seen.insert(record.id)
-            await adopt(container, record, stored: stored)
-        }
-        for record in state.activeJobs(on: node) where record.node == node && !seen.contains(record.id) {
-            if record.state.mayHaveContainer {
-                claim(record.id, record.specification, memoryLimit: record.memoryLimit)
-            }
-            switch record.state {
-            case .running, .checkpointing, .stopping:
-                await settleInterruptedCheckpoint(record, stored: stored)
-                await failInterruptedCheckpoint(record)
-                await report([
-                    .job(
-                        .exited(
-                            job: record.id,
-                            incarnation: record.incarnation,
-                            exit: .lost,
-                            consumed: nil,
-                            time: now()
-                        )
-                    )
-                ])
-            case .queued, .starting, .restoring, .migrating, .suspended, .completed, .failed, .cancelled: break
-            }
-        }
+        // All room is claimed before the first end is reported, after which waiting jobs begin.
+        let (own, strays, gone) = claimRoom(of: found, state)
+        let limit = Self.adoptionsAtOnce
+        try await strays.mapAtOnce(limit: limit) { await self.endStray($0, state.job($0.key.job)) }
+        try await own.mapAtOnce(limit: limit) { await self.adopt($0.container, $0.record, stored: stored) }
+        try await gone.mapAtOnce(limit: limit) { await self.reportGone($0, stored: stored) }
         if let absence {
             logger.error("checkpoints.absent", metadata: ["reason": "\(absence)"])
         } else {
@@ -76,13 +33,64 @@ extension NodeController {
         await reconcile(jobsOfConcern(await newestState).map(\.id))
     }
 
+    /// Claims what the jobs of this node hold, and says what is to be done: containers to take over, containers to end,
+    /// and jobs whose container is not there.
+    private func claimRoom(
+        of found: [FoundContainer],
+        _ state: ClusterState
+    ) -> (own: [(container: FoundContainer, record: JobRecord)], strays: [FoundContainer], gone: [JobRecord]) {
+        var (own, strays): ([(container: FoundContainer, record: JobRecord)], [FoundContainer]) = ([], [])
+        var seen: Set<JobID> = []
+        for container in found {
+            let (key, record) = (container.key, state.job(container.key.job))
+            if let number = container.heldMove, container.state == .running {
+                // Whose it is, only the log can tell: what is known here may be older than what the agent before has
+                // done.
+                watch(key, allocation: .zero, cpuLimit: record?.cpuLimit, memoryLimit: record?.memoryLimit)
+                hold(key, move: number, record)
+            } else if let record, belongsHere(container, record) {
+                own.append((container, record))
+            } else {
+                strays.append(container)
+                continue
+            }
+            seen.insert(key.job)
+            claims[key.job] = Claim(
+                memory: record?.memoryLimit ?? .zero,
+                devices: container.devices,
+                disk: record?.specification.container.disk
+            )
+        }
+        let gone = state.activeJobs(on: node).filter { $0.node == node && !seen.contains($0.id) }
+        for record in gone where record.state.mayHaveContainer {
+            claim(record.id, record.specification, memoryLimit: record.memoryLimit)
+        }
+        return (own, strays, gone)
+    }
+
+    private func belongsHere(_ container: FoundContainer, _ record: JobRecord) -> Bool {
+        let incarnation = container.key.incarnation
+        guard record.incarnation == incarnation, record.state.mayHaveContainer, record.node == node else {
+            return false
+        }
+        // Of a restore that the end of the agent cut short, the source has all still: the move goes on.
+        return container.mayHaveRun || record.migrationTask(on: node) != .receive(incarnation)
+    }
+
+    private func reportGone(_ record: JobRecord, stored: [CheckpointRecord]) async {
+        switch record.state {
+        case .running, .checkpointing, .stopping:
+            await settleInterruptedCheckpoint(record, stored: stored)
+            await failInterruptedCheckpoint(record)
+            await report([
+                .job(.exited(job: record.id, incarnation: record.incarnation, exit: .lost, consumed: nil, time: now()))
+            ])
+        case .queued, .starting, .restoring, .migrating, .suspended, .completed, .failed, .cancelled: break
+        }
+    }
+
     private func adopt(_ container: FoundContainer, _ record: JobRecord, stored: [CheckpointRecord]) async {
         let key = container.key
-        claims[key.job] = Claim(
-            memory: record.memoryLimit ?? .zero,
-            devices: container.devices,
-            disk: record.specification.container.disk
-        )
         switch container.state {
         case .ended(let exit):
             containers[key.job] = ContainerStatus(key: key, allocation: record.allocation)

@@ -4,6 +4,7 @@ import ClusterState
 import Containers
 import ImageStore
 import QoS
+import Replication
 import Testing
 
 @testable import Jobs
@@ -113,6 +114,29 @@ struct NodeControllerAdoptionTests {
         await bench.gone(id)
         await bench.advance(1)
         try await bench.until(id, "it runs again") { $0.state == .running && $0.incarnation.rawValue == 2 }
+        await bench.stop()
+    }
+
+    @Test(arguments: [true, false])
+    func `One container that is slow to go holds up no other`(areOwn: Bool) async throws {
+        let bench = Bench()
+        for number in 0..<3 {
+            let (id, now) = (bench.newID(), bench.time.now)
+            bench.host.plant(Self.plan(bench.key(id)), exit: .exited(code: 0))
+            guard areOwn else { continue }
+            try await bench.write([
+                bench.submission(id, Bench.specification("job-\(number)")),
+                .job(.begin(job: id, node: Bench.node, time: now)),
+                .job(.started(job: id, incarnation: bench.key(id).incarnation, time: now)),
+            ])
+        }
+        let removals = bench.host.hold(.remove)
+        async let started: Void = bench.start()
+        await removals.reached(3)
+        removals.open()
+        try await started
+        #expect(await bench.replica.state.jobCount(in: .completed) == (areOwn ? 3 : 0))
+        #expect(try await bench.host.adopt().isEmpty)
         await bench.stop()
     }
 

@@ -1,6 +1,7 @@
 import ArgumentParser
 import ClusterModel
 import ControlMessages
+import LinuxSystem
 import Methods
 import SwiftProtobuf
 

@@ -2,6 +2,7 @@ import ArgumentParser
 import ClusterModel
 import ControlMessages
 import FoundationEssentials
+import LinuxSystem
 import Methods
 import SwiftProtobuf
 import Synchronization

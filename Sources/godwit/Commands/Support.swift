@@ -41,24 +41,6 @@ func someOf(_ names: [String]) -> String {
     return names.prefix(10).map { printable($0) }.joined(separator: ", ") + (rest > 0 ? " and \(rest) more" : "")
 }
 
-extension Array where Element: Sendable {
-    /// What `body` makes of each element, in their order, with at most `limit` under way at once.
-    func mapAtOnce<Answer: Sendable>(
-        limit: Int = 32,
-        _ body: @escaping @Sendable (Element) async throws -> Answer
-    ) async throws -> [Answer] {
-        try await withThrowingTaskGroup(of: (Int, Answer).self) { group in
-            var answers = [Answer?](repeating: nil, count: count)
-            for (index, element) in enumerated() {
-                if index >= limit, let (place, answer) = try await group.next() { answers[place] = answer }
-                group.addTask { (index, try await body(element)) }
-            }
-            for try await (place, answer) in group { answers[place] = answer }
-            return answers.compactMap { $0 }
-        }
-    }
-}
-
 extension ClusterOptions {
     /// Prints an answer as the user asked for it.
     func print(

@@ -1,0 +1,18 @@
+extension Array where Element: Sendable {
+    /// What `body` makes of each element, in their order, with at most `limit` under way at once.
+    @discardableResult
+    package func mapAtOnce<Answer: Sendable>(
+        limit: Int = 32,
+        _ body: @escaping @Sendable (Element) async throws -> Answer
+    ) async throws -> [Answer] {
+        try await withThrowingTaskGroup(of: (Int, Answer).self) { group in
+            var answers = [Answer?](repeating: nil, count: count)
+            for (index, element) in enumerated() {
+                if index >= limit, let (place, answer) = try await group.next() { answers[place] = answer }
+                group.addTask { (index, try await body(element)) }
+            }
+            for try await (place, answer) in group { answers[place] = answer }
+            return answers.compactMap { $0 }
+        }
+    }
+}
