@@ -71,7 +71,7 @@ package nonisolated struct WireRaftDelivery: Sendable {
   /// the sender's member of the Raft group, not 0; must belong to the caller's node
   package var fromMember: UInt64 = 0
 
-  /// HOST:PORT by which the sender is reached; empty: not told
+  /// HOST:PORT by which the sender is reached; empty: as it was told before
   package var fromAddress: String = String()
 
   /// the sender's history, see below; absent: 0

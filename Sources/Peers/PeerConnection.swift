@@ -20,6 +20,8 @@ package struct PeerSettings: Sendable {
     ///
     /// Twice what an agent acknowledges together.
     var deliveriesInFlight = 16
+    /// Once a peer has taken a delivery, only one in so many tells our address again, in case it has forgotten.
+    static let deliveriesPerAddress = 16
     /// Larger deliveries are acknowledged at once.
     static let patientByteLimit = 16 << 10
     /// Bytes of them.
@@ -82,6 +84,8 @@ final class PeerConnection: Sendable {
         var failureCount = 0
         var queue: PeerMessageQueue
         var inFlight = (count: 0, byteCount: 0)
+        /// Deliveries in a row that were taken on this connection.
+        var takenCount = 0
         var hasReportedRefusal = false
         var waiters: [UInt64: CheckedContinuation<RPCClient, any Error>] = [:]
         var nextWaiter: UInt64 = 0
@@ -127,10 +131,13 @@ final class PeerConnection: Sendable {
             state.inFlight.byteCount < settings.bytesInFlight
         {
             let batch = state.queue.takeBatch(byteLimit: settings.deliveryByteLimit)
+            let tellsAddress =
+                state.takenCount == 0
+                || (state.takenCount + state.inFlight.count).isMultiple(of: PeerSettings.deliveriesPerAddress)
             let delivery = WireRaftDelivery.with { delivery in
                 delivery.messages = batch.map { Data($0) }
                 delivery.fromMember = surroundings.member.rawValue
-                delivery.fromAddress = surroundings.address
+                if tellsAddress { delivery.fromAddress = surroundings.address }
                 delivery.lineage = surroundings.directory.lineage ?? 0
             }
             guard let bytes: [UInt8] = try? delivery.serializedBytes() else {
@@ -154,19 +161,20 @@ final class PeerConnection: Sendable {
         _ result: Result<ByteBuffer, RPCFailure>
     ) {
         var refusal: RPCFailure?
-        switch result {
-        case .success: surroundings.counters.sent.add(messageCount)
-        case .failure: surroundings.counters.lost.add(messageCount)
-        }
         state.withLock { state in
             guard state.attempt == attempt else { return }
             state.inFlight.count -= 1
             state.inFlight.byteCount -= byteCount
+            if case .success = result { state.takenCount += 1 } else { state.takenCount = 0 }
             if case .failure(let failure) = result, failure.code != .unavailable, !state.hasReportedRefusal {
                 state.hasReportedRefusal = true
                 refusal = failure
             }
             deliver(&state)
+        }
+        switch result {
+        case .success: surroundings.counters.sent.add(messageCount)
+        case .failure: surroundings.counters.lost.add(messageCount)
         }
         if let refusal { surroundings.observe(.refused(node, refusal)) }
     }
@@ -237,7 +245,7 @@ final class PeerConnection: Sendable {
     private func connect(_ state: inout State) {
         state.attempt += 1
         let (attempt, failureCount) = (state.attempt, state.failureCount)
-        state.inFlight = (0, 0)
+        (state.inFlight, state.takenCount) = ((0, 0), 0)
         state.hasReportedRefusal = false
         state.phase = .connecting(
             Task(name: "connect to \(node)") {

@@ -161,7 +161,7 @@ final class PeersAgent: Sendable {
         let link = PeerConnections(
             node: node,
             member: member,
-            address: nil,
+            address: try PeerAddress("127.0.0.1:\(kept.number)"),
             directory: directory,
             software: "godwitd test",
             group: MultiThreadedEventLoopGroup.singleton,

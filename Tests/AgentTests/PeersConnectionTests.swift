@@ -293,6 +293,22 @@ struct PeersConnectionTests {
         }
     }
 
+    @Test func `An address is told with the first delivery, and then with every sixteenth`() async throws {
+        try await PeersBench.with(["a", "b"]) { _, agents in
+            var told: [Int] = []
+            for number in 0...32 {
+                agents[1].directory.forget(agents[0].node)
+                agents[0].link.send([Self.message(number)], to: agents[1].member)
+                _ = await agents[1].delegate.messages(1)
+                if !agents[1].directory.addresses(of: agents[0].node).isEmpty { told.append(number) }
+                // Receipts of small deliveries wait for the answer to something else.
+                _ = try await agents[0].link.ping(agents[1].node, timeout: Self.wait)
+                try await eventually("it is acknowledged") { agents[0].link.statistics.messagesSent > number }
+            }
+            #expect(told == [0, 16, 32])
+        }
+    }
+
     @Test func `Messages for strangers and for ourselves are counted and gone`() async throws {
         try await PeersBench.with(["a"]) { _, agents in
             agents[0].link.send([[1], [2]], to: RaftMemberID(rawValue: 77))
