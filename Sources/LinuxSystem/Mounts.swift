@@ -50,23 +50,9 @@ package enum Mounts {
     }
 
     /// Shows a file or folder at a second place, with all mounts below it if `isRecursive`.
-    package static func bind(
-        _ source: String,
-        to target: String,
-        isReadOnly: Bool = false,
-        isRecursive: Bool = true
-    ) throws(SystemError) {
+    package static func bind(_ source: String, to target: String, isRecursive: Bool = true) throws(SystemError) {
         let flags = GODWIT_MS_BIND | (isRecursive ? GODWIT_MS_REC : 0)
         _ = try retrying("bind \(source) to", target) { unsafe godwit_mount(source, target, nil, flags, nil) }
-        guard isReadOnly else { return }
-        // The kernel ignores MS_RDONLY on the first call: a bind mount becomes read-only by a remount (mount(2)).
-        let again = GODWIT_MS_BIND | GODWIT_MS_REMOUNT | GODWIT_MS_RDONLY
-        do throws(SystemError) {
-            _ = try retrying("make read-only", target) { unsafe godwit_mount(nil, target, nil, again, nil) }
-        } catch {
-            try? unmount(target)
-            throw error
-        }
     }
 
     /// Gives a bind mount those of `ro`, `nosuid`, `nodev` and `noexec` that `options` names, and takes none away.

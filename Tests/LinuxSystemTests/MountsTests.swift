@@ -77,8 +77,11 @@ import Testing
     @Test func `a bind mount can be read-only`() throws {
         try FileSystem.writeAtomically("x", to: folder("e/f"))
         let target = folder("target")
-        try Mounts.bind(folder("e"), to: target, isReadOnly: true)
+        try Mounts.bind(folder("e"), to: target)
         defer { try? Mounts.unmount(target) }
+        try Mounts.restrict(target, by: ["ro"])
+        // It takes nothing away.
+        try Mounts.restrict(target, by: ["nosuid"])
         #expect(try FileSystem.readText(folder("target/f")) == "x")
         let error = #expect(throws: SystemError.self) {
             _ = try FileSystem.create(folder("target/g"), mode: 0o600).rawValue
