@@ -85,10 +85,7 @@ extension AgentProgram {
             criu: probed.facts.criu,
             capacity: settings.controller.capacity,
             inventory: inventory,
-            clusterVersion: { [replica = base.replica] in
-                let state = await replica.state
-                return state.nodes.isEmpty ? ClusterState.newestVersion : state.version
-            },
+            clusterVersion: { [replica = base.replica] in await replica.state.versionOfFiles },
             logger: logger
         )
         let group = MultiThreadedEventLoopGroup(numberOfThreads: min(4, Machine.processorCount))

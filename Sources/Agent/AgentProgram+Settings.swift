@@ -118,10 +118,7 @@ extension AgentProgram {
             spaceLimit: configuration.checkpoints.spaceLimit,
             keys: { await replica.state.checkpointKeys },
             openKey: { try await secrets.checkpointKey(of: $0, for: $1) },
-            sharesData: {
-                let state = await replica.state
-                return state.nodes.isEmpty || state.version >= 6
-            }
+            sharesData: { await replica.state.versionOfFiles >= 6 }
         )
     }
 

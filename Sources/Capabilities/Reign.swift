@@ -72,12 +72,7 @@ package actor Reign {
     package func doubted(_ state: ClusterState) async -> Set<NodeID> { await suspects().union(silent(in: state)) }
 
     private func silent(in state: ClusterState) -> [NodeID] {
-        guard let liveness else { return [] }
-        let moment = steady()
-        return state.nodes.filter { record in
-            record.state.isLive && record.node != node
-                && liveness.silence(of: record.node, at: moment) > silenceLimit
-        }.map(\.node)
+        state.nodes.filter { $0.state.isLive && $0.node != node && isAsking($0.node) == false }.map(\.node)
     }
 
     /// Whether a node asks for its right to run as it should; nil when this member does not lead.

@@ -17,6 +17,8 @@ package struct ClusterState: Sendable, Equatable {
     ///
     /// The least that the live nodes know; it never falls. See `Command.requiredVersion`.
     package internal(set) var version = oldestVersion
+    /// The version whose files every agent reads: an agent that is alone has nobody to wait for.
+    package var versionOfFiles: Int { nodes.isEmpty ? Self.newestVersion : version }
     var spentStamps = SpentStamps()
     var jobTable = JobTable()
     var nodeTable = NodeTable()

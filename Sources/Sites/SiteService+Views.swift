@@ -128,7 +128,7 @@ extension SiteService {
 
     func problems() async -> [String] {
         // From the state, so that all agents say the same and `status` says it once.
-        let records = hearsLeader(await replica.status) ? await replica.state.sites.records : []
+        let records = await replica.status.hearsLeader(at: replica.clock()) ? await replica.state.sites.records : []
         let noted = records.compactMap { record -> String? in
             guard let since = record.cutOffSince, record.site != own.site else { return nil }
             let times = fencing.raised(to: record.partitionTimeout.settled)
@@ -151,7 +151,7 @@ extension SiteService {
         let lost = await list().sites.filter { $0.state == Self.cutOff }
         var lines = await relay.obstacles(to: lost.map { SiteID(rawValue: $0.site) })
         // Where there is a leader, it tells who is cut off.
-        if let since = lost.map(\.cutOffSinceUnixSeconds).max(), !hearsLeader(await replica.status),
+        if let since = lost.map(\.cutOffSinceUnixSeconds).max(), await !replica.status.hearsLeader(at: replica.clock()),
             gateways.allSatisfy({ own.node < $0.node })
         {
             let time = await replica.state.sites.partitionTimeout(of: own.site, atLeast: fencing.partitionTimeout)

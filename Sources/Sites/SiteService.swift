@@ -47,7 +47,7 @@ package struct SiteService: Sendable {
                 }
             }
             roster.sites = await replica.state.sites
-            roster.isSeeking = !hearsLeader(status)
+            roster.isSeeking = !status.hearsLeader(at: replica.clock())
             let isBusy = await relay.follow(roster)
             if isBusy {
                 // An election must not wait for streams to be opened.
@@ -68,8 +68,6 @@ package struct SiteService: Sendable {
         }
         return addresses
     }
-
-    func hearsLeader(_ status: ReplicaStatus) -> Bool { status.hearsLeader(at: replica.clock()) }
 }
 
 extension Capability {
