@@ -300,7 +300,8 @@ let package = Package(
             ],
             path: "integration",
             exclude: [
-                "Benchmarks", "workloads", "ThreadSanitizer", "library", "providers", "sites", "test", "traces",
+                "Benchmarks", "workloads", "LateTasks", "ThreadSanitizer", "late-tasks", "library", "providers",
+                "sites", "test", "traces",
                 "README.md",
             ]
         ),
