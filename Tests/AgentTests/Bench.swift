@@ -114,6 +114,8 @@ final class Bench: Sendable {
         if !meanwhile.isEmpty { try await replica.propose(meanwhile) }
         let run = Task(name: "bench.run") { await controller.run() }
         agent.withLock { $0 = RunningAgent(replica: replica, controller: controller, hub: hub, run: run) }
+        // The pass that comes with the start must not fall among those of the test.
+        try await Self.wait { await controller.lastControlPass != nil }
     }
 
     /// Ends the agent as a stop of the service does; containers go on.
@@ -222,6 +224,14 @@ final class Bench: Sendable {
         throw SimulatedContainerHost.PlantedFailure(description: "never came true: \(what)")
     }
 
+    /// Waits for what no change announces; the test's own time limit ends a wait in vain.
+    static func wait(until isTrue: () async throws -> Bool) async throws {
+        while try await !isTrue() {
+            try Task.checkCancellation()
+            await Task.yield()
+        }
+    }
+
     /// Waits until nothing is being done any more.
     func quiet() async {
         while await !controller.operations.isEmpty, !Task.isCancelled { await Task.yield() }
@@ -264,18 +274,12 @@ final class Bench: Sendable {
 
     /// Waits until a decision of a kind was made for a job.
     func untilTold(_ id: JobID, _ kind: Decision.Kind) async throws {
-        while try await sentences(id, kind).isEmpty {
-            try Task.checkCancellation()
-            await Task.yield()
-        }
+        try await Self.wait { try await !sentences(id, kind).isEmpty }
     }
 
     /// Waits until no job holds anything of the node, which is a moment after its container has gone.
     func unclaimed() async throws {
-        while await !controller.claims.isEmpty {
-            try Task.checkCancellation()
-            await Task.yield()
-        }
+        try await Self.wait { await controller.claims.isEmpty }
     }
 
     /// Takes a checkpoint that lets the job run on, and waits for it.
@@ -318,6 +322,9 @@ final class CapturedLog: LogHandler {
 }
 
 extension NodeController {
-    /// Whether a job has a container here, or something is being done for it.
-    func isBusy(with job: JobID) -> Bool { containers[job] != nil || operations[job] != nil }
+    /// Whether a job has a container here, something is being done for it, or its end is not counted yet.
+    func isBusy(with job: JobID) async -> Bool {
+        let hasEnded = await newestState.job(job)?.state.isFinal == true
+        return containers[job] != nil || operations[job] != nil || (hasEnded && standings[job] != nil)
+    }
 }

@@ -163,10 +163,7 @@ struct ControlServiceTests {
             async let second = control.failure {
                 _ = try await $0.call(.jobSubmit, .document(ControlBench.job("b", more)))
             }
-            while control.bench.controller.submissions.waitingCount == 0 {
-                try Task.checkCancellation()
-                await Task.yield()
-            }
+            try await Bench.wait { control.bench.controller.submissions.waitingCount > 0 }
             gate.open()
             let failures = await [first, second]
             #expect(failures[0] == nil)
@@ -691,25 +688,19 @@ struct ControlServiceTests {
             }
             let record = try await bench.job(id)
             let gate = bench.disk.hold()
+            defer { gate.open() }
             let before = await bench.replica.lastIndex
-            func logged(_ count: UInt64) async {
-                while await bench.replica.lastIndex < before + count { await Task.yield() }
-            }
             await bench.controller.checkpoint(record, bench.key(id))
-            await logged(1)
-            async let reply = control.ask {
-                try await $0.call(
-                    .jobMigrate,
-                    .with {
-                        $0.job = .named("solver")
-                        $0.noWait = true
-                    }
-                )
-            }
-            await logged(2)
+            try await Bench.wait { await bench.replica.lastIndex > before }
             // In the log the move comes after the checkpoint, which nobody could see who asked for it.
-            gate.open()
-            #expect(try await reply.to == "far")
+            async let opened: Void = {
+                try await Bench.wait { await bench.replica.lastIndex > before + 1 }
+                gate.open()
+            }()
+            let request = WireJobMigrateRequest.with { ($0.job, $0.noWait) = (.named("solver"), true) }
+            let reply = try await control.ask { try await $0.call(.jobMigrate, request) }
+            try await opened
+            #expect(reply.to == "far")
             let after = try await bench.job(id)
             #expect(after.migration?.destination == far)
             #expect(after.newestGoodCheckpoint != nil)

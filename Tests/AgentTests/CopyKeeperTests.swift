@@ -185,9 +185,11 @@ struct CopyKeeperTests {
             let entry = try await Self.taken(job, on: agents)
             let holders = try await Self.copied(job, entry.generation, to: 2, among: agents)
             let third = try #require(agents.first { agent in !holders.contains { $0.node == agent.node } })
+            // The leader may take it for one too many at once.
+            let removals = third.images.holdRemoving()
             try await third.copies.obtain(job, entry.generation)
             #expect(third.images.generations(of: job) == [entry.generation.rawValue])
-            // The leader may have taken it for one too many by now.
+            removals.open()
             try await ClusterBench.until {
                 await home.replica.state.job(job)?.checkpoint(entry.generation)?.holders.contains(third.node) == true
                     || third.images.generations(of: job).isEmpty

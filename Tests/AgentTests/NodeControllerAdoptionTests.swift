@@ -62,7 +62,7 @@ struct NodeControllerAdoptionTests {
         #expect(!bench.host.journal.contains { $0.hasPrefix("start") })
         #expect(await bench.controller.claims[id]?.memory == .gibibytes(1))
         await bench.advance(6)
-        // Every other pass writes it down, and the agent makes passes of its own between those of the test.
+        // Every other pass writes it down.
         let total = try await bench.job(id).ledger.total
         #expect(total >= .seconds(32) && total <= .seconds(33), "it is counted on from what it had consumed")
         bench.host.end(bench.key(id), .exited(code: 0))
@@ -169,10 +169,7 @@ struct NodeControllerAdoptionTests {
         let far = NodeID(rawValue: "far")
         try await bench.propose(.job(.assign(job: id, node: far, reason: "It fits.", time: bench.time.now)))
         // The controller hears of it in a task of its own.
-        while await bench.controller.standing(of: id) != nil {
-            try Task.checkCancellation()
-            await Task.yield()
-        }
+        try await Bench.wait { await bench.controller.standing(of: id) == nil }
         await bench.advance(5)
         #expect(!bench.registry.render().contains(#"job="leaves""#))
         await bench.stop()

@@ -295,7 +295,11 @@ struct NodeControllerTests {
         let bench = try await Bench.started()
         let id = try await bring(to: place, bench)
         bench.time.advance(.seconds(1))
-        try await bench.propose(.job(.requestCancel(job: id, grace: .seconds(5), by: Bench.user, time: bench.time.now)))
+        // That one was cancelled before its start went on.
+        if place != .starting {
+            let cancel = Command.job(.requestCancel(job: id, grace: .seconds(5), by: Bench.user, time: bench.time.now))
+            try await bench.propose(cancel)
+        }
         let record = try await bench.until(id, "it is cancelled") { $0.state == .cancelled }
         #expect(record.message == "Cancelled by ada.")
         await bench.gone(id)
@@ -519,7 +523,7 @@ struct NodeControllerTests {
         let watch = try #require(await bench.controller.containers[id]?.watch)
         bench.store.fail(with: Array(repeating: StorageError(.full, "no space left on the disk"), count: 100_000))
         bench.host.end(bench.key(id), .exited(code: 0))
-        while await bench.controller.containers[id]?.exit == nil { await Task.yield() }
+        try await Bench.wait { await bench.controller.containers[id]?.exit != nil }
         await bench.stop()
         await watch.value
         #expect(bench.host.container(bench.key(id)) != nil)
