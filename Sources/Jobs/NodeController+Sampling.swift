@@ -292,7 +292,10 @@ extension NodeController {
     private func remember(_ records: [JobRecord], at moment: Timestamp) {
         guard isDue(lastHistoryPoint, every: settings.recordPeriod) else { return }
         lastHistoryPoint = steady()
-        for record in records where containers[record.id] != nil { remember(record.id, at: moment) }
+        // One that has ended has its last point, however long it takes to go.
+        for record in records where containers[record.id].map({ $0.exit == nil }) == true {
+            remember(record.id, at: moment)
+        }
     }
 
     /// Keeps the last point of a container's history, so that it reaches to the end; `reading` is the CPU time of the

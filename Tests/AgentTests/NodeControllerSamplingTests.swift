@@ -237,6 +237,24 @@ struct NodeControllerSamplingTests {
             .flatMap { Int($0.dropFirst(metric.count + 1)) } ?? 0
     }
 
+    @Test func `The history of a job stops at its end, however long its container takes to go`() async throws {
+        let bench = try await Bench.started()
+        let id = try await bench.running()
+        await bench.quiet()
+        await bench.advance(2)
+        let (gate, end) = (bench.disk.hold(), bench.time.now)
+        bench.host.end(bench.key(id), .exited(code: 0))
+        await gate.reached()
+        // A pass while the end is being written.
+        async let passed: Void = bench.advance(1)
+        try await Bench.wait { await bench.controller.lastHistoryPoint == bench.time.steady && bench.time.now > end }
+        gate.open()
+        await passed
+        await bench.gone(id)
+        await bench.stop()
+        #expect(try await bench.store.samples(of: id, from: end, limit: 10).last?.time == end)
+    }
+
     @Test func aJobThatHasEndedLeavesNoGauges() async throws {
         let bench = try await Bench.started()
         let id = try await bench.running(Bench.specification("solver"))
