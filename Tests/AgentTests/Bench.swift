@@ -3,6 +3,7 @@ import ClusterModel
 import ClusterState
 import Logging
 import QoS
+import Raft
 import Storage
 import Synchronization
 import Testing
@@ -91,7 +92,10 @@ final class Bench: Sendable {
         link: any MigrationLink = NoMigrations(),
         unsealed: @escaping @Sendable (JobRecord) async throws -> JobSpecification = { $0.specification }
     ) async throws {
-        let replica = try await Replica(store: disk, metrics: metrics, logger: logger)
+        // However long a test holds the disk, the node goes on leading.
+        var raft = RaftConfiguration()
+        raft.persistTimeout = .seconds(3600)
+        let replica = try await Replica(store: disk, raft: raft, metrics: metrics, logger: logger)
         let hub = ChangeHub()
         await replica.listen { jobs in hub.publish(jobs) }
         let time = time

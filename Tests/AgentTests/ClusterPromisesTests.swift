@@ -36,12 +36,14 @@ struct ClusterPromisesTests {
 
     @Test func aNodeIsDeclaredLostOnlyAfterItsContainersHaveEndedAndItsJobsRunOnceElsewhere() async throws {
         try await ClusterBench.with(["a", "b", "c"], fencing: ClusterBench.shortFencing) { bench, agents in
-            var jobs: [JobID] = []
-            for number in 0..<6 { jobs.append(try await agents[0].submit("job-\(number)")) }
-            try await ClusterBench.until {
-                jobs.allSatisfy { job in agents.contains { Self.isRunning(job, on: $0) } }
-            }
             let leader = try await bench.leader(among: agents)
+            var count = 0
+            // The leader gives nothing to a node that was late with its last word.
+            while count < 6 || !agents.contains(where: { $0.node != leader.node && !$0.host.running.isEmpty }) {
+                let job = try await agents[0].submit("job-\(count)")
+                try await ClusterBench.until { agents.contains { Self.isRunning(job, on: $0) } }
+                count += 1
+            }
             let away = try #require(agents.last { $0.node != leader.node && !$0.host.running.isEmpty })
             let moving = away.host.running.map(\.job)
             // Whoever's start is not reported yet is ended by its shim, and there is none here.
@@ -91,11 +93,10 @@ struct ClusterPromisesTests {
 
     @Test func whatIsAskedOfAJobOnASilentNodeSaysWhatItWaitsFor() async throws {
         try await ClusterBench.with(["a", "b", "c"], fencing: ClusterBench.shortFencing) { bench, agents in
-            for number in 0..<3 { try await agents[0].submit("job-\(number)") }
-            try await ClusterBench.until { agents.allSatisfy { !$0.host.running.isEmpty } }
             let leader = try await bench.leader(among: agents)
             let away = try #require(agents.last { $0.node != leader.node })
-            let job = try #require(away.host.running.first?.job)
+            let job = try await leader.submit("silent", on: away.node)
+            try await ClusterBench.until { Self.isRunning(job, on: away) }
             try await ClusterBench.until { await away.controller.operations.isEmpty }
             Self.cut(bench, away, from: agents)
             let cancelling = Task {
