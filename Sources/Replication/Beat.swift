@@ -14,6 +14,8 @@ package enum Beat {
 
     /// Sleeps until the next beat; throws when the task is cancelled.
     package static func wait(_ period: Duration) async throws {
+        // Set before the time is read, or the first wait of a process would end at the origin.
+        _ = origin
         try await Task.sleep(until: next(period, after: .now), clock: .continuous)
     }
 }
