@@ -325,6 +325,14 @@ final class CapturedLog: LogHandler {
     }
 }
 
+extension InMemoryStateStore {
+    /// Lets the next write of a replica fail for want of space; not that of its history, which comes by the clock.
+    func failNextWrite(of replica: Replica) async throws {
+        _ = try await replica.decisions(of: nil, limit: 1)
+        fail(with: [StorageError(.full, "no space left on the disk")])
+    }
+}
+
 extension NodeController {
     /// Whether a job has a container here, something is being done for it, or its end is not counted yet.
     func isBusy(with job: JobID) async -> Bool {

@@ -227,7 +227,7 @@ struct ControlServiceTests {
 
     @Test func aDiskThatIsFullIsToldAndNothingIsAcknowledged() async throws {
         try await ControlBench.with { control in
-            control.bench.store.fail(with: [StorageError(.full, "no space left on the disk")])
+            try await control.bench.store.failNextWrite(of: control.bench.replica)
             let failure = await control.failure { _ = try await $0.call(.jobSubmit, .document(ControlBench.job())) }
             #expect(failure?.code == .exhausted)
             #expect(
@@ -638,12 +638,12 @@ struct ControlServiceTests {
         let optional = CapabilityReport.absent("tun", "not there", cost: "No overlay.", remedy: "Load tun.")
         try await ControlBench.with(capabilities: [missing, optional]) { control in
             try await control.running()
-            control.bench.store.fail(with: [StorageError(.full, "no space left")])
+            try await control.bench.store.failNextWrite(of: control.bench.replica)
             await control.bench.advance(5)
             let status = try await control.ask { try await $0.call(.status) }
             #expect(
                 status.problems == [
-                    "State cannot be written: no space left",
+                    "State cannot be written: no space left on the disk",
                     "Containers cannot run. Install it with apt-get install runc.",
                 ]
             )

@@ -535,7 +535,7 @@ struct NodeControllerTests {
         await bench.quiet()
         await bench.advance(5)
         let before = try await bench.store.samples(of: id, from: .epoch, limit: 100).count
-        bench.store.fail(with: [StorageError(.full, "no space left on the disk")])
+        try await bench.store.failNextWrite(of: bench.replica)
         await bench.advance(5)
         #expect(await bench.controller.storageProblem == "State cannot be written: no space left on the disk")
         await bench.advance(5)

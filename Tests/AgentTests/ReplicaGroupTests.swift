@@ -160,7 +160,7 @@ struct ReplicaGroupTests {
         let first = Task { try await replicas[0].propose(Self.submission(2)) }
         try await Self.until { try await disk.load().entries.last?.index ?? 0 > before }
         let gate = store.holdLoad()
-        disk.fail(with: [StorageError(.full, "no space left")])
+        try await disk.failNextWrite(of: replicas[0])
         let second = Task { try await replicas[0].propose(Self.submission(3)) }
         await gate.reached()
         // While it reads its disk, the member that it was learns that the others have the first.

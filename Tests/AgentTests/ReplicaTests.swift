@@ -42,7 +42,7 @@ struct ReplicaTests {
         let replica = try await Self.replica(store)
         try await replica.propose(Self.submission(1))
         let before = await replica.state
-        store.fail(with: [StorageError(.full, "no space left")])
+        try await store.failNextWrite(of: replica)
         await #expect(throws: StorageError.self) { try await replica.propose(Self.submission(2)) }
         #expect(await replica.state == before)
         // The next one takes the place of the one that was not kept.
@@ -106,7 +106,7 @@ struct ReplicaTests {
         let last = try #require(stored.snapshot?.index)
         #expect(last >= 10)
         #expect(stored.entries.map(\.index) == Array(last + 1..<27))
-        store.fail(with: [StorageError(.full, "no space left")])
+        try await store.failNextWrite(of: replica)
         await replica.saveSnapshot()
         #expect(try await store.load() == stored)
         await replica.saveSnapshot()
