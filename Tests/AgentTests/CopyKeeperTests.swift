@@ -77,21 +77,24 @@ struct CopyKeeperTests {
             let other = try #require(holders.first { $0.node != home.node })
             await home.kill()
             let rest = agents.filter { $0.node != home.node }
+            var found: (record: JobRecord, container: SimulatedContainerHost.Container)?
             try await ClusterBench.until {
-                let leader = try await bench.leader(among: rest)
-                let record = await leader.replica.state.job(job)
-                return record?.state == .running && record?.node != home.node
+                guard let record = try await bench.leader(among: rest).replica.state.job(job), record.state == .running,
+                    let place = rest.first(where: { $0.node == record.node })
+                else { return false }
+                found = place.host.container(ContainerKey(job: job, incarnation: record.incarnation)).map {
+                    (record, $0)
+                }
+                return found != nil
             }
-            let record = try #require(await rest[0].replica.state.job(job))
-            let place = try #require(rest.first { $0.node == record.node })
+            let (record, restored) = try #require(found)
             // More than once where the processors were away for as long as a lease: then it was lost there, too, and
             // went wherever there was room.
             #expect(record.incarnation > Incarnation(rawValue: 1))
             if record.incarnation == Incarnation(rawValue: 2) {
                 #expect(record.node == other.node, "it goes where a copy is")
             }
-            let restored = place.host.container(ContainerKey(job: job, incarnation: record.incarnation))
-            #expect(restored?.images != nil, "it was started anew")
+            #expect(restored.images != nil, "it was started anew")
         }
     }
 

@@ -95,6 +95,7 @@ final class Landscape {
         let logger = Logger(label: name) { _ in SwiftLogNoOpLogHandler() }
         let relay = Relay(settings, tls: tls, eventLoop: loop, logger: logger) { Self.now + clock }
         var configuration = RPCServerConfiguration(software: "test")
+        configuration.limits.handshakeTimeout = TimeAmount(Self.never)
         configuration.prelude = { relay.greetingReader() }
         let group = MultiThreadedEventLoopGroup.singleton
         let server = RPCServer(configuration: configuration, tls: tls.0, group: group, handler: OnlyEcho())
