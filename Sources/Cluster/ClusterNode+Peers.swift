@@ -35,7 +35,7 @@ extension ClusterNode: PeerDelegate {
         } catch {
             throw RPCFailure(.forbidden, error.message, wasNotBegun: true)
         }
-        let leader = await replica.status.leader.flatMap(directory.node(of:))
+        let leader = await replica.leader.flatMap(directory.node(of:))
         return .notLeader(leader: leader, address: leader.flatMap { directory.addresses(of: $0).first })
     }
 

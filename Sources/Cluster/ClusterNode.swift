@@ -366,13 +366,12 @@ package final class ClusterNode: CallRouting, Service {
     // MARK: Where a call belongs
 
     package func leader() async -> KnownLeader {
-        let status = await replica.status
-        if status.isLeader { return .here }
-        if let node = status.leader.flatMap(directory.node(of:)) { return .at(node) }
-        let heard = await gossip.heard()
-        let voters = status.membership.voters
+        let leader = await replica.leader
+        if leader == replica.member { return .here }
+        if let node = leader.flatMap(directory.node(of:)) { return .at(node) }
+        let (voters, heard) = (await replica.status.membership.voters, await gossip.heard())
         let silent = voters.count { voter in
-            voter != status.member && !heard.isEmpty && !(directory.node(of: voter).map(heard.contains) ?? false)
+            voter != replica.member && !heard.isEmpty && !(directory.node(of: voter).map(heard.contains) ?? false)
         }
         return .unknown(votersAnswering: voters.count - silent, voterCount: voters.count)
     }

@@ -11,6 +11,9 @@ extension Replica {
     /// Which history of the cluster this log belongs to; nil while it is empty.
     package var lineage: UInt64? { node.membership.isEmpty ? nil : state.lineage }
 
+    /// Who leads, as far as this member knows; cheap enough for every request, which ``status`` is not.
+    package var leader: RaftMemberID? { node.leader }
+
     /// The term that this member leads; nil when it does not lead.
     package var leadingTerm: Term? { node.isLeader ? node.term : nil }
 

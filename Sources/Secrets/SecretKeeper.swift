@@ -120,7 +120,7 @@ package struct SecretKeeper: Sendable {
     }
 
     private func otherLeader() async throws -> NodeID {
-        guard let leader = await replica.status.leader.flatMap(directory.node(of:)), leader != node else {
+        guard let leader = await replica.leader.flatMap(directory.node(of:)), leader != node else {
             throw RPCFailure(.unavailable, "node \(node) knows no leader to ask for secrets; see `godwit status`")
         }
         return leader
