@@ -22,6 +22,7 @@ extension RaftNode {
             hardState.term = term.next
             hardState.vote = id
         }
+        if kind == .transfer { handedOverTerm = term }
         state = .candidate(kind: kind, votes: [id: true])
         restartElectionTimer()
         if isElected { return win(kind) }

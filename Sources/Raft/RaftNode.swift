@@ -48,6 +48,8 @@ package struct RaftNode: Sendable {
     var leaderRests = false
     /// The end of the pause that this learner last announced to its leader.
     var pauseEnd: Instant?
+    /// The latest term that began because a leader asked for it; only voters hear of that.
+    package internal(set) var handedOverTerm: Term?
 
     // What was handed to the shell, and what the shell said about it.
     var lastReadyNumber: UInt64 = 0
@@ -286,6 +288,7 @@ extension RaftNode {
             // leader, it does not update its term or grant its vote" (thesis, section 4.2.3).
             if request.kind != .transfer, hearsFromLeader { return false }
             if request.kind != .preVote { becomeFollower(term: message.term, leader: nil) }
+            if request.kind == .transfer { handedOverTerm = term }
         // An answer to an earlier candidacy asks about another term.
         case .voteResponse(.preVote, isGranted: true): return message.term == term.next
         case .append, .heartbeat, .rest, .snapshotChunk: becomeFollower(term: message.term, leader: message.from)

@@ -294,7 +294,10 @@ package actor Replica {
             calm.leaderChanged(isKnown: knownLeader != nil)
         }
         if let leader = node.leader {
-            if unrest.hasLeader(in: node.term, at: clock()), !isAlone {
+            // A learner cannot tell a hand-over, and stands for no election.
+            if unrest.hasLeader(in: node.term, at: clock(), isHandedOver: node.handedOverTerm == node.term), !isAlone,
+                node.membership.isVoter(member)
+            {
                 logger.warning(
                     "leader.unsteady",
                     metadata: [

@@ -3,7 +3,8 @@ import ClusterModel
 /// Lengthens the election timeout while leaders that are alive lose their place one after the other.
 ///
 /// On machines that are busier than the timeout allows for, each election is more work and no reign lasts long enough
-/// to do any. A leader whose agent has ended counts for nothing, so it is replaced as soon as ever.
+/// to do any. A leader whose agent has ended, or that has handed over, counts for nothing, so the next one is replaced
+/// as soon as ever.
 struct Unrest {
     private var reign: (term: Term, since: ContinuousClock.Instant)?
     private var factor = 1
@@ -17,10 +18,10 @@ struct Unrest {
     private static let memory = Duration.seconds(60)
 
     /// Takes note that a term has a leader, as often as that is seen; true when the timeout has become longer.
-    mutating func hasLeader(in term: Term, at now: ContinuousClock.Instant) -> Bool {
+    mutating func hasLeader(in term: Term, at now: ContinuousClock.Instant, isHandedOver: Bool = false) -> Bool {
         guard reign?.term != term else { return false }
         defer { reign = (term, now) }
-        guard let reign, now < reign.since + Self.shortReign else { return false }
+        guard let reign, !isHandedOver, now < reign.since + Self.shortReign else { return false }
         let before = factor(at: now)
         (factor, raisedAt) = (min(before * 2, Self.factorLimit), now)
         return factor > before

@@ -1,11 +1,11 @@
 import ClusterModel
 import ClusterState
-import Raft
 import Storage
 import Synchronization
 import Testing
 
 @testable import Peers
+@testable import Raft
 @testable import Replication
 @testable import Telemetry
 
@@ -215,14 +215,22 @@ struct ReplicaGroupTests {
         await network.close()
     }
 
-    @Test func `Members that see short reigns wait longer for their leader`() async throws {
+    @Test func `A member that sees short reigns waits longer for its leader, but not after hand-overs`() async throws {
         let network = Network()
         let replicas = try await Self.group(of: 3, voters: 3, on: network)
-        try await Self.until {
-            for replica in replicas { await replica.handOver() }
-            return await replicas[0].node.configuration.electionTimeout == Self.calm.electionTimeout * 4
+        let (winner, watcher) = (replicas[1].member, replicas[2])
+        network.isolate(watcher.member)
+        func timeout(afterElectionBy kind: VoteRequest.Kind) async throws -> Duration {
+            let term = await watcher.status.term.next
+            let request = VoteRequest(kind: kind, lastIndex: await watcher.lastIndex, lastTerm: term)
+            for body in [Raft.Message.Body.voteRequest(request), .heartbeat(commit: 0, round: 1)] {
+                await watcher.receive([Raft.Message(from: winner, to: watcher.member, term: term, body: body)])
+            }
+            try #require(await watcher.status.term == term)
+            return await watcher.node.configuration.electionTimeout
         }
-        #expect(try await replicas[0].propose(Self.submission(1)).acceptance != nil)
+        for _ in 0..<4 { #expect(try await timeout(afterElectionBy: .transfer) == Self.calm.electionTimeout) }
+        try await Self.until { try await timeout(afterElectionBy: .vote) == Self.calm.electionTimeout * 4 }
         await network.close()
     }
 

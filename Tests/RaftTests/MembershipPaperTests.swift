@@ -170,6 +170,7 @@ struct MembershipPaperTests {
         #expect(throws: ProposalError.transferring) { try group.propose("b", at: 1) }
         group.settle()
         #expect(group[3].isLeader && group.now == now && group.texts(at: 3) == ["a"])
+        for number: UInt64 in 1...3 { #expect(group[number].handedOverTerm == group[3].term) }
     }
 
     @Test func `3.10: if leadership transfer does not complete after about an election timeout, the leader goes on`()
