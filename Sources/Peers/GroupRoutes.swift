@@ -90,7 +90,9 @@ package struct GroupRoutes: Sendable {
                     + "folder of node \(node), and it joins as a new member"
             )
         }
-        directory.learn(node, member: member, address: try? PeerAddress(delivery.fromAddress), from: .contact)
+        // Most deliveries tell none, and the words of an error are dear.
+        let address = delivery.fromAddress.isEmpty ? nil : try? PeerAddress(delivery.fromAddress)
+        directory.learn(node, member: member, address: address, from: .contact)
         heard(node)
         delegate.receive(delivery.messages.map { [UInt8]($0) }, from: member)
         return WireRaftReceipt()

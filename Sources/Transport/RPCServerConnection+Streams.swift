@@ -114,7 +114,8 @@ extension RPCServerConnection {
         _ stream: UInt32,
         _ queue: LoopQueue<ServerEvent>
     ) -> Task<Void, Never> {
-        Task(name: "rpc \(call.method)") {
+        // By number: the name of a case is found by reflection.
+        Task(name: "rpc \(call.method.rawValue)") {
             let failure: RPCFailure?
             do {
                 try await handler.handle(call)
