@@ -39,7 +39,9 @@ struct Shim {
             fetcher = PageFetcher(specification)
             if fetcher == nil { return finishFailedStart(-1) }
         }
+        let pacemaker = Pacemaker(before: specification.processes)
         let start = wait(for: startRuntime())
+        pacemaker.end()
         if start.isFenced || start.status != 0 && fence?.isClosed == true { return finishFencedStart() }
         guard start.status == 0, fetcher?.hasFailed != true else { return finishFailedStart(start.status ?? -1) }
         guard let text = readFile(specification.processFile, limit: 64),

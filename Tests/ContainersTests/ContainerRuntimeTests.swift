@@ -17,6 +17,18 @@ import Testing
         }
     }
 
+    @Test func `What hastens a start leaves no process, neither at the shim nor in the slice`() async throws {
+        try await TestNode.run { node in
+            let running = try await node.runtime.start(node.request("a-1", ["/probe", "wait"]))
+            let shim = try FileSystem.readText("\(node.folder)/state/containers/a-1/shim").split(separator: " ")[1]
+            let children = try FileSystem.readText("/proc/\(shim)/task/\(shim)/children")
+            #expect(children.split(separator: " ").map { Int32($0) } == [running.process.pid])
+            let list = try #require(try node.runtime.cgroup(of: running.id).processList)
+            let slice = FileSystem.parent(of: FileSystem.parent(of: list))
+            #expect(try FileSystem.readText(slice + "/cgroup.procs").isEmpty)
+        }
+    }
+
     @Test func `A signal that ends the program is told as such`() async throws {
         try await TestNode.run { node in
             let (exit, _) = try await node.runToEnd("a-1", ["abort"])
