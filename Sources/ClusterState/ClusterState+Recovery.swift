@@ -30,7 +30,7 @@ extension ClusterState {
     package var unsettledNodes: [NodeID] { nodes.filter(isUnsettled).map(\.node) }
 
     /// Whether the right of a node of before the recovery may go on.
-    package var isSettling: Bool { nodeTable.all.contains(where: isUnsettled) }
+    package var isSettling: Bool { recovery != nil && nodeTable.all.contains(where: isUnsettled) }
 
     func isUnsettled(_ record: NodeRecord) -> Bool {
         record.state.isLive && recovery?.formerMembers.contains(record.member) == true

@@ -31,7 +31,9 @@ extension RaftNode {
     var answerDeadline: Instant? {
         let leader = asLeader
         guard leader.rest.isResting else { return nil }
-        let answered = leader.progress.lazy.filter(\.isVoter).map(\.round).min() ?? leader.round
+        // Asked after each request of each learner, so it must not go through them all.
+        let voters = membership.voters + membership.outgoingVoters
+        let answered = voters.lazy.compactMap { leader.progress(of: $0)?.round }.min() ?? leader.round
         guard answered < leader.round else { return nil }
         // Of the first round that is open: later ones, which reads begin, must not put it off.
         let open = min(Int(leader.round - answered), leader.roundStarts.count)
