@@ -29,6 +29,7 @@ package final class RenewalService: Service {
         var plan: RenewalPlan
         var hasIssuer = false
         var lastFailure: String?
+        var issuers = Derived<NodeRecord, Set<NodeID>>()
     }
     private let state: Mutex<State>
 
@@ -83,7 +84,10 @@ package final class RenewalService: Service {
 
     /// Nodes that renew certificates, as they have told the cluster.
     private func issuers() async -> [NodeID] {
-        var nodes = Set(await replica.state.nodes.filter { $0.state.isLive && $0.isIssuer }.map(\.node))
+        let records = await replica.state.nodes
+        var nodes = state.withLock { state in
+            state.issuers.value(of: records) { Set($0.filter { $0.state.isLive && $0.isIssuer }.map(\.node)) }
+        }
         if issuer == nil { nodes.remove(node) } else { nodes.insert(node) }
         return nodes.sorted()
     }

@@ -26,6 +26,8 @@ package actor TrustService: Service {
 
     private var inForce = Trust()
     private var sites: [NodeID: SiteID] = [:]
+    /// The records from which `sites` was made.
+    private var records: [NodeRecord] = []
     /// The last entry that was applied at the last look.
     private var applied: LogIndex = 0
     /// What another agent has told, which counts until the log has come as far.
@@ -95,16 +97,22 @@ package actor TrustService: Service {
             wanted.authorities = told.trust.authorities
             wanted.revocations += told.trust.revocations
         }
-        let nodes = state.nodes.lazy.filter { $0.state != .left }.map { ($0.node, $0.site) }
-        let sites = Dictionary(nodes) { first, _ in first }
-        let hasChanged = wanted != inForce || sites != self.sites
-        self.sites = sites
-        tls.revocations.bind(nodes: sites)
+        let hasChanged = bind(state.nodes) || wanted != inForce
         if wanted != inForce { putInForce(wanted) }
         let present = tls.trusted
         if trusted.withLock({ exchange(&$0, with: present) }) != present || hasChanged { await judgeAgain() }
         // A handshake cannot know what expires while the connection is open.
         server.disconnect(expiredAt: now())
+    }
+
+    /// Tells the handshakes of which site each node is; true when that is news.
+    private func bind(_ records: [NodeRecord]) -> Bool {
+        defer { self.records = records }
+        guard records != self.records else { return false }
+        let nodes = records.lazy.filter { $0.state != .left }.map { ($0.node, $0.site) }
+        let sites = Dictionary(nodes) { first, _ in first }
+        tls.revocations.bind(nodes: sites)
+        return exchange(&self.sites, with: sites) != sites
     }
 
     /// Asks another agent whom the cluster trusts, if no leader is heard.

@@ -46,6 +46,7 @@ package final class ClusterNode: CallRouting, Service {
         var address: PeerAddress?
         /// What the directory was told last.
         var learned: (nodes: [NodeRecord], membership: Raft.Membership)?
+        var left = Derived<NodeRecord, [(NodeID, RaftMemberID)]>()
         /// Nodes that left, whose members are out of the group.
         var departed: [NodeID: RaftMemberID] = [:]
     }
@@ -198,7 +199,7 @@ package final class ClusterNode: CallRouting, Service {
     }
 
     package func run() async throws {
-        await repeatUntilShutdown(every: fence.period, unless: replica.calm) {
+        await repeatUntilShutdown(every: fence.configuration.period, unless: replica.calm) {
             let isPausing = await self.look()
             return await self.replica.state.nodes.isEmpty ? .cluster : isPausing ? .jobs : nil
         }
@@ -251,7 +252,7 @@ package final class ClusterNode: CallRouting, Service {
     private func pause(under leader: NodeID?) async -> Duration {
         let (calm, state) = (replica.calm, await replica.state)
         guard let leader, calm.isCalm(minding: .jobs), state.mayPause(facts.node, under: leader) else { return .zero }
-        return fence.pause(askingEvery: calm.period)
+        return fence.configuration.pause(askingEvery: calm.period)
     }
 
     /// Tells the fence the time of this node's site; gives the revision that may be confirmed to the leader, or 0.
@@ -296,11 +297,12 @@ package final class ClusterNode: CallRouting, Service {
             time: now()
         )
         standing.voters = status.membership.voters + status.membership.outgoingVoters
-        let left = await replica.state.nodes.filter { $0.state == .left }.map {
-            ($0.node, RaftMemberID(rawValue: $0.member))
-        }
-        let departed = Dictionary(left.filter { !status.membership.contains($0.1) }) { first, _ in first }
+        let records = await replica.state.nodes
         view.withLock { view in
+            let left = view.left.value(of: records) { records in
+                records.filter { $0.state == .left }.map { ($0.node, RaftMemberID(rawValue: $0.member)) }
+            }
+            let departed = Dictionary(left.filter { !status.membership.contains($0.1) }) { first, _ in first }
             view.standing = standing
             view.isAlone = status.isAlone
             view.departed = departed

@@ -42,6 +42,7 @@ package final class DepartureService: Service {
         /// How often a member was seen to have left.
         var departed: [RaftMemberID: Int] = [:]
         var lastQuestion: ContinuousClock.Instant?
+        var left = Derived<NodeRecord, [NodeRecord]>()
     }
     private let state = Mutex(State())
 
@@ -229,7 +230,8 @@ package final class DepartureService: Service {
     func look() async {
         let known = await replica.state
         let status = await replica.status
-        for record in known.nodes where record.state == .left && record.node != node {
+        let left = state.withLock { $0.left.value(of: known.nodes) { $0.filter { $0.state == .left } } }
+        for record in left where record.node != node {
             let member = RaftMemberID(rawValue: record.member)
             // Until it is out of the group its vote is needed.
             guard !status.membership.contains(member) else { continue }

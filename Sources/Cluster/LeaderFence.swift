@@ -56,14 +56,6 @@ package final class LeaderFence: Fence {
         state.withLock { !$0.isAlone && !$0.authority.mayRun(at: clock()) && $0.promised <= clock() }
     }
 
-    /// How often the leader is asked.
-    var period: Duration { min(.seconds(1), configuration.partitionTimeout / 10) }
-
-    /// By how much longer that is at `interval`; zero where it would take more than a sixth of the right to run.
-    func pause(askingEvery interval: Duration) -> Duration {
-        interval * 6 <= configuration.partitionTimeout ? interval - period : .zero
-    }
-
     /// Keeps to the time of this node's site; false while containers have been promised more than that.
     @discardableResult
     func keep(to timeout: Duration) -> Bool {

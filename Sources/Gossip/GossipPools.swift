@@ -60,6 +60,7 @@ actor GossipPools {
     private let logger: Logger
     private var keyring: GossipKeyring
     private var pools: [PoolName: Pool] = [:]
+    private var plan = Derived<GossipNode, PoolPlan>()
     private var facts: NodeFactsSummary?
     private var withoutGatewaySince: ContinuousClock.Instant?
     private var withGatewaySince: ContinuousClock.Instant?
@@ -89,7 +90,7 @@ actor GossipPools {
     /// - Throws: `MembershipConfigurationError`, `TLSError`; what was opened stays.
     func follow(_ nodes: [GossipNode]) async throws {
         guard !isClosed else { return }
-        let plan = PoolPlan(own: base.own, nodes: nodes.map(\.plan))
+        let plan = plan.value(of: nodes) { [own = base.own] in PoolPlan(own: own, nodes: $0.map(\.plan)) }
         let now = ContinuousClock.now
         standsIn = await mustStandIn(plan, nodes, now)
         var wanted: Set<PoolName> = [plan.home]

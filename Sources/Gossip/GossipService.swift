@@ -111,6 +111,7 @@ package final class GossipService: Service, GossipStreams {
     package func run() async throws {
         await cancelWhenGracefulShutdown {
             var version: UInt64 = 0
+            var oneSite = Derived<NodeRecord, Bool>()
             while !Task.isCancelled {
                 if let keyring = await self.replica.state.keyring, keyring.version != version {
                     if await self.use(keyring) { version = keyring.version }
@@ -120,7 +121,8 @@ package final class GossipService: Service, GossipStreams {
                     await pools.setFacts(await self.ownFacts())
                 }
                 // Among several sites, gossip itself says when a node must stand in for a gateway.
-                let isOneSite = await self.replica.state.nodes.allSatisfy { $0.site == self.facts.site }
+                let records = await self.replica.state.nodes
+                let isOneSite = oneSite.value(of: records) { $0.allSatisfy { $0.site == self.facts.site } }
                 try? await self.replica.calm.wait(.milliseconds(500), minding: isOneSite ? .jobs : nil)
             }
         }
@@ -135,9 +137,10 @@ package final class GossipService: Service, GossipStreams {
 
     /// Takes part in the pools that the cluster's nodes, as they are now, ask for.
     private func follow(_ pools: GossipPools) async {
-        let records = await replica.state.nodes
+        let cluster = await replica.state
+        let records = cluster.nodes
         // Its place in the list decides what this node is known by.
-        guard relayed == nil || records.contains(where: { $0.node == facts.node }) else { return }
+        guard relayed == nil || cluster.node(facts.node) != nil else { return }
         // Twice a second, and mostly nothing is new; names that could not be resolved are tried again.
         let known = state.withLock { $0.followed }.flatMap { $0.records == records && $0.isComplete ? $0.nodes : nil }
         var nodes = known ?? []

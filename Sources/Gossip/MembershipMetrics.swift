@@ -51,12 +51,12 @@ struct MembershipMetrics: Sendable {
     }
 
     /// Sets how many members there are of each status.
-    func set(_ counts: [MemberStatus: Int]) {
+    func set(_ count: (MemberStatus) -> Int) {
         for status in MemberStatus.allCases {
             var dimensions = [("status", "\(status)")]
             if pool != .common { dimensions.append(("pool", pool.rawValue)) }
             Meter(label: "godwit_members", dimensions: dimensions, factory: registry)
-                .set(Double(counts[status] ?? 0))
+                .set(Double(count(status)))
         }
     }
 

@@ -459,9 +459,7 @@ actor MembershipShell {
     }
 
     private func publishMetrics() {
-        var counts: [MemberStatus: Int] = [:]
-        for member in membership.allMembers() { counts[member.status, default: 0] += 1 }
-        metrics.set(counts)
+        metrics.set(membership.count(of:))
         metrics.add(membership.statistics, since: counted)
         (counted, countedAt) = (membership.statistics, now)
     }

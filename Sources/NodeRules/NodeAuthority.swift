@@ -38,7 +38,15 @@ package struct FencingConfiguration: Sendable, Equatable {
         return .nanoseconds(timeout + whole + part) + stopTime * 2
     }
 
-    /// The same for a site whose jobs go on for so long; no site has less than the cluster.
+    /// How often a node asks for its right to run.
+    package var period: Duration { min(.seconds(1), partitionTimeout / 10) }
+
+    /// By how much longer that is at `interval`; zero where it would take more than a sixth of the right to run.
+    package func pause(askingEvery interval: Duration) -> Duration {
+        interval * 6 <= partitionTimeout ? interval - period : .zero
+    }
+
+    /// These times for a site whose jobs go on for so long; no site has less than the cluster.
     package func raised(to timeout: Duration) -> FencingConfiguration {
         var raised = self
         raised.partitionTimeout = max(partitionTimeout, timeout)

@@ -17,6 +17,7 @@ package struct MemberTable: Sendable {
     private(set) var ring: [MemberKey] = []
     /// Members that are alive or suspect.
     private(set) var liveCount = 0
+    private var suspectCount = 0
     /// Members that are dead, in no order that means anything.
     private(set) var deadKeys: [MemberKey] = []
     /// Members that left, in no order that means anything.
@@ -38,6 +39,16 @@ package struct MemberTable: Sendable {
 
     /// Members of every status.
     package var count: Int { ring.count }
+
+    /// Members of one status.
+    func count(of status: MemberStatus) -> Int {
+        switch status {
+        case .alive: liveCount - suspectCount
+        case .suspect: suspectCount
+        case .dead: deadKeys.count
+        case .left: leftKeys.count
+        }
+    }
 
     /// The member with this key.
     package subscript(key: MemberKey) -> Member? {
@@ -106,12 +117,14 @@ package struct MemberTable: Sendable {
         switch before?.status {
         case .dead: Self.remove(member.key, from: &deadKeys)
         case .left: Self.remove(member.key, from: &leftKeys)
-        case .alive, .suspect, nil: break
+        case .suspect: suspectCount -= 1
+        case .alive, nil: break
         }
         switch member.status {
         case .dead: deadKeys.append(member.key)
         case .left: leftKeys.append(member.key)
-        case .alive, .suspect: break
+        case .suspect: suspectCount += 1
+        case .alive: break
         }
     }
 

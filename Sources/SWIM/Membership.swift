@@ -164,6 +164,9 @@ package struct Membership: Sendable {
     /// Members that are alive or suspect, this one included.
     package var liveCount: Int { members.liveCount }
 
+    /// Members of one status, in constant time.
+    package func count(of status: MemberStatus) -> Int { members.count(of: status) }
+
     /// Timers, probes, relays, suspicions and news that wait: what grows under load, and what the bounds hold.
     package var pendingCount: Int {
         timers.count + probes.count + relays.count + suspicions.count + memberNews.count + factNews.count

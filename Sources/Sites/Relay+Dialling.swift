@@ -59,7 +59,7 @@ extension Relay {
         var targets: Set<Target> = []
         for station in wanted {
             let told = adverts[station.node]?.advert.addresses.compactMap { try? PeerAddress($0) } ?? []
-            let recorded = roster.addresses[station.node].map { [$0] } ?? []
+            let recorded = listed[station.node].map { [$0] } ?? []
             let addresses = station.site == own.site ? recorded + told.prefix(1) : recorded + told
             targets.formUnion(addresses.map { Target(address: $0, station: station) })
         }

@@ -51,8 +51,8 @@ extension Relay: PeerWays {
 
     private func mayGoDirectly(to node: NodeID, at site: SiteID, isBulk: Bool) -> Bool {
         guard !indirect.contains(node), !isBulk || limit(to: site) == nil else { return false }
-        guard let address = roster.addresses[node] else { return true }
-        return !roster.stations.contains { $0.site == own.site && roster.addresses[$0.node] == address }
+        guard let address = listed[node] else { return true }
+        return !roster.stations.contains { $0.site == own.site && listed[$0.node] == address }
     }
 
     private func note(_ node: NodeID, isIndirect: Bool) {

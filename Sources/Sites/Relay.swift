@@ -29,9 +29,15 @@ package struct RelaySettings: Sendable {
 
 /// What the replicated state means to links.
 struct Roster: Sendable, Equatable {
+    /// Where an agent listens.
+    struct Listing: Sendable, Equatable {
+        var node: NodeID
+        var address: PeerAddress
+    }
+
     var stations: [Station] = []
-    /// Of the agents that know links.
-    var addresses: [NodeID: PeerAddress] = [:]
+    /// Of the agents that know links; an array, since a dictionary is not found unchanged at once.
+    var listings: [Listing] = []
     var sites = SiteTable()
     /// Whether the agent hears no leader, so that all this may be old or empty.
     var isSeeking = false
@@ -68,6 +74,8 @@ package actor Relay {
     /// Nil before the start and after the end.
     var host: (server: RPCServer, found: @Sendable (NodeID) -> Void)?
     var roster = Roster()
+    /// The roster's listings.
+    private(set) var listed: [NodeID: PeerAddress] = [:]
     var plan = DialPlan([])
     var map = LinkMap()
     var adverts: [NodeID: (signed: WireSignedAdvert, advert: WireAdvert, at: Duration)] = [:]
@@ -137,6 +145,7 @@ package actor Relay {
     func follow(_ new: Roster) -> Bool {
         if new != roster {
             roster = new
+            listed = Dictionary(new.listings.map { ($0.node, $0.address) }) { first, _ in first }
             map.members = Dictionary(new.stations.map { ($0.node, $0) }) { first, _ in first }
             settle()
         }

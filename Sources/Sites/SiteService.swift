@@ -41,9 +41,8 @@ package struct SiteService: Sendable {
                 records = nodes
                 let members = nodes.filter { $0.state != .left }
                 roster.stations = members.map(Station.init)
-                roster.addresses = [:]
-                for record in members where record.speaks >= 8 {
-                    roster.addresses[record.node] = try? PeerAddress(record.address)
+                roster.listings = members.filter { $0.speaks >= 8 }.compactMap { record in
+                    try? Roster.Listing(node: record.node, address: PeerAddress(record.address))
                 }
             }
             roster.sites = await replica.state.sites

@@ -187,6 +187,9 @@ struct MemberTableTests {
                 if model[key(index)] != nil { model[key(index)] = status }
             }
             #expect(table.liveCount == model.values.filter(\.isLive).count)
+            for status in MemberStatus.allCases {
+                #expect(table.count(of: status) == model.values.count { $0 == status })
+            }
         }
         #expect(table.ring == model.keys.sorted())
         #expect(table.deadKeys.sorted() == model.filter { $0.value == .dead }.map(\.key).sorted())
