@@ -16,7 +16,7 @@ struct ClusterCommand: ParsableCommand {
             moment; what was acknowledged exists and ends; clients' histories are linearizable; everything ends.
 
             profiles: mixed (each seed draws one of the others), calm, lossy, partitions, pauses, crashes, disks, elections, reigns,
-            storm, clocks
+            storm, clocks; sites and rest only when they are named
 
             Replay a seed: godwit-sim cluster --seeds SEED --profile PROFILE
             """
@@ -110,7 +110,7 @@ extension ClusterStatistics {
         return "faults: \(inflicted)\n"
             + "network: \(messages) messages, \(lostMessages) lost, \(cut) cut off, \(repeated) doubled, \(late) late by up to 3 s\n"
             + "disks: \(stalls) stalls of 0.2 to 1.5 s, \(tornWrites) writes lost or torn by crashes\n"
-            + "checks: \(leaseReads) times a lease was relied on, \(undecided) histories undecided"
+            + "checks: \(leaseReads) times a lease was relied on, \(pauses) pauses announced, \(undecided) histories undecided"
     }
 
     fileprivate static func += (left: inout Self, right: Self) {
@@ -127,6 +127,7 @@ extension ClusterStatistics {
         left.committed += right.committed
         left.milliseconds += right.milliseconds
         left.faults.merge(right.faults) { $0 + $1 }
+        left.pauses += right.pauses
         left.messages += right.messages
         left.cut += right.cut
         left.lostMessages += right.lostMessages

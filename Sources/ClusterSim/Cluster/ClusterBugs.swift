@@ -56,6 +56,8 @@ package struct ClusterBugs: OptionSet, Sendable {
     package static let takesJobsOfSilentNode = ClusterBugs(rawValue: 1 << 32)
     /// What a leader concluded is handed on to the next one when it did not come into the log.
     package static let handsDecisionsOn = ClusterBugs(rawValue: 1 << 33)
+    /// A leader counts a pause that a node announced as silence.
+    package static let takesPauseForSilence = ClusterBugs(rawValue: 1 << 37)
 
     // Sites.
     /// A leader waits for the cluster's time, not for the site's.

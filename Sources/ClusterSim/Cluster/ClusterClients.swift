@@ -67,7 +67,7 @@ extension ClusterSimulation {
     }
 
     private func rest(_ number: Int) {
-        schedule(.client(number), after: Int64.random(in: 20_000_000...500_000_000, using: &generator))
+        schedule(.client(number), after: Int64.random(in: profile.clientPause, using: &generator))
     }
 
     private func begin(_ kind: RegisterOperation.Kind, on key: String, by number: Int) {

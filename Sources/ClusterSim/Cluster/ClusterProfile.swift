@@ -28,6 +28,8 @@ package struct ClusterProfile: Sendable {
         case clocks
         /// Sites that are cut off from each other while their times are raised and lowered; `mixed` leaves it out.
         case sites
+        /// Requests are seldom and faults wait until the cluster rests, with the shipped times; `mixed` leaves it out.
+        case rest
     }
 
     package let name: Name
@@ -86,6 +88,12 @@ package struct ClusterProfile: Sendable {
     /// Whether clocks stay within what leases and fencing bear.
     var hasSoundClocks: Bool { name != .clocks }
 
+    /// By how much the time of faults and jobs is stretched, to fit the shipped times.
+    var slowness: Int64 { name == .rest ? 25 : 1 }
+
+    /// Between two requests of one client, in nanoseconds.
+    var clientPause: ClosedRange<Int64> { 20_000_000...(name == .rest ? 120_000_000_000 : 500_000_000) }
+
     /// Nothing goes wrong, a round trip takes a millisecond, and so does a sync of a disk.
     init(quiet count: Int, voters: Int) {
         (name, agentCount, voterCount) = (.calm, count, voters)
@@ -97,24 +105,27 @@ package struct ClusterProfile: Sendable {
     init(using generator: inout SeededGenerator, name wanted: Name, agents: Int?) {
         func draw(_ range: ClosedRange<Int>) -> Int { Int.random(in: range, using: &generator) }
         let millisecond: Int64 = 1_000_000
-        let drawable = Name.allCases.filter { $0 != .mixed && $0 != .sites }
+        let drawable = Name.allCases.filter { ![.mixed, .sites, .rest].contains($0) }
         let drawn = drawable[draw(0...(drawable.count - 1))]
         name = wanted == .mixed ? drawn : wanted
         let count = agents ?? [3, 3, 3, 4, 5, 5, 7, 9][draw(0...7)]
         agentCount = count
         voterCount = min(count, count >= 5 && draw(0...1) == 0 ? 5 : 3)
         let isBad = name == .lossy || name == .storm
-        lossPermille = isBad ? draw(1...150) : draw(0...3) == 0 && name != .calm ? draw(1...30) : 0
+        // One heartbeat that is lost or late ends a rest.
+        let isSound = name == .calm || name == .rest
+        lossPermille = isBad ? draw(1...150) : draw(0...3) == 0 && !isSound ? draw(1...30) : 0
         repeatPermille = isBad ? draw(0...100) : 0
-        latePermille = isBad ? draw(0...30) : name == .calm ? 0 : draw(0...5)
+        latePermille = isBad ? draw(0...30) : isSound ? 0 : draw(0...5)
         delay = 100_000...(Int64(draw(1...(isBad ? 40 : 5))) * millisecond)
         let latency = name == .disks ? draw(20...150) : name == .storm ? draw(1...60) : draw(1...8)
         diskLatency = 50_000...(Int64(latency) * millisecond)
         stallPermille = name == .disks ? draw(1...20) : 0
         blocksOnDisk = draw(0...2) == 0
-        faultInterval = Int64(draw(name == .storm ? 100...600 : 400...2500)) * millisecond
+        faultInterval =
+            Int64(draw(name == .storm ? 100...600 : name == .rest ? 1000...4000 : 400...2500)) * millisecond
         compactionThreshold = UInt64(draw(10...120))
-        driftPPM = name == .clocks ? 200_000 : draw(0...ClusterSimulation.clockDriftPPM)
+        driftPPM = name == .clocks ? 200_000 : draw(0...(name == .rest ? 1000 : ClusterSimulation.clockDriftPPM))
         if name == .sites {
             (siteCount, lineDelay) = (min(count, count <= 9 ? 3 : 100), Int64(draw(5...70)) * millisecond)
         }
@@ -124,6 +135,11 @@ package struct ClusterProfile: Sendable {
                 [
                     .raiseTimes, .raiseTimes, .raiseTimes, .lowerAndCut, .lowerAndCut, .lowerAndCut, .cutSites,
                     .cutSites, .cutBusySite, .cutLeadersSite, .killAgent, .pauseBusyNode, .transfer,
+                ]
+            case .rest:
+                [
+                    .killAgent, .crashMachine, .cutHalves, .cutOne, .cutBusyNode, .cutBusyNode, .isolateLeader,
+                    .pauseLeader, .pauseLong, .transfer,
                 ]
             case .mixed, .calm: []
             case .lossy: [.mend, .starveAgent]

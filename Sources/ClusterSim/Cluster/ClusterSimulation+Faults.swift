@@ -22,8 +22,12 @@ extension ClusterSimulation {
 
     func inflictFault() {
         guard now >= quietUntil else { return }
-        let fault = profile.faults[draw(0..<profile.faults.count)]
+        // A group whose voter is cut off never rests.
+        let awaitsRest = profile.name == .rest && !agents.contains { $0.raft?.isResting == true }
+        let fault = awaitsRest ? .mend : profile.faults[draw(0..<profile.faults.count)]
         statistics.faults[fault.rawValue, default: 0] += 1
+        // Half of the cuts last until a node is lost.
+        if profile.name == .rest, !awaitsRest { quietUntil = now + Int64(draw(0..<80_000)) * millisecond }
         switch fault {
         case .killAgent:
             crash(draw(0..<2) == 0 ? someLeader() ?? someAgent() : someBusy(), losesPower: false, down: 1..<6000)
@@ -149,7 +153,7 @@ extension ClusterSimulation {
         else { return }
         let others = raft.membership.voters.filter { id in
             let other = agents[Int(id.rawValue) - 1]
-            let isSilent = agent.now - freshness > liveness.lastContact(with: other.node)
+            let isSilent = liveness.silence(of: other.node, at: agent.now) > freshness
             return other.number != revoked && (other.number == agent.number || !isSilent)
         }
         guard !raft.membership.isJoint, others.count > raft.membership.voters.count / 2 else { return }

@@ -68,6 +68,7 @@ package final class ClusterSimulation {
     let beatInterval: Int64
     /// A node that was heard from within this is given jobs.
     let freshness: Duration
+    let rests: Bool
     var generator: SeededGenerator
     private(set) var agents: [SimulatedAgent] = []
     var clients: [SimulatedClient] = []
@@ -75,6 +76,8 @@ package final class ClusterSimulation {
     var values = ValueBook()
     var checkers: ClusterCheckers
     var statistics = ClusterStatistics()
+    /// Messages that each agent has sent.
+    private(set) var sent: [Int]
     private(set) var now: Int64 = 0
     var queue = EventQueue<Event>()
     /// Bad luck that waits for its moment.
@@ -106,7 +109,7 @@ package final class ClusterSimulation {
     package convenience init(seed: UInt64, options: Options = Options(), origin: ContinuousClock.Instant) {
         var generator = SeededGenerator(seed: seed)
         let profile = ClusterProfile(using: &generator, name: options.profile, agents: options.agents)
-        self.init(seed, options, profile, .quick, generator, origin: origin)
+        self.init(seed, options, profile, profile.name == .rest ? .shipped : .quick, generator, origin: origin)
     }
 
     /// How long everything takes that agents do at intervals or wait for.
@@ -116,6 +119,8 @@ package final class ClusterSimulation {
         var voterPlan: VoterPlan
         var beatInterval: Int64
         var freshness: Duration
+        /// Whether a group without work rests, and idle nodes pause; both take the shipped times.
+        var rests = false
 
         /// What agents have when nobody configures anything.
         static let shipped = Times(
@@ -123,7 +128,8 @@ package final class ClusterSimulation {
             fencing: FencingConfiguration(),
             voterPlan: VoterPlan(),
             beatInterval: 250_000_000,
-            freshness: .seconds(4)
+            freshness: .seconds(4),
+            rests: true
         )
 
         /// Short, and with small bounds, so that much happens in a short run.
@@ -161,10 +167,11 @@ package final class ClusterSimulation {
     ) {
         (self.seed, self.options, self.profile, self.generator) = (seed, options, profile, generator)
         (raftConfiguration, fencing, voterPlan) = (times.raft, times.fencing, times.voterPlan)
-        (beatInterval, freshness) = (times.beatInterval, times.freshness)
+        (beatInterval, freshness, rests) = (times.beatInterval, times.freshness, times.rests)
         if profile.hasStreams { streamEnds = [Int64](repeating: 0, count: profile.agentCount * profile.agentCount) }
         // A time has to be raised before its lowering can do harm.
-        faultsEnd = options.faultTime.nanoseconds * (profile.name == .sites ? 2 : 1)
+        faultsEnd = options.faultTime.nanoseconds * (profile.name == .sites ? 2 : profile.slowness)
+        sent = [Int](repeating: 0, count: profile.agentCount)
         let members = (1...profile.agentCount).map { RaftMemberID(rawValue: UInt64($0)) }
         let membership = Membership(
             voters: Array(members.prefix(profile.voterCount)),
@@ -299,6 +306,7 @@ package final class ClusterSimulation {
     func send(_ packet: Packet, from: Int, to: Int) {
         guard agents.indices.contains(to) else { return }
         statistics.messages += 1
+        sent[from] += 1
         if cut.contains([from, to]) {
             statistics.cut += 1
             return
@@ -367,7 +375,7 @@ package final class ClusterSimulation {
     /// Most jobs are short; some outlast every timeout, and among sites all outlast the faults.
     func runTime() -> Int64 {
         if profile.name == .sites, now < faultsEnd { return faultsEnd - now + Int64(draw(0..<2000)) * 1_000_000 }
-        return Int64(draw(0..<3) == 0 ? draw(2000..<9000) : draw(20..<1500)) * 1_000_000
+        return Int64(draw(0..<3) == 0 ? draw(2000..<9000) : draw(20..<1500)) * 1_000_000 * profile.slowness
     }
 
     func exit() -> ContainerExit { draw(0..<8) == 0 ? .exited(code: 1) : .exited(code: 0) }
@@ -421,6 +429,8 @@ package struct ClusterStatistics: Sendable {
     package var committed = 0
     /// What was inflicted, by its name.
     package var faults: [String: Int] = [:]
+    /// Requests for authority that announced a pause.
+    package var pauses = 0
     /// Messages that agents sent to each other.
     package var messages = 0
     /// Messages that went to a link that was cut.

@@ -16,6 +16,8 @@ struct ReplicatedMachine {
 struct ValueBook {
     private(set) var commands: [Command] = []
     private var states: [ClusterState] = []
+    /// The state before the first entry.
+    var founding = ClusterState()
 
     /// A proposal's bytes; `padding` makes some of them long.
     mutating func proposal(of command: Command, padding: Int) -> [UInt8] {
@@ -32,7 +34,7 @@ struct ValueBook {
 
     /// Nobody has applied anything where there is no snapshot.
     func state(_ bytes: [UInt8]) -> ClusterState? {
-        bytes.isEmpty ? ClusterState() : Self.number(bytes).map { states[$0] }
+        bytes.isEmpty ? founding : Self.number(bytes).map { states[$0] }
     }
 
     private static func bytes(_ number: UInt64, padding: Int) -> [UInt8] {

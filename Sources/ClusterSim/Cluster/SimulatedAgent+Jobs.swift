@@ -62,7 +62,11 @@ extension SimulatedAgent {
 
     private func register() {
         if let record = machine.state.node(node), record.state == .active { return }
-        let registration = NodeRegistration(
+        propose(.node(.registerNode(registration)), as: "register")
+    }
+
+    var registration: NodeRegistration {
+        NodeRegistration(
             node: node,
             member: member.rawValue,
             site: site,
@@ -71,7 +75,6 @@ extension SimulatedAgent {
             memory: .gibibytes(8),
             time: wall
         )
-        propose(.node(.registerNode(registration)), as: "register")
     }
 
     /// Brings the containers to what the applied state says.

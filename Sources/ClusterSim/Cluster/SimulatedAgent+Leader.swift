@@ -41,8 +41,8 @@ extension SimulatedAgent {
     }
 
     /// Nodes that have not been heard from for a moment: nothing new is placed there.
-    private func suspects(by liveness: NodeLiveness) -> Set<NodeID> {
-        Set(machine.state.nodes.map(\.node).filter { now - world.freshness > liveness.lastContact(with: $0) })
+    func suspects(by liveness: NodeLiveness) -> Set<NodeID> {
+        Set(machine.state.nodes.map(\.node).filter { liveness.silence(of: $0, at: now) > world.freshness })
     }
 
     private func takeJobs(of silent: Set<NodeID>) {
@@ -105,8 +105,8 @@ extension SimulatedAgent {
 
     /// Takes note that a node asks, for the voter plan: since when it does so without a break.
     func noteAnswering(_ node: NodeID) {
-        let last = liveness?.lastContact(with: node) ?? now
-        if answeringSince[node] == nil || now - world.freshness > last { answeringSince[node] = now }
+        let silence = liveness?.silence(of: node, at: now) ?? .zero
+        if answeringSince[node] == nil || silence > world.freshness { answeringSince[node] = now }
     }
 
     private func adjustVoters(_ liveness: NodeLiveness) {
@@ -116,7 +116,7 @@ extension SimulatedAgent {
         var silent: Set<RaftMemberID> = []
         let members = membership.members.map { id in
             let other = world.agents[Int(id.rawValue) - 1]
-            let silence = liveness.lastContact(with: other.node).duration(to: now)
+            let silence = liveness.silence(of: other.node, at: now)
             let isShutOut = id == excluded || machine.state.isRevoked(other.identity)
             if silence > world.freshness || isShutOut, id != member { silent.insert(id) }
             let standing: VoterMember.Standing =

@@ -6,9 +6,11 @@ import Raft
 /// What agents say to each other, beside what Raft says.
 enum Packet {
     case raft(Message)
-    /// Asks the leader for authority; the sender's clock at that moment comes back with the answer.
-    case ping(sent: ContinuousClock.Instant, revision: UInt64)
-    case grant(index: LogIndex, sent: ContinuousClock.Instant)
+    /// Asks the leader for authority; the renewal comes back with the answer.
+    case ping(Renewal, revision: UInt64)
+    case grant(index: LogIndex, Renewal)
+    /// The sender's process has ended, and its kernel says so.
+    case hangUp
     case request(number: UInt64, ClusterRequest)
     case reply(number: UInt64, ClusterReply)
 
@@ -16,9 +18,17 @@ enum Packet {
     var mayBeRepeated: Bool {
         switch self {
         case .raft, .ping, .grant: true
-        case .request, .reply: false
+        case .request, .reply, .hangUp: false
         }
     }
+}
+
+/// What a node remembers of its request for authority.
+struct Renewal {
+    /// By its own clock.
+    var sent: ContinuousClock.Instant
+    /// By how much its next request is to come later than usual.
+    var pause: Duration
 }
 
 /// What an agent asks of the leader for somebody else.
@@ -44,7 +54,7 @@ enum Asker {
     /// A client that wants to know a submission's job.
     case reader(Int, attempt: UInt64, key: String)
     /// A node that asked for authority, perhaps this one.
-    case node(Int, sent: ContinuousClock.Instant)
+    case node(Int, Renewal)
     /// A leader that has others do what it concluded, even when it leads no more: a mistake.
     case decision([UInt8], until: ContinuousClock.Instant)
 }
@@ -84,6 +94,7 @@ final class SimulatedAgent {
     private var previousState = ClusterState()
     var authority: NodeAuthority
     var liveness: NodeLiveness?
+    var calm = SimulatedCalm()
     var sitePlan = SitePlan()
     var timing: TimingPlan
     /// The member that this leader is about to shut out.
@@ -158,7 +169,7 @@ final class SimulatedAgent {
         previousState = machine.state
         authority = NodeAuthority(configuration: world.fencing)
         followState()
-        (liveness, nextTick, busyUntil) = (nil, .max, world.now)
+        (liveness, calm, nextTick, busyUntil) = (nil, SimulatedCalm(), .max, world.now)
         saidTerm = durable.hardState.term
         if bugs.contains(.forgetsContainers) {
             for index in containers.indices { containers[index].isForgotten = true }
@@ -178,12 +189,18 @@ final class SimulatedAgent {
         world.statistics.tornWrites += disk.crash(using: &world.generator)
         starvation = nil
         (work, waiting, reads, readers, forwarded, cooldowns, unmade) = ([], [:], [:], [], [:], [:], [])
-        if losesPower { loseContainers() }
+        if losesPower {
+            loseContainers()
+        } else if world.rests {
+            for other in world.agents.indices where other != number { world.send(.hangUp, from: number, to: other) }
+        }
     }
 
     // MARK: Raft's shell
 
     func tick() {
+        // Rest moves the deadline back and forth, and each tick that was overtaken would begin a chain of its own.
+        if world.rests, world.now < nextTick { return }
         nextTick = .max
         raft?.tick(now: now)
         drain()
@@ -212,6 +229,7 @@ final class SimulatedAgent {
     }
 
     private func noteLeadership() {
+        calm.leaderIs(raft?.leader, at: now)
         guard raft?.isLeader == true, let raft else { return }
         // A sole voter leads before its term is on disk, and is silent until then: if it crashes, nobody was led.
         if saidTerm >= raft.term { world.checkers.noteLeader(member, term: raft.term, log: disk.log) }
@@ -324,6 +342,8 @@ final class SimulatedAgent {
     }
 
     private func followState() {
+        calm.stir(at: now)
+        raft?.mayRest = world.rests
         let election = machine.state.sites.electionTimeout
         raft?.stretch(waiting: election.longer, leading: election.shorter)
         raft?.yieldsToRivals = machine.state.sites.firstJoined != nil
@@ -351,8 +371,9 @@ final class SimulatedAgent {
         switch packet {
         case .raft(let message):
             raft?.receive(message, now: now)
-        case .ping(let sent, let revision): grant(to: sender, sent: sent, revision: revision)
-        case .grant(let index, let sent): granted(index: index, sent: sent)
+        case .ping(let renewal, let revision): grant(renewal, to: sender, revision: revision)
+        case .grant(let index, let renewal): granted(renewal, index: index, by: sender)
+        case .hangUp: lostConnection(to: sender)
         case .request(let number, .propose(let bytes)): propose(bytes, for: .agent(sender, number: number))
         case .request(let number, .readIndex): requestRead(for: .agent(sender, number: number))
         case .reply(let number, let reply):
@@ -410,8 +431,8 @@ final class SimulatedAgent {
             lastNumber += 1
             let context = lastNumber
             reads[context] = asker
-            let mode: ReadMode =
-                world.profile.hasSoundClocks && context % 4 != 0 ? .lease : .quorum
+            var mode: ReadMode = world.profile.hasSoundClocks && context % 4 != 0 ? .lease : .quorum
+            if world.rests, asker.isNode { mode = .unhurried }
             if mode == .lease { world.statistics.leaseReads += 1 }
             do throws(ReadError) { try self.raft?.requestRead(context, mode: mode, now: now) } catch {
                 reads[context] = nil
@@ -458,51 +479,18 @@ final class SimulatedAgent {
             }
             readers.append((index, asker))
             serveReaders()
-        case .node(let other, let sent):
+        case .node(let other, let renewal):
             guard case .index = reply, let raft else { return }
             // Nothing was decided about the node after this entry, nor will be for a while: `liveness` has heard from
             // it.
             let index = raft.lastIndex
             if other == number {
-                granted(index: index, sent: sent)
+                granted(renewal, index: index, by: number)
             } else {
-                world.send(.grant(index: index, sent: sent), from: number, to: other)
+                world.send(.grant(index: index, renewal), from: number, to: other)
             }
         }
     }
-
-    // MARK: Authority
-
-    /// Asks for authority, also when this is the leader.
-    func askForAuthority() {
-        guard let leader = raft?.leader else { return }
-        let isKept = containers.compactMap(\.fence).allSatisfy { authority.allows($0, at: now) }
-        let revision = isKept || bugs.contains(.keepsLongPromise) ? machine.state.sites.revision : 0
-        if leader == member {
-            grant(to: number, sent: now, revision: revision)
-        } else {
-            world.send(.ping(sent: now, revision: revision), from: number, to: Int(leader.rawValue) - 1)
-            world.noteAsked(number)
-        }
-    }
-
-    private func grant(to other: Int, sent: ContinuousClock.Instant, revision: UInt64) {
-        guard let raft, raft.isLeader, liveness?.term == raft.term else { return }
-        noteAnswering(world.agents[other].node)
-        liveness?.heard(from: world.agents[other].node, keeping: revision, at: now)
-        requestRead(for: .node(other, sent: sent))
-    }
-
-    private func granted(index: LogIndex, sent: ContinuousClock.Instant) {
-        authority.granted(
-            index: bugs.contains(.ignoresIndexOfGrant) ? 0 : index,
-            toRequestSentAt: bugs.contains(.countsAuthorityFromAnswer) ? now : sent
-        )
-        renewFences()
-    }
-
-    /// Whether this node may start a container now.
-    var mayRun: Bool { bugs.contains(.ignoresFence) || authority.mayRun(at: now) }
 }
 
 extension Asker {
