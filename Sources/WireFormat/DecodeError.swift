@@ -2,6 +2,7 @@
 ///
 /// Every decoder of the cluster throws this and nothing else, so that a caller can count and refuse without looking
 /// further.
+@usableFromInline
 package enum DecodeError: Error, Sendable, Equatable, CustomStringConvertible {
     /// `wanted` more bytes were needed at `offset`; only `available` were left.
     case truncated(offset: Int, wanted: Int, available: Int)
@@ -14,7 +15,7 @@ package enum DecodeError: Error, Sendable, Equatable, CustomStringConvertible {
     /// Bytes were left after the last field.
     case trailing(count: Int)
 
-    package var description: String {
+    @usableFromInline package var description: String {
         switch self {
         case .truncated(let offset, let wanted, let available):
             "\(wanted) bytes were expected at offset \(offset), but \(available) are left"

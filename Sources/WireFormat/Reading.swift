@@ -4,6 +4,7 @@
 /// `Span` needs language features that are still experimental. A throwing read leaves the offset where it was.
 extension Span<UInt8> {
     /// Reads an unsigned integer, most significant byte first.
+    @inlinable
     package func readInteger<Value: FixedWidthInteger & UnsignedInteger>(
         _ type: Value.Type = Value.self,
         at offset: inout Int
@@ -21,7 +22,9 @@ extension Span<UInt8> {
         try require(count, at: offset)
         let part = extracting(offset..<(offset + count))
         offset += count
-        return [UInt8](copying: part)
+        return [UInt8](capacity: count) { bytes in
+            for index in part.indices { bytes.append(part[index]) }
+        }
     }
 
     /// Reads a 16-bit length and that many bytes, at most `limit`.
@@ -48,17 +51,10 @@ extension Span<UInt8> {
         guard offset == count else { throw .trailing(count: count - offset) }
     }
 
-    private func require(_ wanted: Int, at offset: Int) throws(DecodeError) {
+    @usableFromInline
+    func require(_ wanted: Int, at offset: Int) throws(DecodeError) {
         guard wanted >= 0, offset >= 0, offset <= count, count - offset >= wanted else {
             throw .truncated(offset: offset, wanted: wanted, available: Swift.max(0, count - offset))
         }
-    }
-}
-
-extension [UInt8] {
-    fileprivate init(copying part: Span<UInt8>) {
-        self.init()
-        reserveCapacity(part.count)
-        for index in part.indices { append(part[index]) }
     }
 }
