@@ -5,7 +5,7 @@ import Telemetry
 /// What Prometheus sees of the membership; each metric declared once.
 struct MembershipMetrics: Sendable {
     private let registry: MetricsRegistry
-    private let pool: PoolName
+    private let members: [(status: MemberStatus, meter: Meter)]
     let packetsIn: Counter
     let packetsOut: Counter
     let bytesIn: Counter
@@ -21,7 +21,11 @@ struct MembershipMetrics: Sendable {
 
     /// Declares the metrics in a registry.
     init(registry: MetricsRegistry, pool: PoolName = .common) {
-        (self.registry, self.pool) = (registry, pool)
+        self.registry = registry
+        members = MemberStatus.allCases.map { status in
+            let dimensions = [("status", "\(status)")] + (pool == .common ? [] : [("pool", pool.rawValue)])
+            return (status, Meter(label: "godwit_members", dimensions: dimensions, factory: registry))
+        }
         let counter = registry.counter
         packetsIn = counter("godwit_gossip_packets_received_total", "Gossip datagrams that arrived, good or not.")
         packetsOut = counter("godwit_gossip_packets_sent_total", "Gossip datagrams that were sent.")
@@ -52,12 +56,7 @@ struct MembershipMetrics: Sendable {
 
     /// Sets how many members there are of each status.
     func set(_ count: (MemberStatus) -> Int) {
-        for status in MemberStatus.allCases {
-            var dimensions = [("status", "\(status)")]
-            if pool != .common { dimensions.append(("pool", pool.rawValue)) }
-            Meter(label: "godwit_members", dimensions: dimensions, factory: registry)
-                .set(Double(count(status)))
-        }
+        for (status, meter) in members { meter.set(Double(count(status))) }
     }
 
     /// Adds what the membership has counted since the last time.

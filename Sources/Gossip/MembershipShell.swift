@@ -81,7 +81,7 @@ actor MembershipShell {
     private var isOpen = false
     private var isClosed = false
     /// The one timer, and when it fires.
-    private var timer: (task: Scheduled<Void>, at: NIODeadline)?
+    private var timer: (task: NIOScheduledCallback, at: NIODeadline)?
     private var openStreams: [UInt64: (task: Task<Void, Never>, limit: Scheduled<Void>)] = [:]
     private var nextNumber: UInt64 = 0
     private var seeds: [MemberEndpoint] = []
@@ -363,11 +363,15 @@ actor MembershipShell {
             if timer.at <= at { return }
             timer.task.cancel()
         }
-        let task = eventLoop.scheduleTask(deadline: at) { [weak self] in
-            guard let self else { return }
-            self.assumeIsolated { $0.tick() }
-        }
-        timer = (task, at)
+        // Fails only on a loop that has ended.
+        timer = try? (eventLoop.scheduleCallback(at: at, handler: Ticker(shell: self)), at)
+    }
+
+    /// A scheduled task would bring a promise and a future that nobody looks at.
+    private struct Ticker: NIOScheduledCallbackHandler, Sendable {
+        weak let shell: MembershipShell?
+
+        func handleScheduledCallback(eventLoop: some EventLoop) { shell?.assumeIsolated { $0.tick() } }
     }
 
     // MARK: Out
@@ -459,7 +463,8 @@ actor MembershipShell {
     }
 
     private func publishMetrics() {
-        metrics.set(membership.count(of:))
+        let membership = membership
+        metrics.set { membership.count(of: $0) }
         metrics.add(membership.statistics, since: counted)
         (counted, countedAt) = (membership.statistics, now)
     }

@@ -5,9 +5,8 @@ import Synchronization
 /// Sends and receives the datagrams of gossip on one UDP port.
 ///
 /// Sending never waits: what the kernel's queue does not take is dropped and counted, as the network would do, and so
-/// is what cannot be sent at all. NIO receives, up to sixteen datagrams with one system call. NIO does not send,
-/// because it ends a channel when one destination is forbidden or unreachable, which must not cut a node off from all
-/// others.
+/// is what cannot be sent at all. NIO receives. It does not send, because it ends a channel when one destination is
+/// forbidden or unreachable, which must not cut a node off from all others.
 package final class GossipSocket: Sendable {
     /// What went through since the socket was opened.
     package struct Statistics: Sendable, Equatable {
@@ -30,8 +29,8 @@ package final class GossipSocket: Sendable {
     /// were since the last call.
     package typealias Complain = @Sendable (_ sentence: String, _ count: Int) -> Void
 
-    /// Datagrams taken with one system call.
-    private static let batchCount = 16
+    /// Datagrams taken before timers have their turn: an answer that has come must count, though the agent is late.
+    private static let batchCount: UInt = 64
 
     /// Where it listens, with the port that it got.
     package let address: DatagramAddress
@@ -59,11 +58,9 @@ package final class GossipSocket: Sendable {
         let descriptor = try DatagramDescriptor(address)
         let counters = DatagramCounters(complain: complain)
         let channel = try await DatagramBootstrap(group: eventLoop)
-            .channelOption(.datagramVectorReadMessageCount, value: batchCount)
-            .channelOption(
-                .recvAllocator,
-                value: FixedSizeRecvByteBufferAllocator(capacity: batchCount * datagramByteLimit)
-            )
+            // One by one: they mostly come alone, and to prepare a call for several costs more than to read one.
+            .channelOption(.maxMessagesPerRead, value: batchCount)
+            .channelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: datagramByteLimit))
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try channel.pipeline.syncOperations.addHandler(DatagramInput(counters: counters, receive: receive))
@@ -162,7 +159,7 @@ private final class DatagramInput: ChannelInboundHandler, Sendable {
             $0.bytesIn += UInt64(envelope.data.readableBytes)
         }
         guard let source = DatagramAddress(envelope.remoteAddress) else { return }
-        receive(Array(envelope.data.readableBytesView), source)
+        receive(Array(buffer: envelope.data), source)
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
