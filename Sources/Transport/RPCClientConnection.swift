@@ -260,7 +260,6 @@ final class RPCClientConnection: ChannelInboundHandler {
                 )
             )
         )
-        watchLife()
     }
 
     private func receiveMessage(_ header: FrameHeader, _ payload: ByteBuffer) {
@@ -367,6 +366,7 @@ final class RPCClientConnection: ChannelInboundHandler {
             return
         }
         calls[stream] = call
+        if lifeCheck == nil { watchLife() }
         outbound.writeRequest(
             stream: stream,
             flags: receiver.outbox == nil ? 0 : FrameHeader.bothWaysFlag,
@@ -457,16 +457,18 @@ final class RPCClientConnection: ChannelInboundHandler {
     }
 
     /// Asks an agent that has been silent whether it is there, and gives up when it stays silent.
+    ///
+    /// Only while calls are open: an idle connection wakes nobody.
     private func watchLife() {
         let interval = configuration.lifeCheckInterval
         lifeCheck = context?.eventLoop.assumeIsolated().scheduleTask(in: interval) { [weak self] () -> Void in
             guard let self else { return }
-            if self.calls.isEmpty || self.hasHeardSinceCheck {
-                self.hasHeardSinceCheck = self.calls.isEmpty
-                if !self.calls.isEmpty {
-                    self.outbound.writeFrame(.ping, stream: 0, ByteBuffer(integer: UInt64(0)))
-                    self.flushFrames()
-                }
+            if self.calls.isEmpty {
+                (self.lifeCheck, self.hasHeardSinceCheck) = (nil, true)
+            } else if self.hasHeardSinceCheck {
+                self.hasHeardSinceCheck = false
+                self.outbound.writeFrame(.ping, stream: 0, ByteBuffer(integer: UInt64(0)))
+                self.flushFrames()
                 self.watchLife()
             } else {
                 self.abandon(
