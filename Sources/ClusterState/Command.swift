@@ -3,8 +3,8 @@ package import ClusterModel
 /// Something that changes the cluster's state: one case for each capability.
 ///
 /// Times and identities are inside, so that every replay does the same. A command is made durable before anything that
-/// follows from it is done.
-package enum Command: Sendable, Equatable {
+/// follows from it is done. Indirect, since each is handed on many times and the largest holds a whole job.
+package indirect enum Command: Sendable, Equatable {
     /// One of the others, with whose it is.
     case attributed(AttributedCommand)
     case job(JobCommand)

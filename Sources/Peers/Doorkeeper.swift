@@ -53,7 +53,7 @@ package struct Doorkeeper: Doorkeeping {
         (self.node, self.replica, self.signatory, self.now) = (node, replica, signatory, now)
     }
 
-    package var recordsActs: Bool { get async { await replica.state.attributesCommands } }
+    package var recordsActs: Bool { get async { await replica.attributesCommands } }
 
     // MARK: Who calls
 
@@ -144,7 +144,7 @@ package struct Doorkeeper: Doorkeeping {
                 try await handOn(act, to: verb, request, method)
                 return try await body()
             }
-            if act.stamp != nil, method.repeated(request) == nil { try await replica.state.requireUnspent(act) }
+            if act.stamp != nil, method.repeated(request) == nil { try await replica.requireUnspent(act) }
             try await RunningAct.with(act, body)
         } catch {
             throw RPCFailure(refusing: error) ?? error

@@ -22,7 +22,8 @@ extension Replica {
 
     /// How the group stands, as this member sees it.
     package var status: ReplicaStatus {
-        ReplicaStatus(
+        let node = node
+        return ReplicaStatus(
             member: member,
             term: node.term,
             leader: node.leader,

@@ -10,6 +10,12 @@ extension Replica {
         return node.membership.isVoter(RaftMemberID(rawValue: record.member))
     }
 
+    /// As the state says; asked for every act, and whoever holds a copy of the state makes the next change copy tables.
+    package var attributesCommands: Bool { state.attributesCommands }
+
+    /// Refuses an act whose signature has had its effect; here for the same reason.
+    package func requireUnspent(_ act: Act) throws(Refusal) { try state.requireUnspent(act) }
+
     /// Appends what another node proposes; `site` and `role` are those of its certificate.
     ///
     /// - Returns: nil when this member does not lead.

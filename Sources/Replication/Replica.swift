@@ -148,11 +148,20 @@ package actor Replica {
         node.mayRest = state.version >= Self.restVersion
         while let ready = node.ready() {
             if !ready.prompt.isEmpty { link.send(ready.prompt) }
-            work.append(ready)
+            // A heartbeat is worth no task. To apply may take long, and must not hold up who brings the next message.
+            if isWorking || !work.isEmpty || ready.needsPersisting || !ready.committed.isEmpty || !ready.reads.isEmpty {
+                work.append(ready)
+            } else if !ready.messages.isEmpty {
+                link.send(ready.messages)
+            }
         }
         noteLeadership()
         rearm()
-        guard !isWorking, !work.isEmpty || wantsSnapshot else { return }
+        guard !isWorking else { return }
+        guard !work.isEmpty || wantsSnapshot else {
+            if !history.isEmpty { scheduleHistory() }
+            return
+        }
         isWorking = true
         Task(name: "replica.work") { await carryOut() }
     }
@@ -289,6 +298,8 @@ package actor Replica {
     private var restlessTimeout: Duration { raft.electionTimeout * unrest.factor(at: clock()) }
 
     private func noteLeadership() {
+        // Each question to the stored member would copy all of it.
+        let node = node
         if node.leader != knownLeader {
             knownLeader = node.leader
             calm.leaderChanged(isKnown: knownLeader != nil)
@@ -325,8 +336,9 @@ package actor Replica {
 
     /// Wakes up when the member or somebody who waits has to be looked after; a group of one needs no heartbeat.
     func rearm() {
+        let node = node
         if node.isLeader { ledUntil = node.lastLeaderContact }
-        var next = isAlone && node.isLeader ? nil : node.deadline
+        var next = node.isLeader && node.membership.isOnly(member) ? nil : node.deadline
         if !proposals.isEmpty {
             let sweep = clock() + .seconds(1)
             next = min(next ?? sweep, sweep)
