@@ -62,11 +62,14 @@ package actor LeaderLoop: Service {
         try? await replica.calm.wait(Self.beat, minding: concern)
     }
 
-    /// Nil when there is something to be watched by the clock: other nodes, jobs or machines.
-    private func concern() async -> Calm.Concern? {
+    /// Nil when there is something to be watched by the clock: other nodes, machines, or what is to begin.
+    func concern() async -> Calm.Concern? {
         guard await replica.leadingTerm != nil else { return .cluster }
         let state = await replica.state
-        return state.nodes.isEmpty && state.count(of: .live) == 0 && state.machines.classes.isEmpty ? .jobs : nil
+        guard state.nodes.isEmpty, state.machines.classes.isEmpty else { return nil }
+        // Jobs that run are their node's to watch.
+        let allRun = state.count(of: .live) == state.jobCount(in: .running) && state.count(of: .scheduled) == 0
+        return allRun && (state.shares.reservations.isEmpty || state.count(of: .live) == 0) ? .jobs : nil
     }
 
     private func note(_ changed: [JobID]) async {

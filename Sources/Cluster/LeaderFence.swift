@@ -56,6 +56,8 @@ package final class LeaderFence: Fence {
         state.withLock { !$0.isAlone && !$0.authority.mayRun(at: clock()) && $0.promised <= clock() }
     }
 
+    package var isUnlimited: Bool { state.withLock { $0.isAlone } }
+
     /// Keeps to the time of this node's site; false while containers have been promised more than that.
     @discardableResult
     func keep(to timeout: Duration) -> Bool {

@@ -18,6 +18,10 @@ package actor ResourceMonitor: Service {
     package private(set) var reading = Reading()
     private let inventory: GPUInventory
     private let period: Duration
+    private var readingCount = 0
+
+    /// A look for devices takes a thread, so a machine that has none is looked at with one reading in so many.
+    private static let readingsPerSearch = 12
 
     /// Reads once, so that there is something to show from the start.
     package init(inventory: GPUInventory, period: Duration = .seconds(5)) async {
@@ -40,6 +44,8 @@ package actor ResourceMonitor: Service {
             reading.memoryTotal = memory.total
             reading.memoryUsed = memory.total - memory.available
         }
+        defer { readingCount += 1 }
+        guard !reading.devices.isEmpty || readingCount.isMultiple(of: Self.readingsPerSearch) else { return }
         if let devices = try? await inventory.devices() { reading.devices = devices }
     }
 }

@@ -117,8 +117,8 @@ package actor CopyKeeper: CopySource, Service {
                 await self.look(after: jobs)
             } regularly: {
                 await self.look()
-                let hasJobs = await self.replica.state.count(of: .active) > 0
-                try? await self.replica.calm.wait(.seconds(1), minding: hasJobs ? nil : .jobs)
+                let mayFetch = await self.replica.state.hasActiveJobsAndCheckpoints
+                try? await self.replica.calm.wait(.seconds(1), minding: mayFetch ? nil : .jobs)
             }
             _ = await (scrubbing, sweeping)
             await end()
@@ -146,7 +146,7 @@ package actor CopyKeeper: CopySource, Service {
     func look() async {
         let state = await replica.state
         var wanted: [(job: JobRecord, entry: CatalogEntry)] = []
-        for job in state.activeJobs {
+        for job in state.hasActiveJobsAndCheckpoints ? state.activeJobs : [] {
             for entry in job.catalog where entry.state == .complete && entry.wantedCopies.contains(node) {
                 wanted.append((job, entry))
             }
@@ -382,4 +382,9 @@ package actor CopyKeeper: CopySource, Service {
         await delete(key)
         return await replica.state.job(job)?.checkpoint(generation)?.state == .complete
     }
+}
+
+extension ClusterState {
+    /// Without both no copy is wanted anywhere.
+    fileprivate var hasActiveJobsAndCheckpoints: Bool { count(of: .active) > 0 && count(of: .checkpointed) > 0 }
 }

@@ -75,7 +75,7 @@ extension NodeController {
         for (job, status) in containers where status.exit == nil && status.recent.count > 1 {
             // A reading ago: a container that ends with them says more itself.
             let sample = status.recent[status.recent.count - 2]
-            guard let warning = memoryWarning(state.job(job), sample) else { continue }
+            guard sample.memoryKills > 0, let warning = memoryWarning(state.job(job), sample) else { continue }
             containers[job]?.telling = Task(name: "job.note") {
                 await status.telling?.value
                 await report([.job(.note([warning]))])

@@ -26,7 +26,7 @@ extension NodeController {
             lastControlPass = steady()
             changes = decide(state, among: records)
         } else {
-            for record in records { measure(record) }
+            for record in records { measure(record, from: standings[record.id]) }
         }
         remember(records, at: moment)
         await propose(changes, for: records, at: moment)
@@ -80,12 +80,14 @@ extension NodeController {
 
     private func sample(at moment: Timestamp) {
         // Going through the dictionary while it changes would copy all of it.
-        let running = containers.values.compactMap { $0.exit == nil ? $0.key : nil }
-        for key in running { if let sample = host.sample(key) { containers[key.job]?.take(sample) } }
+        let running = containers.values.indices.filter { containers.values[$0].exit == nil }
+        for index in running {
+            if let sample = host.sample(containers.values[index].key) { containers.values[index].take(sample) }
+        }
         let used = containers.values.reduce(0) { $0 + ($1.usage?.rawValue ?? 0) }
         measureOutside(used)
         let idle = max(0, settings.capacity.rawValue - used)
-        for key in running { containers[key.job]?.countAvailable(idle: idle) }
+        for index in running { containers.values[index].countAvailable(idle: idle) }
     }
 
     /// Takes note of what the processors did that no container did.
@@ -187,6 +189,7 @@ extension NodeController {
             let isOwn = speaks(of: record, state)
             let decisions = allocation.decisions.filter { isOwn || $0.kind == .deadlineMissed }
             for decision in decisions {
+                policyKept = nil
                 logger.info(
                     "job.decision",
                     metadata: ["job": "\(record.specification.name)", "reason": "\(decision.sentence)"]
@@ -228,13 +231,12 @@ extension NodeController {
         if let speed = allocation.speed, record.specification.kind == .iterative {
             standing.speed = (speed.fixed, speed.divisible, record.measuredIterations.count)
         }
-        standings[record.id] = standing
-        measure(record)
+        measure(record, from: standing)
     }
 
     /// Takes the newest readings into what is known of a job.
-    private func measure(_ record: JobRecord) {
-        guard var standing = standings[record.id] else { return }
+    private func measure(_ record: JobRecord, from standing: JobStanding?) {
+        guard var standing else { return }
         standing.consumed = consumed(record)
         standing.usage = .zero
         standing.memory = .zero
@@ -340,9 +342,15 @@ extension NodeController {
         guard isDue || !commands.isEmpty || !unwrittenChanges.isEmpty else { return }
         if isDue {
             lastHistoryWrite = steady()
-            settings.policyMemory.keep(qos)
+            keepPolicyIfDue()
         }
         await write(commands)
+    }
+
+    private func keepPolicyIfDue() {
+        if let policyKept, policyKept.duration(to: steady()) < PolicyMemory.period { return }
+        policyKept = steady()
+        settings.policyMemory.keep(qos)
     }
 
     /// Whether a job has just consumed what its objective grants: told at once, since the moment counts.
@@ -378,7 +386,7 @@ extension NodeController {
     /// Writes what is in memory: at the end of the agent.
     func writeHistory(at moment: Timestamp) async {
         let state = await newestState
-        lastHistoryWrite = nil
+        (lastHistoryWrite, policyKept) = (nil, nil)
         await propose([], for: jobsOfConcern(state), at: moment)
     }
 

@@ -76,6 +76,8 @@ package actor NodeController {
     /// Allocations that are carried out and ride with the next write.
     var unwrittenChanges: [AllocationChange] = []
     var lastHistoryWrite: ContinuousClock.Instant?
+    /// When the policy's memory was kept; nil when it has told something since, which must not be told again.
+    var policyKept: ContinuousClock.Instant?
     var lastHistoryPoint: ContinuousClock.Instant?
     var lastControlPass: ContinuousClock.Instant?
     /// The processors' times at the last reading.
@@ -199,7 +201,7 @@ package actor NodeController {
         while !Task.isCancelled {
             if fence.mustEnd { endFenced(await newestState) }
             endOverdue()
-            let period = min(settings.period, .milliseconds(500))
+            let period = min(settings.period, .milliseconds(fence.isUnlimited ? 1000 : 500))
             try? await replica.calm.wait(period, minding: await isIdle() ? .jobs : nil)
         }
     }

@@ -14,6 +14,9 @@ package struct PolicyMemory: Sendable {
         self.path = path
     }
 
+    /// What a crash may cost of what was learned; that takes minutes to change.
+    static let period = Duration.seconds(30)
+
     /// Far more than a node has jobs for.
     private static let limit = 16 << 20
 

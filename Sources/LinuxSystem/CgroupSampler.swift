@@ -70,7 +70,7 @@ package final class CgroupSampler: Sendable {
         }
     }
 
-    /// Reads all counters once; of a cgroup that has not run since the last time, mostly CPU time and pressure only.
+    /// Reads all counters once; of a cgroup that has not run since the last time, mostly the CPU time only.
     ///
     /// - Returns: the sample, timed by the wall clock just before the reading of the CPU time.
     /// - Throws: ``SystemError`` whose `isAbsent` is true when the cgroup has been removed; ``SampleError`` for an
@@ -117,15 +117,15 @@ package final class CgroupSampler: Sendable {
 
     /// The last reading again, if nothing has run since: nothing was allocated, begun or ended then.
     private func repeated(for fresh: CgroupSample, _ buffer: inout [UInt8]) throws -> CgroupSample? {
-        let known = last.withLock { last -> CgroupSample? in
+        let known = last.withLock { last -> (CgroupSample, repeats: Int)? in
             guard let (sample, repeats) = last, repeats < Self.repeatLimit else { return nil }
             last?.repeats += 1
-            return sample.cpuTime == fresh.cpuTime && sample.cpuTime > .zero ? sample : nil
+            return sample.cpuTime == fresh.cpuTime && sample.cpuTime > .zero ? (sample, repeats + 1) : nil
         }
-        guard var sample = known else { return nil }
+        guard case (var sample, let repeats)? = known else { return nil }
         sample.time = fresh.time
-        // Who gets no processor at all does not run either.
-        if sample.cpuPressure != nil { sample.cpuPressure = try readPressure(&buffer) }
+        // Who gets no processor at all does not run either; the kernel renews these averages every two seconds.
+        if sample.cpuPressure != nil, repeats.isMultiple(of: 2) { sample.cpuPressure = try readPressure(&buffer) }
         return sample
     }
 

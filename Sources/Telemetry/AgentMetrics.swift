@@ -95,15 +95,15 @@ package struct AgentMetrics: Sendable {
         ]
         jobs.byName.withLock { byName in
             guard byName.count < registry.seriesLimit || byName[name] != nil else { return }
+            var meters = byName[name] ?? []
             for case (let rank, let value?) in values.enumerated() {
-                if byName[name]?.indices.contains(rank) != true {
+                if rank == meters.count {
                     let (label, sentence) = Self.jobGauges[rank]
                     registry.describe(label, sentence)
-                    byName[name, default: []].append(
-                        Meter(label: label, dimensions: [("job", name)], factory: registry)
-                    )
+                    meters.append(Meter(label: label, dimensions: [("job", name)], factory: registry))
+                    byName[name] = meters
                 }
-                byName[name]?[rank].set(value)
+                meters[rank].set(value)
             }
         }
     }

@@ -86,6 +86,29 @@ struct LeaderLoopTests {
         #expect(await rig.replica.state.node(NodeID(rawValue: "a"))?.state == .active, "a leader does not lose itself")
     }
 
+    @Test(arguments: [false, true])
+    func `Alone, the leader's looks may become rare while nothing is to begin`(isScheduled: Bool) async throws {
+        let bench = try await Bench.started()
+        let reign = Reign(
+            node: Bench.node,
+            replica: bench.replica,
+            fencing: FencingConfiguration(),
+            suspects: { [] },
+            logger: bench.logger,
+            now: { bench.time.now }
+        )
+        let leader = LeaderLoop([], reign: reign, replica: bench.replica, hub: bench.hub, logger: bench.logger)
+        _ = try await bench.running(Bench.specification("first") { $0.resources.memory = .gibibytes(3) })
+        #expect(await leader.concern() == .jobs)
+        let second = Bench.specification("second") { job in
+            if isScheduled { job.schedule = .init(when: "R//PT1H") } else { job.resources.memory = .gibibytes(3) }
+        }
+        _ = try await bench.submit(second)
+        #expect(await leader.concern() == nil)
+        #expect(try await Self.rig(["b"]).leader.concern() == nil)
+        await bench.stop()
+    }
+
     @Test func `A node that has announced a pause is doubted so much later`() async throws {
         let rig = try await Self.rig(["b", "c"])
         #expect(await rig.reign.renew(Self.b, pause: .seconds(4)) != nil)

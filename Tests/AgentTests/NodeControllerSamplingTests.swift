@@ -193,6 +193,26 @@ struct NodeControllerSamplingTests {
         await bench.stop()
     }
 
+    @Test func `The policy's memory is kept twice a minute, and soon after it has told something`() async throws {
+        let file = "/tmp/godwit-policy-\(getpid())-\(UInt32.random(in: 0..<UInt32.max))"
+        defer { for path in [file, file + ".new"] { try? FileSystem.removeAll(path) } }
+        let bench = try await Bench.started { $0.policyMemory = PolicyMemory(path: file) }
+        func writes(within seconds: Int) async throws -> Int {
+            var count = 0
+            for _ in 0..<seconds {
+                try FileSystem.removeAll(file)
+                await bench.advance(1)
+                if FileSystem.exists(file) { count += 1 }
+            }
+            return count
+        }
+        #expect(try await writes(within: 61) == 2)
+        _ = try await bench.running(Self.deadline("urgent", cpuTime: 150, within: 100))
+        await bench.quiet()
+        #expect(try await writes(within: 10) > 0)
+        await bench.stop()
+    }
+
     @Test func aClockThatIsSetBackStopsNothing() async throws {
         let bench = try await Bench.started()
         _ = try await bench.running(Bench.specification("greedy") { $0.resources.cpus = 2 })

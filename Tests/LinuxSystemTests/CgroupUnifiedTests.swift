@@ -156,6 +156,16 @@ final class UnifiedTree: Sendable {
         #expect(try sampler.sample().memory == .bytes(8192))
     }
 
+    @Test func `a cgroup that waits in vain for a processor shows that within two readings`() throws {
+        let sampler = try cgroup.makeSampler()
+        _ = try sampler.sample()
+        for share in 90..<100 {
+            try tree.write("/godwit/job", "cpu.pressure", "some avg10=\(share).00 avg60=0.00 avg300=0.00 total=1\n")
+            _ = try sampler.sample()
+            #expect(try sampler.sample().cpuPressure?.some.tenSeconds == Double(share))
+        }
+    }
+
     @Test func `whose want of memory killed is in the events`() throws {
         #expect(try !cgroup.makeSampler().sample().isMachineOutOfMemory)
         try tree.write("/godwit/job", "memory.events", "low 0\nhigh 0\nmax 52\noom 0\noom_kill 1\n")
