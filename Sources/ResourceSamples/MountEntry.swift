@@ -50,9 +50,14 @@ package struct MountEntry: Sendable, Equatable {
         guard let type = words.string(in: text), let source = words.string(in: text) else { return nil }
         (self.id, self.parent, self.device) = (id, parent, device)
         (self.root, mountPoint) = (Self.unescape(root), Self.unescape(point))
-        self.options = options.split(separator: ",").map(String.init)
+        self.options = Self.list(options)
         (fileSystem, self.source) = (type, Self.unescape(source))
-        superOptions = (words.string(in: text) ?? "").split(separator: ",").map(String.init)
+        superOptions = Self.list(words.string(in: text) ?? "")
+    }
+
+    /// By bytes, as the kernel joins them; by characters it is most of the time to read the table.
+    private static func list(_ text: String) -> [String] {
+        Array(text.utf8).split(separator: UInt8(ascii: ",")).map { String(decoding: $0, as: UTF8.self) }
     }
 
     /// Blank, tab, line end and backslash are written as three octal digits after a backslash.
