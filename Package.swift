@@ -336,7 +336,7 @@ let package = Package(
             name: "LinuxSystemTests",
             dependencies: ["LinuxSystem", "ResourceSamples", "ClusterModel"]
         ),
-        .testTarget(name: "TLSTests", dependencies: ["TLS", "ClusterModel", nio]),
+        .testTarget(name: "TLSTests", dependencies: ["TLS", "ClusterModel", "LinuxSystem", nio]),
         .testTarget(
             name: "TransportTests",
             dependencies: [

@@ -22,7 +22,7 @@ package final class ControlClient: Sendable {
     /// Does beforehand what the first connection of a process would wait for; it blocks its thread.
     package static func warmUp() {
         TLSContext.warmUp()
-        _ = sharedLoop
+        RPCClient.warmUp(on: sharedLoop)
     }
 
     /// Connects to the first agent that answers, in the order given.

@@ -197,12 +197,7 @@ struct PEMContents {
                 throw TLSError.library("reading PEM")
             }
             defer { unsafe BIO_free(forKey) }
-            let refusePassphrase:
-                @convention(c) (UnsafeMutablePointer<CChar>?, Int32, Int32, UnsafeMutableRawPointer?) -> Int32 =
-                    { _, _, _, _ in -1 }
-            if let pointer = unsafe PEM_read_bio_PrivateKey(forKey, nil, refusePassphrase, nil) {
-                unsafe key = PrivateKey(owning: pointer)
-            }
+            if let pointer = unsafe Self.firstKey(in: forKey) { unsafe key = PrivateKey(owning: pointer) }
             guard let forCertificates = unsafe BIO_new_mem_buf(bytes.baseAddress, Int32(bytes.count)) else {
                 throw TLSError.library("reading PEM")
             }
@@ -212,6 +207,23 @@ struct PEMContents {
             }
         }
         ERR_clear_error()
+    }
+
+    /// Tries our own kind of key first: libcrypto 3.0 takes twice as long to set up its decoders for every kind.
+    private static func firstKey(in text: OpaquePointer) -> OpaquePointer? {
+        let refusePassphrase:
+            @convention(c) (UnsafeMutablePointer<CChar>?, Int32, Int32, UnsafeMutableRawPointer?) -> Int32 =
+                { _, _, _, _ in -1 }
+        var block: UnsafeMutablePointer<UInt8>?
+        var count = 0
+        guard
+            unsafe PEM_bytes_read_bio_secmem(&block, &count, nil, PEM_STRING_EVP_PKEY, text, refusePassphrase, nil) == 1
+        else { return nil }
+        defer { unsafe CRYPTO_secure_clear_free(block, count, nil, 0) }
+        var place = unsafe UnsafePointer(block)
+        if let key = unsafe d2i_PrivateKey(EVP_PKEY_EC, nil, &place, count) { return unsafe key }
+        unsafe BIO_ctrl(text, BIO_CTRL_RESET, 0, nil)
+        return unsafe PEM_read_bio_PrivateKey(text, nil, refusePassphrase, nil)
     }
 }
 

@@ -32,11 +32,11 @@ package final class TLSContext: Sendable {
         settings = Mutex(try LibSSLContext(role, bundle, authorities, revocations))
     }
 
-    /// Has libcrypto build its tables of decoders and ciphers, which takes longer than a handshake.
+    /// Has libcrypto build its tables of ciphers, which takes longer than a handshake.
     ///
     /// For a spare thread of a program that has just started.
     package static func warmUp() {
-        _ = try? PEMContents([UInt8(ascii: "\n")])
+        LibSSL.enter()
         unsafe SSL_CTX_free(SSL_CTX_new(TLS_client_method()))
     }
 

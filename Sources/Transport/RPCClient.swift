@@ -75,6 +75,16 @@ package final class RPCClient: Sendable {
         if !isClosed.load(ordering: .acquiring) { channel.close(promise: nil) }
     }
 
+    /// Makes and closes a channel to nobody, for a spare thread: the first of a process costs a millisecond of types.
+    package static func warmUp(on group: any EventLoopGroup) {
+        var ends: [Int32] = [-1, -1]
+        guard unsafe socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0, &ends) == 0 else {
+            return
+        }
+        Glibc.close(ends[1])
+        ClientBootstrap(group: group).withConnectedSocket(ends[0]).whenSuccess { $0.close(promise: nil) }
+    }
+
     /// Connects, shakes hands and exchanges hellos.
     ///
     /// - Throws: `RPCFailure`: `unavailable` when another agent may do, `forbidden` when the certificates do not fit,
