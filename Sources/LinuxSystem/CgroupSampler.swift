@@ -125,7 +125,10 @@ package final class CgroupSampler: Sendable {
         guard case (var sample, let repeats)? = known else { return nil }
         sample.time = fresh.time
         // Who gets no processor at all does not run either; the kernel renews these averages every two seconds.
-        if sample.cpuPressure != nil, repeats.isMultiple(of: 2) { sample.cpuPressure = try readPressure(&buffer) }
+        if sample.cpuPressure != nil, repeats.isMultiple(of: 2) {
+            sample.cpuPressure = try readPressure(&buffer)
+            last.withLock { [sample] in $0?.sample = sample }
+        }
         return sample
     }
 
