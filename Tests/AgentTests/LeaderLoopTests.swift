@@ -103,7 +103,17 @@ struct LeaderLoopTests {
         let second = Bench.specification("second") { job in
             if isScheduled { job.schedule = .init(when: "R//PT1H") } else { job.resources.memory = .gibibytes(3) }
         }
-        _ = try await bench.submit(second)
+        var submission = Submission(
+            id: bench.newID(),
+            specification: second,
+            submitter: Bench.user,
+            time: bench.time.now
+        )
+        if isScheduled {
+            submission.flow = Flow()
+            submission.flow?.turns = Turns(due: bench.time.now, zone: nil)
+        }
+        try await bench.propose(.job(.submit(submission)))
         #expect(await leader.concern() == nil)
         #expect(try await Self.rig(["b"]).leader.concern() == nil)
         await bench.stop()
