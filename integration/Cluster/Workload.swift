@@ -171,8 +171,11 @@ actor Workload {
     func settle(within limit: Duration = .seconds(120), without shutOut: AgentProcess? = nil) async throws {
         let began = ContinuousClock.now
         for job in acknowledged where !job.ends {
-            try await run.eventually("the cancellation of \(job.name)") {
-                try await anyAgent(but: shutOut).ask { try await $0.cancel(job.id) }
+            try await run.eventually("the cancellation of \(job.name)") { () async throws -> Void? in
+                // An earlier attempt may have been carried out and its answer lost.
+                let all = try await anyAgent(but: shutOut).ask { try await $0.allJobs() }
+                if all.contains(where: { $0.id == job.id && $0.endedUnixSeconds > 0 }) { return () }
+                return try await anyAgent(but: shutOut).ask { try await $0.cancel(job.id) }
             }
         }
         let ended = try await run.eventually("the end of all jobs", within: limit, every: .milliseconds(500)) {
