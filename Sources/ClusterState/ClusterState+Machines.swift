@@ -57,12 +57,22 @@ extension ClusterState {
         case .admitDeadline(let job, let sentence, let end, let time):
             return try jobTable.admitDeadline(of: job, sentence, end: end, at: time, in: surroundings)
         }
-        for name in Set((before.all + machines.all).map(\.name)).sorted() where before[name] != machines[name] {
+        let changed = machines.changed(since: before)
+        for name in changed {
             try follow(name, from: before[name], at: command.time ?? .epoch, into: &acceptance)
         }
-        acceptance.changedNodes = Set(acceptance.changedNodes + nodes.map(\.node).filter { bind($0) }).sorted()
+        // Every agent applies several commands for each machine that starts, so these must not visit every node.
+        let concerned = before.classes == machines.classes ? changed.filter { node($0) != nil } : nodes.map(\.node)
+        acceptance.changedNodes = Set(acceptance.changedNodes + concerned.filter { bind($0) }).sorted()
+        assert(isBound, "earlier releases bind every node here, and all members must come to the same state")
         acceptance.changed = Set(acceptance.changed).sorted()
         return acceptance
+    }
+
+    /// Whether each node's record has the labels, queues and rank that it would be given now.
+    private var isBound: Bool {
+        var copy = self
+        return !nodes.contains { copy.bind($0.node) }
     }
 
     private mutating func follow(

@@ -39,6 +39,18 @@ package struct MachineTable: Sendable, Codable, Equatable {
     /// The class of a name.
     package func settings(_ name: String) -> ClassSettings? { classes.first { $0.name == name } }
 
+    /// The machines that have come, gone or changed, by name.
+    package func changed(since before: MachineTable) -> [NodeID] {
+        var (old, new, names) = (0, 0, [NodeID]())
+        while old < before.all.count, new < all.count {
+            let (oldName, newName) = (before.all[old].name, all[new].name)
+            if before.all[old] != all[new] { names.append(min(oldName, newName)) }
+            if oldName <= newName { old += 1 }
+            if newName <= oldName { new += 1 }
+        }
+        return names + (before.all[old...] + all[new...]).map(\.name)
+    }
+
     /// The class to which a node belongs; nil for a node that stays.
     package func settings(of node: NodeID) -> ClassSettings? { self[node].flatMap { settings($0.className) } }
 
