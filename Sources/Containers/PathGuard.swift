@@ -38,7 +38,7 @@ struct PathGuard: Sendable {
     func open(_ path: String, for use: Use) throws -> HeldFile? {
         guard let file = try reach(path, for: use) else { return nil }
         let mounts = try Machine.mounts()
-        guard let real = file.realPath, let place = Self.place(of: file, in: mounts) else {
+        guard let real = file.realPath, let place = Self.place(of: file, at: NodePath(real), in: mounts) else {
             throw ContainerError(
                 .pathRefused,
                 "\(path) leads out of this node's file systems.",
@@ -106,18 +106,19 @@ struct PathGuard: Sendable {
                 if error.isAbsent || [EACCES, ENOTDIR, ELOOP, EIO, ESTALE].contains(error.code) { continue }
                 throw error
             }
-            if NodePath(file.realPath ?? path).overlaps(real) { return path }
-            if let own = Self.place(of: file, in: mounts), shown.contains(where: own.overlaps) { return path }
+            let found = file.realPath.map { NodePath($0) }
+            if (found ?? NodePath(path)).overlaps(real) { return path }
+            guard let found, let own = Self.place(of: file, at: found, in: mounts) else { continue }
+            if shown.contains(where: own.overlaps) { return path }
         }
         return shown.contains(where: \.showsProcesses) ? "the node's /proc" : nil
     }
 
     /// nil for what was reached through a mount of another namespace, whose names mean nothing here.
-    private static func place(of file: HeldFile, in mounts: [MountEntry]) -> Place? {
-        guard let number = file.mount, let mount = mounts.first(where: { $0.id == number }), let real = file.realPath
-        else { return nil }
+    private static func place(of file: HeldFile, at real: NodePath, in mounts: [MountEntry]) -> Place? {
+        guard let number = file.mount, let mount = mounts.first(where: { $0.id == number }) else { return nil }
         var path = NodePath(mount.root)
-        path.names += NodePath(real).names.dropFirst(NodePath(mount.mountPoint).names.count)
+        path.names += real.names.dropFirst(NodePath(mount.mountPoint).names.count)
         return Place(mount: mount, path: path)
     }
 }

@@ -43,7 +43,9 @@ package enum FileSystem {
         var bytes: [UInt8] = []
         while true {
             let part: [UInt8]
-            do throws(SystemError) { part = try descriptor.read(upTo: min(64 << 10, limit + 1 - bytes.count)) } catch {
+            // Most files have a few lines, and clearing 64 KiB for them takes longer than reading them.
+            let room = bytes.count < 2 << 10 ? 4 << 10 : 64 << 10
+            do throws(SystemError) { part = try descriptor.read(upTo: min(room, limit + 1 - bytes.count)) } catch {
                 throw SystemError("read", path, code: error.code)
             }
             if part.isEmpty { return bytes }
@@ -192,6 +194,8 @@ package enum FileSystem {
     package static func removeAll(_ path: String) throws(SystemError) {
         guard let status = status(path) else { return }
         if status.kind == .folder {
+            // Half of a container's folders are empty.
+            if unsafe rmdir(path) == 0 { return }
             for name in try list(path) { try removeAll("\(path)/\(name)") }
             if unsafe rmdir(path) != 0, errno != ENOENT { throw SystemError.last("remove folder", path) }
         } else if unsafe unlink(path) != 0, errno != ENOENT {

@@ -35,8 +35,10 @@ package final class HeldFile: Sendable {
 
     /// The number of the mount through which it was reached, as in mountinfo.
     package var mount: UInt64? {
-        let lines = (try? FileSystem.readText("/proc/self/fdinfo/\(descriptor.rawValue)"))?.split(separator: "\n")
-        return lines?.first { $0.hasPrefix("mnt_id:") }.flatMap { UInt64($0.drop { !$0.isNumber }) }
+        let key = "mnt_id:\t".utf8
+        let text = try? FileSystem.read("/proc/self/fdinfo/\(descriptor.rawValue)")
+        let line = text?.split(separator: UInt8(ascii: "\n")).first { $0.starts(with: key) }
+        return line.flatMap { UInt64(String(decoding: $0.dropFirst(key.count), as: UTF8.self)) }
     }
 
     /// Throws unless this thread has the rights, which are those of access(2).

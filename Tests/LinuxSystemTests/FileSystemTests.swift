@@ -13,6 +13,13 @@ import Testing
         #expect(FileSystem.status("/proc/self/stat")?.size == .zero)
     }
 
+    @Test(arguments: [0, 2047, 2048, 4096, 4097, 69_632, 200_000])
+    func `reads a file whole that is as long as its limit`(count: Int) throws {
+        let text = String((0...count / 4).map { "\($0),,," }.joined().prefix(count))
+        try FileSystem.writeAtomically(text, to: folder("f"))
+        #expect(try FileSystem.readText(folder("f"), limit: count) == text)
+    }
+
     @Test func `refuses what is longer than expected`() throws {
         try FileSystem.writeAtomically("12345678", to: folder("f"))
         #expect(try FileSystem.readText(folder("f"), limit: 8) == "12345678")
