@@ -27,9 +27,7 @@ struct Alarm {
     /// Takes the newest line.
     mutating func listen() {
         // All that a pipe holds, so that no line is cut.
-        var buffer = [UInt8](repeating: 0, count: 1 << 16)
-        let count = unsafe read(event, &buffer, buffer.count)
-        guard count > 0, let line = buffer[..<count].split(separator: UInt8(ascii: "\n")).last else { return }
+        guard let line = readPipe(event)?.split(separator: UInt8(ascii: "\n")).last else { return }
         let numbers = line.split(separator: UInt8(ascii: " ")).compactMap { Int64(String(decoding: $0, as: UTF8.self)) }
         guard numbers.count == 3 else { return }
         (end, warning, signal) = (numbers[0], numbers[1], Int32(clamping: numbers[2]))

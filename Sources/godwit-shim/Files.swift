@@ -20,6 +20,20 @@ func readFile(_ path: String, limit: Int) -> [UInt8]? {
     return result
 }
 
+/// Takes all that a pipe holds, or 64 KiB of it: empty at its end, nil when it is to be asked again.
+///
+/// The room is not cleared, so a container that prints little keeps no memory for it.
+func readPipe(_ descriptor: Int32) -> [UInt8]? {
+    let limit = 64 << 10
+    var isEarly = false
+    let bytes = unsafe [UInt8](unsafeUninitializedCapacity: limit) { room, count in
+        let result = unsafe read(descriptor, room.baseAddress, limit)
+        isEarly = result < 0 && (errno == EAGAIN || errno == EINTR)
+        count = max(0, result)
+    }
+    return isEarly ? nil : bytes
+}
+
 /// Writes all bytes; false when some could not be written.
 @discardableResult
 func writeAll(_ bytes: [UInt8], to descriptor: Int32) -> Bool {

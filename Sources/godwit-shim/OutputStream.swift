@@ -11,7 +11,6 @@ struct OutputStream {
     private(set) var descriptor: Int32
     /// The start of a line whose end has not come yet.
     private var pending: [UInt8] = []
-    private var buffer = [UInt8](repeating: 0, count: 64 << 10)
 
     init(name: String, descriptor: Int32) {
         self.name = name
@@ -22,9 +21,8 @@ struct OutputStream {
 
     /// Takes one bufferful from the pipe: the other output and the container's end get their turn in between.
     mutating func copy(to log: inout LogWriter) {
-        let number = descriptor
-        let count = unsafe buffer.withUnsafeMutableBytes { unsafe read(number, $0.baseAddress, $0.count) }
-        if count < 0 && (errno == EAGAIN || errno == EINTR) { return }
+        guard let buffer = readPipe(descriptor) else { return }
+        let count = buffer.count
         guard count > 0 else {
             close(descriptor)
             descriptor = -1
