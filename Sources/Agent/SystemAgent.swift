@@ -127,10 +127,16 @@ struct SystemAgent: Sendable {
                 ?? place
         }
         if try await enter(telling: notifier) {
+            // One without a name is called by all that reflection finds in it, which is slow and not for a log.
+            let named = (services + [notifier]).map {
+                ServiceGroupConfiguration.ServiceConfiguration(service: $0, serviceName: "\(type(of: $0))")
+            }
             let running = ServiceGroup(
-                services: services + [notifier],
-                gracefulShutdownSignals: [.sigterm, .sigint],
-                logger: base.logger
+                configuration: .init(
+                    services: named,
+                    gracefulShutdownSignals: [.sigterm, .sigint],
+                    logger: base.logger
+                )
             )
             base.logger.notice(
                 "agent.ready",
