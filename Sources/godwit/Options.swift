@@ -213,6 +213,7 @@ func parseMemory(_ text: String) throws -> ByteCount {
 
 /// The text without spaces at its ends.
 func trimmed(_ text: String) -> String {
-    let start = text.drop { $0.isWhitespace }
-    return String(start.reversed().drop { $0.isWhitespace }.reversed())
+    var rest = text.drop { $0.isWhitespace }
+    while rest.last?.isWhitespace == true { rest = rest.dropLast() }
+    return String(rest)
 }
