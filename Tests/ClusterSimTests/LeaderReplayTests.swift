@@ -42,6 +42,14 @@ struct LeaderReplayTests {
         #expect(story.contains("second: On time with one more `cloud`") == (starts == 1), "\(story)")
     }
 
+    @Test(arguments: [10, 20, 35, 50]) func manyMachinesAtOnceTakeAsLongAsOne(count: Int) throws {
+        let jobs = (0..<count).map { JobTrace.Job(name: "j\($0)", submitted: 0, cpus: 4, length: 1000) }
+        let classes = try ClassTable(text: "class,cpus,minimum,maximum,boot\ncloud,4,0,50,300s").classes()
+        let report = try LeaderReplay(JobTrace(jobs: jobs), classes: classes).run()
+        #expect(report.classes[0].starts == count && report.done == count)
+        #expect((300...305).contains(report.longestWait))
+    }
+
     @Test func aDeadlineThatIsOutOfReachIsCountedAndRuns() throws {
         let (report, story) = try replay("late,0,4,500,100,")
         #expect(report.deadlinesRefused == 1 && report.deadlinesMet == 0 && report.done == 1, "\(story)")
