@@ -48,20 +48,17 @@ extension ControlService {
         ).estimate
     }
 
-    /// The estimates of those of these jobs that stand in line.
-    func estimates(of records: [JobRecord]) async -> [JobID: WireEstimate] {
-        let waiting = records.indices
-            .filter { records[$0].state == .queued && records[$0].assignment == nil && !records[$0].isOnHold }
-            .map { records[$0].id }
-        guard !waiting.isEmpty else { return [:] }
-        let (found, state) = (await controller.outlook.estimates(of: waiting), await replica.state)
-        var estimates: [JobID: WireEstimate] = [:]
-        for case (let id, let estimate?) in zip(waiting, found) {
+    /// Gives the jobs that stand in line their estimates.
+    func addEstimates(to rows: inout [JobRow]) async {
+        let waiting = rows.indices.filter { rows[$0].standsInLine }
+        guard !waiting.isEmpty else { return }
+        let found = await controller.outlook.estimates(of: waiting.map { rows[$0].mark.id })
+        let state = await replica.state
+        for case (let index, let estimate?) in zip(waiting, found) {
             var wire = estimate.wire
             wire.overtakenBy = estimate.overtakers.map { state.job($0)?.specification.name ?? $0.rawValue }
-            estimates[id] = wire
+            rows[index].summary.estimate = wire
         }
-        return estimates
     }
 }
 

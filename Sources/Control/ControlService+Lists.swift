@@ -34,39 +34,45 @@ extension ControlService {
         var reply = WireJobListReply()
         reply.ageSeconds = await age()
         let state = await replica.state
-        var records: [JobRecord] = []
-        // A record is large: an array that grows copies each of them again.
-        if isPaged { records.reserveCapacity(2 * limit) }
+        let (own, moment) = (await controller.allStandings, now())
+        // Only of jobs with containers other nodes may know more.
+        var (rows, placed) = ([JobRow](), [JobRecord]())
+        // The next page speaks of what comes after it.
+        var end: JobMark?
+        let wantsEnded = states.contains(where: \.isFinal)
+        if isPaged, wantsEnded, state.lastArchived > 0 {
+            let found = try await archived(after: mark, in: states, of: array, limit: limit)
+            // What has left the state since it was read would be there twice.
+            rows = found.filter { state.job($0.mark.id) == nil }
+            if found.count == limit { end = found.last?.mark }
+            reply.nextPageToken = end?.token ?? ""
+        }
         func isWanted(_ job: JobRecord) -> Bool {
             // An array speaks for its tasks that have no container.
             states.contains(job.shownState)
                 && (array.map { job.parent == $0 } ?? (!job.isTask || job.state.mayHaveContainer || job.isOnHold))
         }
         func add(_ group: JobGroup, limit: Int) {
-            let before = records.count
-            for job in state.jobs(in: group, after: mark) where isWanted(job) {
-                records.append(job)
-                if records.count - before == limit { break }
+            var left = limit
+            for job in state.jobs(in: group, after: mark) {
+                if let end, job.mark > end { break }
+                guard isWanted(job) else { continue }
+                if job.state.mayHaveContainer {
+                    placed.append(job)
+                } else {
+                    rows.append(JobRow(job, standing: own[job.id], now: moment))
+                }
+                left -= 1
+                if left == 0 { break }
             }
         }
         add(array.map(JobGroup.children) ?? .active, limit: limit)
         if array == nil, states.contains(.queued) { add(.waiting, limit: isPaged ? limit : Self.unpagedLimit) }
         if array == nil, !states.contains(.queued) { add(.begunParents, limit: limit) }
-        let wantsEnded = states.contains(where: \.isFinal)
         if wantsEnded { add(.ended, limit: limit) }
-        var rows: [(mark: JobMark, summary: WireJobSummary)] = []
-        if isPaged, wantsEnded, state.lastArchived > 0 {
-            // What has left the state since it was read would be there twice.
-            let found = try await archived(after: mark, in: states, of: array, limit: limit)
-            rows = found.filter { state.job($0.mark.id) == nil }
-            // The next page speaks of what comes after these.
-            if found.count == limit, let last = found.last?.mark {
-                records.removeAll { $0.mark > last }
-                reply.nextPageToken = last.token
-            }
-        }
-        let summaries = await summaries(records, standings(of: records, for: call))
-        rows += records.indices.map { (records[$0].mark, summaries[$0]) }
+        await addEstimates(to: &rows)
+        let summaries = await summaries(placed, standings(of: placed, for: call))
+        rows += placed.indices.map { JobRow(mark: placed[$0].mark, summary: summaries[$0]) }
         rows.sort { $0.mark < $1.mark }
         var room = isPaged ? Self.pageLimits.bytes : Int.max
         for (rank, row) in rows.enumerated() {
@@ -89,12 +95,13 @@ extension ControlService {
         in states: Set<JobState>,
         of array: JobID?,
         limit: Int
-    ) async throws -> [(mark: JobMark, summary: WireJobSummary)] {
-        var rows: [(mark: JobMark, summary: WireJobSummary)] = []
+    ) async throws -> [JobRow] {
+        var rows: [JobRow] = []
         for (mark, bytes) in try await replica.archive().summaries(after: mark, in: states, of: array, limit: limit) {
             // `godwitd recover` writes no summaries.
             let record = bytes.isEmpty ? try await replica.job(mark.id) : nil
-            rows.append((mark, try record?.wireSummary(standing: nil, now: now()) ?? .init(serializedBytes: bytes)))
+            let summary = try record?.wireSummary(standing: nil, now: now()) ?? .init(serializedBytes: bytes)
+            rows.append(JobRow(mark: mark, summary: summary))
         }
         return rows
     }

@@ -27,13 +27,12 @@ extension ControlService {
         let moment = now()
         let placed = records.thoseWithContainers
         let (unsure, held) = (await unsure(of: placed), await heldUp(placed))
-        let estimates = await estimates(of: records)
-        return records.map { record in
-            var summary = record.wireSummary(standing: standings[record.id], now: moment)
-            summary.waitsFor =
-                held[record.id] ?? (record.shownState == .queued ? record.haltSentence ?? record.message : "")
-            if let estimate = estimates[record.id] { summary.estimate = estimate }
-            guard let reason = unsure[record.id] else { return summary }
+        var rows = records.map { JobRow($0, standing: standings[$0.id], now: moment) }
+        await addEstimates(to: &rows)
+        return rows.map { row in
+            var summary = row.summary
+            if let reason = held[row.mark.id] { summary.waitsFor = reason }
+            guard let reason = unsure[row.mark.id] else { return summary }
             (summary.state, summary.message) = ("unknown", reason)
             (summary.allocationVcpus, summary.usageVcpus, summary.memoryBytes) = (0, 0, 0)
             (summary.predictedEndUnixSeconds, summary.slackSeconds, summary.condition) = (0, 0, "")
@@ -126,6 +125,23 @@ extension ControlService {
             }
         }
         return reasons
+    }
+}
+
+/// What a list keeps of a job: a record is large, and to copy it takes as long as to sum it up.
+struct JobRow {
+    let mark: JobMark
+    var summary: WireJobSummary
+    var standsInLine = false
+}
+
+extension JobRow {
+    /// With all that can be said without asking the job's node or the queue.
+    init(_ record: JobRecord, standing: JobStanding?, now: Timestamp) {
+        self.init(mark: record.mark, summary: record.wireSummary(standing: standing, now: now))
+        guard record.state == .queued else { return }
+        if record.shownState == .queued { summary.waitsFor = record.haltSentence ?? record.message }
+        standsInLine = record.assignment == nil && !record.isOnHold
     }
 }
 

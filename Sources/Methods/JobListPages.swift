@@ -12,7 +12,7 @@ extension WireJobListRequest {
         request.pageSize = 250
         var page = try await ask(request)
         while !page.nextPageToken.isEmpty {
-            (request.pageSize, request.pageToken) = (2000, page.nextPageToken)
+            (request.pageSize, request.pageToken) = (1000, page.nextPageToken)
             let following = request
             async let next = ask(following)
             try receive(page)
