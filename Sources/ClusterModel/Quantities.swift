@@ -121,16 +121,15 @@ extension Duration {
         if size < 1 { return "\(sign)\(size.text(decimals: 2)) s" }
         if size < 10 { return "\(sign)\(size.text(decimals: 1)) s" }
         let whole = Int64(size.rounded())
-        let parts: [(Int64, String)] =
+        let ((count, unit), (rest, smaller)): ((Int64, String), (Int64, String)) =
             switch whole {
-            case ..<60: [(whole, "s")]
-            case ..<3600: [(whole / 60, "min"), (whole % 60, "s")]
-            case ..<86400: [(whole / 3600, "h"), (whole % 3600 / 60, "min")]
-            default: [(whole / 86400, "d"), (whole % 86400 / 3600, "h")]
+            case ..<60: ((whole, " s"), (0, ""))
+            case ..<3600: ((whole / 60, " min"), (whole % 60, " s"))
+            case ..<86400: ((whole / 3600, " h"), (whole % 3600 / 60, " min"))
+            default: ((whole / 86400, " d"), (whole % 86400 / 3600, " h"))
             }
-        return sign
-            + parts.enumerated().filter { $0.offset == 0 || $0.element.0 > 0 }
-            .map { "\($0.element.0) \($0.element.1)" }.joined(separator: " ")
+        let first = String(seconds < 0 ? -count : count) + unit
+        return rest > 0 ? first + " " + String(rest) + smaller : first
     }
 }
 
@@ -145,10 +144,16 @@ extension Double {
         for _ in 0..<decimals { factor *= 10 }
         let scaled = (magnitude * factor).rounded(.toNearestOrAwayFromZero)
         guard scaled < 1e15 else { return String(self) }
-        let digits = String(Int64(scaled))
-        let padded = String(repeating: "0", count: Swift.max(0, decimals + 1 - digits.count)) + digits
-        let sign = self < 0 && scaled > 0 ? "-" : ""
-        guard decimals > 0 else { return sign + padded }
-        return "\(sign)\(padded.dropLast(decimals)).\(padded.suffix(decimals))"
+        // Backwards, and in bytes: a list has several numbers for each job.
+        var (rest, bytes) = (Int64(scaled), [UInt8]())
+        bytes.reserveCapacity(24)
+        while rest > 0 || bytes.count <= decimals {
+            if decimals > 0, bytes.count == decimals { bytes.append(UInt8(ascii: ".")) }
+            bytes.append(UInt8(ascii: "0") + UInt8(rest % 10))
+            rest /= 10
+        }
+        if self < 0, scaled > 0 { bytes.append(UInt8(ascii: "-")) }
+        bytes.reverse()
+        return String(decoding: bytes, as: UTF8.self)
     }
 }

@@ -3,6 +3,22 @@ import Testing
 
 struct QuantityTextTests {
     @Test(arguments: [
+        (0.0, 0, "0"), (0, 2, "0.00"), (0.05, 2, "0.05"), (-0.004, 2, "0.00"), (-0.25, 1, "-0.3"), (9.996, 2, "10.00"),
+        (1200, 0, "1200"), (-100.5, 3, "-100.500"),
+    ])
+    func numbersArePrintedWithTheirDecimals(number: Double, decimals: Int, text: String) {
+        #expect(number.text(decimals: decimals) == text)
+    }
+
+    @Test(arguments: [
+        (0.25, "0.25 s"), (-9, "-9.0 s"), (42, "42 s"), (59.6, "1 min"), (-200, "-3 min 20 s"), (3659, "1 h"),
+        (7500, "2 h 5 min"), (86_400, "1 d"), (273_600, "3 d 4 h"),
+    ])
+    func lengthsArePrintedInTwoUnitsAtMost(seconds: Double, text: String) {
+        #expect(Duration.seconds(seconds).text == text)
+    }
+
+    @Test(arguments: [
         ("90s", Duration.seconds(90)), ("1h30m", .seconds(5400)), ("1.5h", .seconds(5400)),
         ("500ms", .milliseconds(500)),
         ("2d 4h", .seconds(187_200)), ("10 min", .seconds(600)), ("PT2M", .seconds(120)),

@@ -76,6 +76,7 @@ extension Presentation {
             .init(title: "ENDED", isRight: true, dropOrder: 4, isOptional: true),
             .init(title: "NOTE", minimumWidth: 12, dropOrder: 7, isOptional: true),
         ])
+        let nothing = Table.Cell(unknown)
         table.rows = jobs.map { job in
             let isPlaced = !job.hasCounts && JobState(rawValue: job.state)?.mayHaveContainer ?? false
             return [
@@ -84,10 +85,10 @@ extension Presentation {
                 .init(job.stateText, job.stateTone),
                 .init(job.hasEstimate ? String(job.estimate.position) : ""),
                 .init(startCell(job.estimate)),
-                .init(job.progress >= 0 ? percent(job.progress) : unknown),
-                .init(isPlaced ? vcpus(job.allocationVcpus) : unknown),
-                .init(isPlaced && job.isMeasured ? vcpus(job.usageVcpus) : unknown),
-                .init(job.hasCounts ? unknown : length(job.consumedCpuSeconds)),
+                job.progress >= 0 ? .init(percent(job.progress)) : nothing,
+                isPlaced ? .init(vcpus(job.allocationVcpus)) : nothing,
+                isPlaced && job.isMeasured ? .init(vcpus(job.usageVcpus)) : nothing,
+                job.hasCounts ? nothing : .init(length(job.consumedCpuSeconds)),
                 .init(job.hasDeadline ? distance(to: job.deadlineUnixSeconds) : ""),
                 .init(job.slack.map(length) ?? "", (job.slack ?? 0) < 0 ? .bad : .plain),
                 .init(job.conditionText, job.conditionTone),
