@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <linux/if_packet.h>
 #include <linux/if_tun.h>
+#include <malloc.h>
 #include <net/if.h>
 #include <sched.h>
 #include <signal.h>
@@ -76,6 +77,8 @@ int godwit_wait_child(pid_t pid, int peek, int block, struct godwit_wait_result 
     result->status = info.si_status;
     return failed;
 }
+
+void godwit_limit_heaps(int count) { mallopt(M_ARENA_MAX, count); }
 
 int godwit_set_subreaper(int on) { return prctl(PR_SET_CHILD_SUBREAPER, (unsigned long)on, 0, 0, 0); }
 

@@ -1,3 +1,4 @@
+internal import CLinux
 internal import Glibc
 
 /// A thread of the operating system, for calls that block for long.
@@ -7,6 +8,11 @@ package enum SystemThread {
         let run: @Sendable () -> Void
         init(name: String, run: @escaping @Sendable () -> Void) { (self.name, self.run) = (name, run) }
     }
+
+    /// Lets the threads that start from now on allocate from the process's first heap.
+    ///
+    /// For a program that lives for milliseconds: glibc grows further heaps page by page, with a system call each.
+    package static func shareHeap() { godwit_limit_heaps(1) }
 
     /// Starts a detached thread.
     package static func start(name: String, _ body: @escaping @Sendable () -> Void) throws(SystemError) {

@@ -9,6 +9,7 @@ enum Program {
     @TaskLocal static var hasTerminator = false
 
     static func main() async {
+        SystemThread.shareHeap()
         let arguments = Array(CommandLine.arguments.dropFirst())
         // To parse the arguments takes as long, and nearly every command connects.
         if arguments != ["--version"] { try? SystemThread.start(name: "warm-up") { ControlClient.warmUp() } }

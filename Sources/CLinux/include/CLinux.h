@@ -41,6 +41,9 @@ int godwit_wait_pidfd(int descriptor, struct godwit_wait_result *_Nonnull result
 /// waitid(2) for one child by number; with `peek` the child stays to be reaped, with `block` the call waits.
 int godwit_wait_child(pid_t pid, int peek, int block, struct godwit_wait_result *_Nonnull result);
 
+/// mallopt(M_ARENA_MAX).
+void godwit_limit_heaps(int count);
+
 /// prctl(PR_SET_CHILD_SUBREAPER).
 int godwit_set_subreaper(int on);
 
