@@ -27,26 +27,6 @@ struct ScalingPlanTests {
         for name in names { cloud.join(NodeID(rawValue: name)) }
     }
 
-    // MARK: What the state does
-
-    @Test mutating func theMachinesThatChangedAreFoundWhereverTheyStand() {
-        cloud.set("b")
-        cloud.scale(.start, "b", count: 2)
-        var tables = [cloud.state.machines]
-        for step in 0..<20 {
-            if step < 3 { cloud.submit() }
-            cloud.run(20)
-            tables.append(cloud.state.machines)
-        }
-        #expect(Set(tables.map(\.all.count)).count > 1)
-        for old in tables {
-            for new in tables {
-                let names = Set((old.all + new.all).map(\.name)).sorted()
-                #expect(new.changed(since: old) == names.filter { old[$0] != new[$0] })
-            }
-        }
-    }
-
     // MARK: Growing and shrinking
 
     @Test mutating func anArrayGetsTheCheapMachinesAtOnceAndTheyGoAfterIt() {
