@@ -12,12 +12,13 @@ package enum SavedText {
     ///
     /// - Throws: the place of what is no text, with the remedy.
     package static func read(_ bytes: [UInt8]) throws(DocumentProblem) -> String {
-        let text = try decoded(bytes)
-        guard text.utf8.contains(where: { $0 == carriageReturn || $0 >= 0x80 }) else { return text }
-        return plain(text)
+        isPlain(bytes) ? String(decoding: bytes, as: UTF8.self) : plain(try decoded(bytes))
     }
 
-    private static let carriageReturn = UInt8(ascii: "\r")
+    /// ASCII without zeros and carriage returns; with no early end, the loop takes many bytes at once.
+    private static func isPlain(_ bytes: [UInt8]) -> Bool {
+        bytes.reduce(0) { $0 | ($1 == 0 || $1 == UInt8(ascii: "\r") ? 0x80 : $1) } < 0x80
+    }
 
     /// Tells the encoding from the first bytes as YAML 1.2.2 does (section 5.2).
     private static func decoded(_ bytes: [UInt8]) throws(DocumentProblem) -> String {

@@ -60,6 +60,7 @@ struct TraceFileTests {
         ("job,submit_s,run_s\na,1,1\nTotal,1,1", "row of sums"),
         ("submit_s,run_s\n1,\u{1B}[2J", "\\u001b"), ("JobID|Submit\n1|2", "call sacct with"),
         ("1 0 5 100 1 -1 -1 1 1 1 1 3\n2 0", "line 2, field 11"),
+        ("1 0 5 100 1 -1 -1 1 - 1 1 3", "line 1, field 9"),
     ])
     func aWrongTraceIsToldWithItsPlace(text: String, words: String) {
         #expect(problem { _ = try JobTrace(text: text, seed: 1) }.contains(words))
@@ -80,6 +81,13 @@ struct TraceFileTests {
             #expect(settings.maximum == 5 || settings.room.bytes == 64 << 30)
         }
         #expect(words.isEmpty ? said.isEmpty : said.contains(words), "\(said)")
+    }
+
+    @Test func whatFollowsTheEighteenNumbersOfAWorkloadIsPassedOver() throws {
+        let line = "0 5 100 2 -1 -1 2 -300 -1 1 zoë 1 1 1 1 -1 -1 and some more"
+        let jobs = try JobTrace(text: "1 \(line)\n2 \(line)", seed: 1).jobs
+        #expect(jobs.map(\.name) == ["1", "2"])
+        #expect(jobs.allSatisfy { $0.length == 100 && $0.declared == nil && $0.account == "zoë" })
     }
 
     @Test func aWorkloadMayHaveTabsFractionsAndCommentsAnywhere() throws {

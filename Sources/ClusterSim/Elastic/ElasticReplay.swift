@@ -67,6 +67,7 @@ package struct ElasticReplay {
         }
         scheduled = prepared.jobs.indices.filter { prepared.jobs[$0].isScheduled }.reversed()
         runs = Array(repeating: nil, count: prepared.jobs.count)
+        submissions.reserveCapacity(prepared.jobs.count)
         fleet = Fleet(classes.map(\.settings), now: 0)
         provider = SimulatedProvider(classes, machineCount: fleet.machines.count, seed: seed)
         reactive = ReactivePolicy(isSerial: policy == .serial)

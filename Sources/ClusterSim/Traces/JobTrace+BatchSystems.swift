@@ -77,6 +77,8 @@ extension JobTrace {
             }
             return value > 0 ? value : nil
         }
+        // No line of 18 numbers is shorter, and room that stays empty is never touched.
+        jobs.reserveCapacity(min(Self.jobLimit, text.utf8.count / 36))
         while line.advance() {
             // The states 2 to 4 mark parts of a job, which has a line of its own as well.
             if let state = try number(11, limit: 1e9), (2...4).contains(state) { continue }

@@ -2,49 +2,58 @@
 struct WorkloadLine {
     /// From 1.
     private(set) var number = 0
-    private let bytes: [UInt8]
+    /// Of the 18 that the format has; more are passed over.
+    private(set) var fieldCount = 0
+    private let file: String
     private var next = 0
-    private var fields: [Range<Int>] = []
+    private var fields = Array(repeating: 0..<0, count: 18)
 
     /// Stands before the first line.
-    init(_ text: String) { bytes = Array(text.utf8) }
-
-    var fieldCount: Int { fields.count }
+    init(_ text: String) { file = text }
 
     /// Goes to the next line that is neither empty nor a comment; false when there is none.
     mutating func advance() -> Bool {
+        let utf8 = file.utf8
+        let bytes = utf8.span
         while next < bytes.count {
-            number += 1
-            fields.removeAll(keepingCapacity: true)
+            (number, fieldCount) = (number + 1, 0)
             var start = next
             for end in next...bytes.count {
                 let byte = end < bytes.count ? bytes[end] : UInt8(ascii: "\n")
                 guard byte == UInt8(ascii: " ") || byte == UInt8(ascii: "\t") || byte == UInt8(ascii: "\n") else {
                     continue
                 }
-                if start < end { fields.append(start..<end) }
+                if start < end, fieldCount < fields.count {
+                    fields[fieldCount] = start..<end
+                    fieldCount += 1
+                }
                 start = end + 1
                 if byte == UInt8(ascii: "\n") { break }
             }
             next = start
-            if let first = fields.first, bytes[first.lowerBound] != UInt8(ascii: ";") { return true }
+            if fieldCount > 0, bytes[fields[0].lowerBound] != UInt8(ascii: ";") { return true }
         }
         return false
     }
 
     /// Fields count from 1, as the format's description has them.
-    func text(_ field: Int) -> String { String(decoding: bytes[fields[field - 1]], as: UTF8.self) }
+    func text(_ field: Int) -> String {
+        let range = fields[field - 1]
+        return String(decoding: file.utf8.dropFirst(range.lowerBound).prefix(range.count), as: UTF8.self)
+    }
 
     /// Nil for what is no number.
     func value(_ field: Int) -> Double? {
+        let utf8 = file.utf8
+        let bytes = utf8.span.extracting(fields[field - 1])
+        let isNegative = bytes.count > 1 && bytes[0] == UInt8(ascii: "-")
         // Nearly all are whole, and those of 15 digits are exact.
-        let range = fields[field - 1]
         var whole = 0
-        for index in range {
+        for index in (isNegative ? 1 : 0)..<bytes.count {
             let digit = bytes[index] &- UInt8(ascii: "0")
-            guard digit <= 9, range.count <= 15 else { return Double(text(field)) }
+            guard digit <= 9, bytes.count <= 15 else { return Double(text(field)) }
             whole = whole * 10 + Int(digit)
         }
-        return Double(whole)
+        return Double(isNegative ? -whole : whole)
     }
 }
