@@ -37,24 +37,24 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     package var checkpoint: CheckpointRules
     /// Text that users attach, sorted by key.
     package var labels: [Label]
-    package var array: TaskArray?
-    package var schedule: Schedule?
+    @Rare package var array: TaskArray?
+    @Rare package var schedule: Schedule?
     /// Nil rather than empty.
     package var after: [Dependency]?
     /// Nil cancels.
     package var ifNever: IfNever?
     // Nil stands for the default in these, so that specifications of version 1 are read, and written as they were.
     var partitionRule: PartitionRule?
-    var givenConstraints: Constraints?
+    @Rare var givenConstraints: Constraints?
     var givenSpread: Spread?
-    var givenTerms: JobTerms?
+    @Rare var givenTerms: JobTerms?
     var givenArguments: [String]?
-    var givenContainer: ContainerSetup?
-    var givenFiles: JobFiles?
+    @Rare var givenContainer: ContainerSetup?
+    @Rare var givenFiles: JobFiles?
     /// Nil tells nobody of its end.
-    package var notify: Notify?
+    @Rare package var notify: Notify?
     /// The address of the container's own; nil means that it uses the node's network, as any process of the node does.
-    package var network: Network?
+    @Rare package var network: Network?
 
     // The names of the stored form.
     private enum CodingKeys: String, CodingKey {

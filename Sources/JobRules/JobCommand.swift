@@ -6,7 +6,7 @@ package import StateCore
 package enum JobCommand: CapabilityCommand {
     /// Sets the bounds of the state.
     case configure(StateLimits)
-    case submit(Submission)
+    indirect case submit(Submission)
     case requestResize(Resize)
     /// Without a grace the job and each of its children have their own; version 9.
     case requestCancel(job: JobID, grace: Duration?, by: UserID, time: Timestamp)
@@ -149,7 +149,7 @@ package struct Submission: Sendable, Codable, Equatable {
     /// With whose rights it uses paths of a node; nil when it uses none, or is free to use any; version 8.
     package var account: Account?
     /// What the leader has found out about its ties to other jobs; version 9.
-    package var flow: Flow?
+    @Rare package var flow: Flow?
 
     /// Takes the values as they are; `apply(_:)` checks them.
     package init(

@@ -11,18 +11,18 @@ package struct JobRecord: Sendable, Codable, Equatable {
     /// The values of its environment are empty once there is a ``sealedEnvironment``.
     package internal(set) var specification: JobSpecification
     /// Nil for a job without variables, and before version 8.
-    package internal(set) var sealedEnvironment: SealedEnvironment?
+    @Rare package internal(set) var sealedEnvironment: SealedEnvironment?
     package let submitter: UserID
     package internal(set) var submitted: Timestamp
     /// The submitter's own mark of the request: a second submission with the same mark finds this job instead of making
     /// one.
     package internal(set) var idempotencyKey: String?
     /// What admission control said when the job came; nil when nobody asked.
-    package internal(set) var admission: AdmissionSummary?
+    @Rare package internal(set) var admission: AdmissionSummary?
     /// With whose rights it uses paths of a node; nil when it uses none, or is free to use any.
-    package let account: Account?
+    @Rare package private(set) var account: Account?
     /// Nil for a job that has nothing to do with others.
-    package internal(set) var flow: Flow?
+    @Rare package internal(set) var flow: Flow?
 
     package internal(set) var state: JobState = .queued
     package internal(set) var stateSince: Timestamp
@@ -71,9 +71,9 @@ package struct JobRecord: Sendable, Codable, Equatable {
     package internal(set) var notBefore: Timestamp?
 
     /// Who keeps it from starting.
-    package internal(set) var hold: JobHalt?
+    @Rare package internal(set) var hold: JobHalt?
     /// Who wants it to stand still.
-    package internal(set) var pause: JobHalt?
+    @Rare package internal(set) var pause: JobHalt?
     /// The container that its node has frozen for that.
     package internal(set) var frozen: Incarnation?
     /// How long it has run; nil before it did, and before version 9.
@@ -81,9 +81,9 @@ package struct JobRecord: Sendable, Codable, Equatable {
     /// What the usage of its account grows by.
     var charged: Amounts?
     /// What a user asked for and what is not done yet; survives a crash of the agent.
-    package internal(set) var request: PendingRequest?
+    @Rare package internal(set) var request: PendingRequest?
     /// The checkpoint that is being taken, while the state is `checkpointing`.
-    package internal(set) var openCheckpoint: OpenCheckpoint?
+    @Rare package internal(set) var openCheckpoint: OpenCheckpoint?
     /// The generation that the next start continues from; nil starts from the beginning.
     package internal(set) var resumption: Resumption?
     /// Checkpoints that exist or are about to be deleted, by rising generation.
@@ -91,7 +91,7 @@ package struct JobRecord: Sendable, Codable, Equatable {
     /// Generations that could not be restored since the job last ran; not tried again by themselves.
     package internal(set) var failedRestores: [CheckpointGeneration] = []
     /// What keeps the job from going on from its checkpoint while it waits for that to pass; nil when nothing does.
-    package internal(set) var restoreObstacle: RestoreObstacle?
+    @Rare package internal(set) var restoreObstacle: RestoreObstacle?
     /// When a checkpoint last ended, well or not; the interval counts from it.
     package internal(set) var lastCheckpointAttempt: Timestamp?
     /// Checkpoints of the present container that failed one after the other; nil means none, as in states of older
@@ -100,13 +100,13 @@ package struct JobRecord: Sendable, Codable, Equatable {
     /// Whether the objective was reached in time; nil while that is open.
     package internal(set) var metDeadline: Bool?
     /// The job's way to another node, while it is on it; nil as in states of older versions.
-    package internal(set) var migration: Migration?
+    @Rare package internal(set) var migration: Migration?
     /// How the newest move to another node went that succeeded; nil before the first.
-    package internal(set) var lastMove: MeasuredMove?
+    @Rare package internal(set) var lastMove: MeasuredMove?
     /// The number of the newest move; nil before the first.
     package internal(set) var lastMigration: UInt64?
     /// Moves of the present container that came to nothing; nil when none did.
-    package internal(set) var failedMigrations: FailedMigrations?
+    @Rare package internal(set) var failedMigrations: FailedMigrations?
     /// The greatest incarnation that a move gave which then failed and went back to the one before; nil when none did.
     package internal(set) var lastIncarnation: Incarnation?
     /// The newest generation that was ever begun; a generation is never used again.

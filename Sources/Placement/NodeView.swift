@@ -4,7 +4,7 @@ import QoS
 
 /// A node as placement sees it: its facts, and what it has promised to the jobs that run there or are about to.
 package struct NodeView: Sendable {
-    package let record: NodeRecord
+    @Boxed package private(set) var record: NodeRecord
     /// Whether gossip suspects it, or the leader does not hear from it: nothing new is placed there.
     package let isSuspect: Bool
     /// Its means, and what of them is promised.

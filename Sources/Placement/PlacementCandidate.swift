@@ -5,7 +5,7 @@ package import QoS
 /// A job as placement sees it: what it asks for, and the work that it has before it.
 package struct PlacementCandidate: Sendable {
     package let id: JobID
-    package let specification: JobSpecification
+    @Boxed package private(set) var specification: JobSpecification
     package let submitted: Timestamp
     /// The memory limit that holds now.
     package let memory: ByteCount

@@ -64,7 +64,7 @@ package struct RescuePlan: Sendable {
 
     /// What one call looks at.
     private struct Situation {
-        let state: ClusterState
+        @Boxed private(set) var state: ClusterState
         let now: Timestamp
         var scenes: [Scene]
     }

@@ -7,7 +7,7 @@ package enum CheckpointCommand: CapabilityCommand {
     /// `generation` nil takes the newest good one; ``CheckpointGeneration/beginning`` begins the job anew, version 7.
     case requestRestore(job: JobID, generation: CheckpointGeneration?, by: UserID, time: Timestamp)
     /// Takes in a checkpoint out of a tar, and makes a job of it or adds it to one. Version 6.
-    case importCheckpoint(CheckpointImport)
+    indirect case importCheckpoint(CheckpointImport)
     /// Lets a checkpoint go on all nodes. Version 6.
     case removeCheckpoint(CheckpointRemoval)
     /// Lets a checkpoint go that nobody needs, for want of room. Version 6.
@@ -16,7 +16,7 @@ package enum CheckpointCommand: CapabilityCommand {
     case restoreFailed(RestoreFailure)
     case beginCheckpoint(job: JobID, incarnation: Incarnation, time: Timestamp)
     /// The generation is complete and durable.
-    case checkpointRecorded(job: JobID, entry: CatalogEntry, time: Timestamp)
+    indirect case checkpointRecorded(job: JobID, entry: CatalogEntry, time: Timestamp)
     /// The generation is not to be had. `isInterrupted` keeps a user's request, to be tried again.
     case checkpointFailed(
         job: JobID,

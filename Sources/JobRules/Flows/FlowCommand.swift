@@ -4,7 +4,7 @@ package import StateCore
 /// What workflows, restarts, schedules, notifications and outputs need beyond the commands of single jobs.
 package enum FlowCommand: CapabilityCommand {
     /// Submits all or none; `first` is the workflow, where there is a new one, and has the idempotency key.
-    case submitTogether(first: Submission, others: [Submission])
+    indirect case submitTogether(first: Submission, others: [Submission])
     /// Lets ended tasks of a live array wait again, or the one with an index.
     case restartTasks(job: JobID, index: Int?, onlyFailed: Bool, by: UserID, time: Timestamp)
     /// Takes the turn that is `due`, unless another leader has; only the leader reads calendars, so it says the `next`.

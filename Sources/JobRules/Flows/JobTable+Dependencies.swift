@@ -52,14 +52,13 @@ extension JobTable {
     ) {
         let name = job.specification.name
         if let workflow = job.parent.flatMap({ records[$0] }), !workflow.state.isFinal,
-            let position = workflow.flow?.steps?.firstIndex(where: { $0.name == name })
+            var steps = workflow.flow?.steps, let position = steps.firstIndex(where: { $0.name == name })
         {
             var change = JobChange(workflow, at: time, in: cluster)
-            change.record.flow?.steps?[position] = WorkflowStep(job: job.id, name: name)
+            steps[position] = WorkflowStep(job: job.id, name: name)
             // Or the workflow would complete although these have never run.
-            for (position, step) in (workflow.flow?.steps ?? []).enumerated() where step.cause == name {
-                change.record.flow?.steps?[position].isSkipped = false
-            }
+            for position in steps.indices where steps[position].cause == name { steps[position].isSkipped = false }
+            change.record.flow?.steps = steps
             take(change, into: &acceptance)
         }
         tellDependents(of: job, at: time, in: cluster, into: &acceptance)

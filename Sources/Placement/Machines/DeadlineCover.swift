@@ -19,7 +19,7 @@ struct DeadlineCover {
     static let limit = 256
 
     private let stock: Stock
-    private let supposed: ClusterState
+    @Boxed private var supposed: ClusterState
     private(set) var present: [NodeView]
     /// By machine: with the jobs that count on it.
     private var counted: [Int: NodeView] = [:]

@@ -8,7 +8,7 @@ import Queueing
 /// A machine that is drained for being idle or too dear is shown to the fleet as on: each look decides anew that it
 /// goes, so its going ends the moment that a job wants it.
 struct Stock {
-    let state: ClusterState
+    @Boxed private(set) var state: ClusterState
     let now: Timestamp
     /// By the fleet's numbers of classes.
     let classes: [ClassSettings]

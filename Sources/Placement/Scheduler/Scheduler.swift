@@ -22,13 +22,13 @@ package struct Scheduler: Sendable {
     /// Waiting jobs whose stories say why, which costs a look at every node; others are told when somebody asks.
     private var explainedLimit: Int { min(64, 1 + 4000 / max(1, roster.present.count)) }
 
-    private(set) var state = ClusterState()
+    @Boxed private(set) var state = ClusterState()
     private(set) var now = Timestamp.epoch
-    private(set) var lone: Lone?
+    @Rare private(set) var lone: Lone?
     var line = Line()
     var roster = Roster()
     /// A job that is only tried.
-    var probe: JobRecord?
+    @Rare var probe: JobRecord?
     private(set) var accounts: [AccountID: Int] = [:]
     /// Jobs that the line has otherwise than their records say; the next look reads them again.
     var unsettled: [JobID] = []

@@ -1,0 +1,24 @@
+/// A large value that its copies share, so that what holds it is cheap to copy.
+///
+/// A change copies the whole value, and so does a read from another module than the holder's.
+@propertyWrapper @usableFromInline
+package struct Boxed<Value: Sendable>: Sendable {
+    @usableFromInline
+    final class Box: Sendable {
+        @usableFromInline let value: Value
+
+        @inlinable
+        init(_ value: Value) { self.value = value }
+    }
+
+    @usableFromInline var box: Box
+
+    @inlinable
+    package init(wrappedValue: Value) { box = Box(wrappedValue) }
+
+    /// The value.
+    @inlinable package var wrappedValue: Value {
+        get { box.value }
+        set { box = Box(newValue) }
+    }
+}

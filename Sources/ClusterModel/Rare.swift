@@ -1,0 +1,43 @@
+/// A large optional that is mostly nil, in one word instead of the value's size.
+///
+/// It is compared and stored as the plain optional is, so a property may become rare without a new stored form.
+@propertyWrapper @usableFromInline
+package struct Rare<Value: Sendable>: Sendable {
+    @usableFromInline var boxed: Boxed<Value>?
+
+    @inlinable
+    package init(wrappedValue: Value?) { boxed = wrappedValue.map { Boxed(wrappedValue: $0) } }
+
+    /// The value, if there is one.
+    @inlinable package var wrappedValue: Value? {
+        get { boxed?.wrappedValue }
+        set { self = Rare(wrappedValue: newValue) }
+    }
+}
+
+extension Rare: Equatable where Value: Equatable {
+    @usableFromInline
+    package static func == (left: Self, right: Self) -> Bool { left.wrappedValue == right.wrappedValue }
+}
+
+extension Rare: Codable where Value: Codable {
+    @usableFromInline
+    package init(from decoder: any Decoder) throws { self.init(wrappedValue: try Value?(from: decoder)) }
+
+    @usableFromInline
+    package func encode(to encoder: any Encoder) throws { try wrappedValue.encode(to: encoder) }
+}
+
+extension KeyedDecodingContainer {
+    /// Reads a missing key as nil; a synthesized initializer chooses this for a ``Rare`` property.
+    package func decode<Value: Codable>(_: Rare<Value>.Type, forKey key: Key) throws -> Rare<Value> {
+        Rare(wrappedValue: try decodeIfPresent(Value.self, forKey: key))
+    }
+}
+
+extension KeyedEncodingContainer {
+    /// Leaves the key out for nil.
+    package mutating func encode<Value: Codable>(_ rare: Rare<Value>, forKey key: Key) throws {
+        if let value = rare.wrappedValue { try encode(value, forKey: key) }
+    }
+}
