@@ -47,7 +47,10 @@ struct JobMap<Value: Sendable>: Sendable {
         set { pieces[piece(id)][id.rawValue] = newValue }
     }
 
-    mutating func remove(_ id: JobID) -> Value? { pieces[piece(id)].removeValue(forKey: id.rawValue) }
+    mutating func remove(_ id: JobID) -> Value? {
+        let piece = piece(id)
+        return pieces[piece].isEmpty ? nil : pieces[piece].removeValue(forKey: id.rawValue)
+    }
 
     /// In no particular order.
     var values: [Value] { pieces.flatMap(\.values) }

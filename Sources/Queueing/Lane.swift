@@ -131,6 +131,10 @@ struct Shape: Sendable {
     var count = 0
     /// None needs less.
     var least = Room.unlimited
-    /// A node enters when a job ends there, and leaves when a pass finds it too full.
+    /// None needs more.
+    var most = Room()
+    /// None has ever needed less; so what is known of the nodes still holds after a time in which no job waited.
+    var floor = Room.unlimited
+    /// A node enters when an end leaves room there for the floor, and leaves when a pass finds it too full for that.
     var roomy = NodeSet()
 }

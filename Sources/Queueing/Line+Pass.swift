@@ -62,6 +62,7 @@ extension Line {
 
     /// The next job that can start; the caller runs it or declines it.
     package mutating func next(in pass: inout Pass) -> Pass.Offer? {
+        guard waitingCount > 0 else { return nil }
         pass.openings.removeAll(keepingCapacity: true)
         while pass.cursors == nil, pass.promiseCount < min(promises.count, Pass.bookingLimit) {
             let ticket = promises[pass.promiseCount]
@@ -132,7 +133,7 @@ extension Line {
 
     private func cursors() -> Heap<Pass.Cursor> {
         var all: [Pass.Cursor] = []
-        all.reserveCapacity(lanes.count)
+        all.reserveCapacity(min(lanes.count, waitingCount))
         for lane in lanes.indices where lanes[lane].count > 0 {
             let key = lanes[lane].key
             let isPromised = key.priority == .max
@@ -145,19 +146,20 @@ extension Line {
     /// False when no node has room for any job.
     private mutating func findOpenings(_ pass: inout Pass) -> Bool {
         var isOpen = false
+        pass.openings.reserveCapacity(shapes.count)
         for shape in shapes.indices {
             var (opening, last) = (Pass.Opening(), -1)
             while shapes[shape].count > 0, let node = shapes[shape].roomy.next(after: last) {
                 last = node
-                var (need, free) = (nodes[node].clamped(shapes[shape].least), nodes[node].free)
-                if !need.fits(free) { shapes[shape].roomy[node] = false }
+                if !nodes[node].hasRoom(for: shapes[shape].floor) { shapes[shape].roomy[node] = false }
+                let need = nodes[node].clamped(shapes[shape].least)
+                var free = nodes[node].free
                 let until = nodes[node].window(for: need, makesWay: shapes[shape].key.makesWay, now: pass.now)
                 guard until > pass.now else { continue }
                 if free.millis == nodes[node].capacity.millis { free.millis = Room.unlimited.millis }
                 (opening.room, opening.until, isOpen) = (opening.room.most(free), max(opening.until, until), true)
                 // Room for every job of the shape: no other node can add to that.
-                need = shapes[shape].least + shapes[shape].least
-                if until == .infinity, need.fits(free) { break }
+                if until == .infinity, shapes[shape].most.fits(free) { break }
             }
             pass.openings.append(opening)
         }
@@ -259,6 +261,7 @@ extension Line {
             while best.start > from, let node = set.next(after: last) {
                 last = node
                 let need = nodes[node].clamped(need)
+                if nodes[node].isTooFull(for: need, before: best.start) { continue }
                 let gap = nodes[node].gap(
                     for: need,
                     length: length,

@@ -214,8 +214,8 @@ package struct Line: Sendable {
             if accounts[account].hasQuota { accounts[account].quota.giveBack(size, takenUntil: run.end) }
             for (node, room) in run.places {
                 nodes[node].giveBack(room, takenUntil: run.end)
-                for shape in shapes.indices where shapes[shape].count > 0 && pools[shapes[shape].key.pool].nodes[node] {
-                    shapes[shape].roomy[node] = true
+                for shape in shapes.indices where nodes[node].hasRoom(for: shapes[shape].floor) {
+                    if pools[shapes[shape].key.pool].nodes[node] { shapes[shape].roomy[node] = true }
                 }
             }
         }
@@ -234,9 +234,11 @@ package struct Line: Sendable {
             shapeNumbers[key] = shape
             shapes.append(Shape(key: key))
         }
-        if shapes[shape].count == 0 { shapes[shape].least = .unlimited }
-        if !shapes[shape].least.fits(ticket.need) {
-            shapes[shape].least = shapes[shape].least.least(ticket.need)
+        let (need, isFirst) = (ticket.need, shapes[shape].count == 0)
+        shapes[shape].least = isFirst ? need : need.least(shapes[shape].least)
+        shapes[shape].most = isFirst ? need : need.most(shapes[shape].most)
+        if !shapes[shape].floor.fits(need) {
+            shapes[shape].floor = need.least(shapes[shape].floor)
             shapes[shape].roomy = pools[ticket.pool].nodes
         }
         shapes[shape].count += 1

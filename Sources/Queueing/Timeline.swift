@@ -24,12 +24,16 @@ struct Timeline: Sendable {
         var time: Double
         var room: Room
         var isFar = false
+
+        static var never: Change { Change(time: -.infinity, room: Room()) }
     }
 
     private(set) var capacity = Room()
     private(set) var free = Room()
     /// What running jobs give back, by time.
     private var ends: [Change] = []
+    /// Of `ends`; a search of all nodes finds it here without a miss of the processor's cache for each.
+    private var lastEnd = Change.never
     /// What bookings take and give back, by time.
     private var changes: [Change] = []
     private var reserved: [Change] = []
@@ -48,18 +52,29 @@ struct Timeline: Sendable {
         return need
     }
 
+    /// Whether so much is free now, whatever is booked.
+    func hasRoom(for need: Room) -> Bool { clamped(need).fits(free) }
+
+    /// Whether the job that ends last leaves too little until a moment: most nodes need no closer look than this.
+    func isTooFull(for need: Room, before limit: Double) -> Bool {
+        lastEnd.time >= limit && !need.fits(capacity - lastEnd.room)
+    }
+
     mutating func take(_ room: Room, until end: Double) {
         free -= room
         ends.insert(Change(time: end, room: room), at: ends.firstSortedIndex(where: { $0.time > end }))
+        lastEnd = ends.last ?? .never
     }
 
     mutating func giveBack(_ room: Room, takenUntil end: Double) {
         free += room
         let first = ends.firstSortedIndex(where: { $0.time >= end })
         if let index = ends[first...].firstIndex(where: { $0.room == room }) { ends.remove(at: index) }
+        lastEnd = ends.last ?? .never
     }
 
     mutating func book(_ booking: Booking) {
+        changes.reserveCapacity(2)
         for (time, room) in [(booking.from, Room() - booking.room), (booking.until, booking.room)] {
             let index = changes.firstSortedIndex(where: { $0.time > time })
             changes.insert(Change(time: time, room: room, isFar: booking.isFar), at: index)
