@@ -7,37 +7,6 @@ import Telemetry
 import Transport
 import WireFormat
 
-/// What a node needs to take part in a pool.
-struct MembershipSettings: Sendable {
-    var cluster: ClusterID
-    var pool = PoolName.common
-    var node: NodeID
-    /// Where the others reach this node, for datagrams and streams.
-    var endpoint: MemberEndpoint
-    /// Above those of earlier lives: seconds of wall time.
-    var incarnation: MemberIncarnation
-    var configuration = MembershipConfiguration.lan
-    var keyring: GossipKeyring
-    var life: GossipSeal.Life
-    /// Of all that is random in the protocol.
-    var seed: UInt64
-    /// Probes and exchanges over streams at once; beyond it an exchange fails and a probe is not made.
-    var streamLimit = 64
-
-    init(
-        cluster: ClusterID,
-        node: NodeID,
-        endpoint: MemberEndpoint,
-        incarnation: MemberIncarnation,
-        keyring: GossipKeyring,
-        life: GossipSeal.Life,
-        seed: UInt64
-    ) {
-        (self.cluster, self.node, self.endpoint, self.incarnation) = (cluster, node, endpoint, incarnation)
-        (self.keyring, self.life, self.seed) = (keyring, life, seed)
-    }
-}
-
 /// Why a node is not in a pool; the text says what to do.
 enum MembershipShellError: Error, Equatable, CustomStringConvertible {
     /// No seed answered.
@@ -89,8 +58,7 @@ actor MembershipShell {
     private var leaving: [UInt64: CheckedContinuation<Void, Never>] = [:]
     private var pace = NodeFactsPace()
     private var refusals: [String: UInt64] = [:]
-    private var refusalLine = SparseLine(period: .seconds(10))
-    private var standstillLine = SparseLine(period: .seconds(10))
+    private var log: MembershipLog
     private var counted: MembershipStatistics
     private var countedAt: ContinuousClock.Instant?
 
@@ -112,6 +80,7 @@ actor MembershipShell {
         streamLimit = settings.streamLimit
         metrics = MembershipMetrics(registry: registry, pool: settings.pool)
         pool = settings.pool
+        log = MembershipLog(logger, pool: settings.pool)
         events = MembershipEvents(dropped: metrics.eventsDropped)
         membership = try SWIM.Membership(
             node: settings.node,
@@ -341,11 +310,7 @@ actor MembershipShell {
     private func refuse(_ reason: String, _ source: MemberEndpoint, _ remedy: String) {
         refusals[reason, default: 0] += 1
         metrics.refused(reason)
-        guard let count = refusalLine.count(at: now) else { return }
-        logger.warning(
-            "gossip.refused",
-            metadata: ["reason": "\(reason)", "source": "\(source)", "remedy": "\(remedy)", "count": "\(count)"]
-        )
+        log.refused(reason, from: source, remedy: remedy, at: now)
     }
 
     private func tick() {
@@ -447,7 +412,7 @@ actor MembershipShell {
     }
 
     private func report(_ event: MembershipEvent) {
-        log(event)
+        log.write(event, seeds: seeds, memberLimit: membership.configuration.memberLimit, at: now)
         switch event {
         case .joinSucceeded(let count):
             for continuation in joining.values { continuation.resume(returning: count) }
@@ -467,110 +432,6 @@ actor MembershipShell {
         metrics.set { membership.count(of: $0) }
         metrics.add(membership.statistics, since: counted)
         (counted, countedAt) = (membership.statistics, now)
-    }
-
-    // MARK: One line for each thing that happened
-
-    private func log(_ event: MembershipEvent) {
-        switch event {
-        case .changed(let member, let change): log(member, change)
-        case .changedElsewhere(let pool, let member, let change): log(member, change, of: pool)
-        case .nameConflict(let member, let claimant):
-            logger.error(
-                "member.nameConflict",
-                metadata: [
-                    "node": "\(member.node)", "endpoint": "\(member.endpoint)", "claimant": "\(claimant)",
-                    "remedy": "two agents run with this node's certificate: stop one, and issue another for it",
-                ]
-            )
-        case .keyConflict(let member, let refused):
-            logger.error(
-                "member.keyConflict",
-                metadata: [
-                    "node": "\(member.node)", "refused": "\(refused)",
-                    "remedy": "the two names have the same hash: issue a certificate with another name",
-                ]
-            )
-        case .tableFull(let refused):
-            logger.error(
-                "member.tableFull",
-                metadata: ["refused": "\(refused)", "limit": "\(membership.configuration.memberLimit)"]
-            )
-        case .joinSucceeded(let count): logger.notice("gossip.joined", metadata: ["members": "\(count)"])
-        case .joinFailed(let attempts):
-            logger.warning(
-                "gossip.join.failed",
-                metadata: ["error": "\(MembershipShellError.joinFailed(seeds: seeds, attempts: attempts))"]
-            )
-        case .leaveFinished: logger.notice("gossip.left")
-        case .refutedAccusation(let incarnation):
-            logger.notice("gossip.refuted", metadata: ["incarnation": "\(incarnation)"])
-        case .stoodStill(let duration):
-            guard let count = standstillLine.count(at: now) else { return }
-            logger.warning(
-                "gossip.stoodStill",
-                metadata: [
-                    "duration": "\(duration)", "count": "\(count)",
-                    "remedy": "the agent was not run for so long: give it more CPU time if that happens often",
-                ]
-            )
-        }
-    }
-
-    private func log(_ member: Member, _ change: MemberChange, of other: PoolName? = nil) {
-        let (level, message): (Logger.Level, Logger.Message) =
-            switch change {
-            case .joined: (.info, "member.joined")
-            case .suspected: (.notice, "member.suspected")
-            case .refuted: (.info, "member.refuted")
-            case .died: (.warning, "member.died")
-            case .left: (.notice, "member.left")
-            case .returned: (.notice, "member.returned")
-            case .factsChanged: (.trace, "member.factsChanged")
-            case .forgotten: (.debug, "member.forgotten")
-            }
-        // Other sites' members come and go at their own place; here that is a detail.
-        logger.log(
-            level: other == nil ? level : min(level, .debug),
-            message,
-            metadata: [
-                "node": "\(member.node)", "endpoint": "\(member.endpoint)", "incarnation": "\(member.incarnation)",
-                "pool": "\(other ?? pool)",
-            ]
-        )
-    }
-}
-
-/// Holds a line of the log back when it was written a moment ago, and counts how often.
-private struct SparseLine {
-    let period: Duration
-    private var unsaid = 0
-    private var saidAt: ContinuousClock.Instant?
-
-    init(period: Duration) { self.period = period }
-
-    /// How often it happened since the line was written last; nil while it must not be written.
-    mutating func count(at now: ContinuousClock.Instant) -> Int? {
-        unsaid += 1
-        if let saidAt, now - saidAt < period { return nil }
-        defer { (unsaid, saidAt) = (0, now) }
-        return unsaid
-    }
-}
-
-extension GossipRefusal {
-    /// What an administrator can do about it.
-    fileprivate var remedy: String {
-        switch self {
-        case .tooShort, .tooLong: "something that is no agent sends to this port"
-        case .version: "an agent of another release: upgrade one of the two"
-        case .otherPool:
-            "an agent that takes this node for one of its own site: compare the sites in their certificates"
-        case .unknownKey: "the keyrings differ: a rotation is under way, or that agent missed one and must join again"
-        case .forged: "an agent of another cluster, or somebody who has no key: check who sends from there"
-        case .replayed: "the network doubled it; when it goes on, compare that machine's clock, or look who sends again"
-        case .ownName: "another agent has this node's name: issue a certificate of its own for it"
-        }
     }
 }
 

@@ -1,0 +1,136 @@
+import ClusterModel
+import Logging
+import SWIM
+import Transport
+
+/// One line for each thing that happens in a pool; of what can happen all the time, one in ten seconds.
+struct MembershipLog {
+    private let logger: Logger
+    private let pool: PoolName
+    private var refusalLine = SparseLine(period: .seconds(10))
+    private var standstillLine = SparseLine(period: .seconds(10))
+
+    init(_ logger: Logger, pool: PoolName) { (self.logger, self.pool) = (logger, pool) }
+
+    /// Says that a datagram was dropped.
+    mutating func refused(
+        _ reason: String,
+        from source: MemberEndpoint,
+        remedy: String,
+        at now: ContinuousClock.Instant
+    ) {
+        guard let count = refusalLine.count(at: now) else { return }
+        logger.warning(
+            "gossip.refused",
+            metadata: ["reason": "\(reason)", "source": "\(source)", "remedy": "\(remedy)", "count": "\(count)"]
+        )
+    }
+
+    /// `seeds` are those of the last join.
+    mutating func write(
+        _ event: MembershipEvent,
+        seeds: [MemberEndpoint],
+        memberLimit: Int,
+        at now: ContinuousClock.Instant
+    ) {
+        switch event {
+        case .changed(let member, let change): write(member, change)
+        case .changedElsewhere(let pool, let member, let change): write(member, change, of: pool)
+        case .nameConflict(let member, let claimant):
+            logger.error(
+                "member.nameConflict",
+                metadata: [
+                    "node": "\(member.node)", "endpoint": "\(member.endpoint)", "claimant": "\(claimant)",
+                    "remedy": "two agents run with this node's certificate: stop one, and issue another for it",
+                ]
+            )
+        case .keyConflict(let member, let refused):
+            logger.error(
+                "member.keyConflict",
+                metadata: [
+                    "node": "\(member.node)", "refused": "\(refused)",
+                    "remedy": "the two names have the same hash: issue a certificate with another name",
+                ]
+            )
+        case .tableFull(let refused):
+            logger.error(
+                "member.tableFull",
+                metadata: ["refused": "\(refused)", "limit": "\(memberLimit)"]
+            )
+        case .joinSucceeded(let count): logger.notice("gossip.joined", metadata: ["members": "\(count)"])
+        case .joinFailed(let attempts):
+            logger.warning(
+                "gossip.join.failed",
+                metadata: ["error": "\(MembershipShellError.joinFailed(seeds: seeds, attempts: attempts))"]
+            )
+        case .leaveFinished: logger.notice("gossip.left")
+        case .refutedAccusation(let incarnation):
+            logger.notice("gossip.refuted", metadata: ["incarnation": "\(incarnation)"])
+        case .stoodStill(let duration):
+            guard let count = standstillLine.count(at: now) else { return }
+            logger.warning(
+                "gossip.stoodStill",
+                metadata: [
+                    "duration": "\(duration)", "count": "\(count)",
+                    "remedy": "the agent was not run for so long: give it more CPU time if that happens often",
+                ]
+            )
+        }
+    }
+
+    private func write(_ member: Member, _ change: MemberChange, of other: PoolName? = nil) {
+        let (level, message): (Logger.Level, Logger.Message) =
+            switch change {
+            case .joined: (.info, "member.joined")
+            case .suspected: (.notice, "member.suspected")
+            case .refuted: (.info, "member.refuted")
+            case .died: (.warning, "member.died")
+            case .left: (.notice, "member.left")
+            case .returned: (.notice, "member.returned")
+            case .factsChanged: (.trace, "member.factsChanged")
+            case .forgotten: (.debug, "member.forgotten")
+            }
+        // Other sites' members come and go at their own place; here that is a detail.
+        logger.log(
+            level: other == nil ? level : min(level, .debug),
+            message,
+            metadata: [
+                "node": "\(member.node)", "endpoint": "\(member.endpoint)", "incarnation": "\(member.incarnation)",
+                "pool": "\(other ?? pool)",
+            ]
+        )
+    }
+}
+
+/// Holds a line of the log back when it was written a moment ago, and counts how often.
+private struct SparseLine {
+    let period: Duration
+    private var unsaid = 0
+    private var saidAt: ContinuousClock.Instant?
+
+    init(period: Duration) { self.period = period }
+
+    /// How often it happened since the line was written last; nil while it must not be written.
+    mutating func count(at now: ContinuousClock.Instant) -> Int? {
+        unsaid += 1
+        if let saidAt, now - saidAt < period { return nil }
+        defer { (unsaid, saidAt) = (0, now) }
+        return unsaid
+    }
+}
+
+extension GossipRefusal {
+    /// What an administrator can do about it.
+    var remedy: String {
+        switch self {
+        case .tooShort, .tooLong: "something that is no agent sends to this port"
+        case .version: "an agent of another release: upgrade one of the two"
+        case .otherPool:
+            "an agent that takes this node for one of its own site: compare the sites in their certificates"
+        case .unknownKey: "the keyrings differ: a rotation is under way, or that agent missed one and must join again"
+        case .forged: "an agent of another cluster, or somebody who has no key: check who sends from there"
+        case .replayed: "the network doubled it; when it goes on, compare that machine's clock, or look who sends again"
+        case .ownName: "another agent has this node's name: issue a certificate of its own for it"
+        }
+    }
+}

@@ -1,0 +1,34 @@
+import ClusterModel
+import SWIM
+import Transport
+
+/// What a node needs to take part in a pool.
+struct MembershipSettings: Sendable {
+    var cluster: ClusterID
+    var pool = PoolName.common
+    var node: NodeID
+    /// Where the others reach this node, for datagrams and streams.
+    var endpoint: MemberEndpoint
+    /// Above those of earlier lives: seconds of wall time.
+    var incarnation: MemberIncarnation
+    var configuration = MembershipConfiguration.lan
+    var keyring: GossipKeyring
+    var life: GossipSeal.Life
+    /// Of all that is random in the protocol.
+    var seed: UInt64
+    /// Probes and exchanges over streams at once; beyond it an exchange fails and a probe is not made.
+    var streamLimit = 64
+
+    init(
+        cluster: ClusterID,
+        node: NodeID,
+        endpoint: MemberEndpoint,
+        incarnation: MemberIncarnation,
+        keyring: GossipKeyring,
+        life: GossipSeal.Life,
+        seed: UInt64
+    ) {
+        (self.cluster, self.node, self.endpoint, self.incarnation) = (cluster, node, endpoint, incarnation)
+        (self.keyring, self.life, self.seed) = (keyring, life, seed)
+    }
+}
