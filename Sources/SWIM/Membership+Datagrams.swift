@@ -151,9 +151,12 @@ extension Membership {
     mutating func gossip() {
         gossipIsDue = false
         var chosen = [key]
+        // Chance alone leaves somebody out once in a hundred times; along the ring a verdict passes everybody.
+        var neighbour = hasNewVerdict ? subjects.compactMap { members[$0] }.first { $0.status == .alive } : nil
+        hasNewVerdict = false
         for _ in 0..<configuration.gossipFanout {
             guard hasNews,
-                let peer = members.randomLiveMember(besides: chosen, using: &generator)
+                let peer = neighbour.take() ?? members.randomLiveMember(besides: chosen, using: &generator)
             else { break }
             chosen.append(peer.key)
             // Full packets go out at once up to the fan-out; what does not fit waits for the next period.

@@ -20,24 +20,43 @@ struct Relay: Sendable {
 extension Membership {
     /// Probes under way at once; with the default periods there are four.
     private static let probeLimit = 64
+    /// Protocol periods for which a node stays alert: more than the 15 in which a neighbour recovers from the worst
+    /// local health.
+    private static let alertPeriods: Int64 = 20
 
     // MARK: Whom to probe
 
-    /// Probes the observed members in turn, spread evenly over the protocol period.
-    mutating func observeNext(generation: UInt32) {
-        guard generation == observeGeneration, state != .left else { return }
-        if configuration.observerCount == 0 {
-            after(pace.protocolPeriod * Int64(health.multiplier), .observe(generation: generation))
-            return probeNextInOrder(repeats: false)
+    private var isAlert: Bool { clock < alertUntil }
+
+    /// Probes the nearest subject or, while alert, all in turn, spread evenly over the protocol period.
+    mutating func observeNext() {
+        guard state != .left else { return }
+        let period = pace.protocolPeriod * Int64(health.multiplier)
+        guard let nearest = subjects.first else {
+            after(period, .observe)
+            if configuration.observerCount == 0 { probeNextInOrder(repeats: false) }
+            return
         }
-        let share = pace.protocolPeriod * Int64(health.multiplier) / Int64(max(1, subjects.count))
-        after(share, .observe(generation: generation))
-        guard !subjects.isEmpty else { return }
+        let share = period / Int64(subjects.count)
+        guard isAlert else {
+            // Half the probes, evenly spaced, leave gaps no longer than those of observers that are not in step.
+            after(min(period, 2 * share), .observe)
+            return probe(nearest)
+        }
+        after(share, .observe)
         nextSubject = (nextSubject + 1) % subjects.count
         probe(subjects[nextSubject])
     }
 
-    /// Probes one of all members; those that this node observes anyway are passed over.
+    /// Stops relying on nearer observers: one of them may have failed, or wait for this node to confirm a suspicion.
+    private mutating func becomeAlert() {
+        if !isAlert {
+            for subject in subjects { after(random(pace.gossipPeriod), .observeNow(subject)) }
+        }
+        alertUntil = clock + Self.alertPeriods * pace.protocolPeriod
+    }
+
+    /// Probes one of all members; the nearest subject is probed anyway, and passed over.
     mutating func probeNextInOrder(repeats: Bool = true) {
         guard state != .left else { return }
         if repeats {
@@ -48,7 +67,7 @@ extension Membership {
         // A few dead in a row are passed over; more cost a period.
         for _ in 0..<min(16, probeOrder.count) {
             guard let slot = probeOrder.next(using: &generator) else { return }
-            guard let member = members.member(inSlot: slot), member.status.isLive, !subjects.contains(member.key)
+            guard let member = members.member(inSlot: slot), member.status.isLive, member.key != subjects.first
             else { continue }
             return probe(member.key)
         }
@@ -68,6 +87,7 @@ extension Membership {
         {
             return
         }
+        becomeAlert()
         refreshSubjects()
     }
 
@@ -113,6 +133,7 @@ extension Membership {
             probes.remove(at: index)
             return
         }
+        becomeAlert()
         var helpers: [Member] = []
         var excluded = [key, target.key]
         for _ in 0..<configuration.indirectProbeCount {

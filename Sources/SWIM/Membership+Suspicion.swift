@@ -135,6 +135,7 @@ extension Membership {
 
     private mutating func bury(_ target: MemberKey, _ incarnation: MemberIncarnation, accuser: MemberKey) {
         end(target, incarnation, as: .dead, age: 0)
+        hasNewVerdict = true
         spread(.dead(target, incarnation, accuser: accuser), about: target)
     }
 

@@ -23,7 +23,7 @@ package struct Membership: Sendable {
 
     enum Timer: Sendable {
         /// Probe the next observed member.
-        case observe(generation: UInt32)
+        case observe
         /// Probe a member that was just suspected or came under observation.
         case observeNow(MemberKey)
         case roundRobin
@@ -66,7 +66,8 @@ package struct Membership: Sendable {
 
     var subjects: [MemberKey] = []
     var nextSubject = 0
-    var observeGeneration: UInt32 = 0
+    /// Until then all subjects are probed, afterwards only the nearest.
+    var alertUntil: Int64 = 0
     var probeOrder: ProbeOrder
     var probes: [Probe] = []
     var relays: [UInt32: Relay] = [:]
@@ -81,6 +82,8 @@ package struct Membership: Sendable {
     /// know of pools loses nothing else.
     var poolNews: DisseminationQueue
     var gossipIsDue = false
+    /// Whether a verdict has come since the last round of gossip.
+    var hasNewVerdict = false
 
     var compareGeneration: UInt32 = 0
     var equalViewsInRow = 0
@@ -225,7 +228,7 @@ package struct Membership: Sendable {
 
     private mutating func fire(_ timer: Timer) {
         switch timer {
-        case .observe(let generation): observeNext(generation: generation)
+        case .observe: observeNext()
         case .observeNow(let key): probeIfLive(key)
         case .roundRobin: probeNextInOrder()
         case .askOthers(let sequence): askOthers(sequence: sequence)
@@ -248,7 +251,7 @@ package struct Membership: Sendable {
     /// From the first moment, so that a node that remembers a pool takes part in it at once.
     private mutating func startTimers() {
         refreshSubjects()
-        timers.add(.observe(generation: observeGeneration), at: random(pace.protocolPeriod))
+        timers.add(.observe, at: random(pace.protocolPeriod))
         timers.add(.roundRobin, at: random(pace.roundRobinPeriod))
         timers.add(.compareViews(generation: compareGeneration), at: random(pace.antiEntropyPeriod))
         after(configuration.deadRetention.wholeNanoseconds / 64, .sweep)

@@ -4,7 +4,8 @@
 package struct MembershipConfiguration: Sendable, Equatable {
     // MARK: Probing
 
-    /// How often a member probes each one that it observes, or, without observers, one member of all; 100 ms to 60 s.
+    /// How often a member that is alert probes each one that it observes, or, without observers, one member of all;
+    /// 100 ms to 60 s.
     package var protocolPeriod: Duration
     /// How long an answer to a direct probe may take before others are asked to try; at most half the protocol period.
     package var probeTimeout: Duration

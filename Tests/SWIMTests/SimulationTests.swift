@@ -210,14 +210,14 @@ struct SimulationTests {
         #expect(try #require(took) <= .seconds(10))
     }
 
-    @Test("an idle member sends at most 350 bytes a second, sealed")
+    @Test("an idle member sends at most 220 bytes a second, sealed")
     func quiet() throws {
         var pool = try SimulatedPool(seed: 1, settled: 200)
         pool.run(for: .seconds(4))
         let (packets, bytes) = (pool.packets, pool.packetBytes)
         pool.run(for: .seconds(5))
         let sealed = Double(pool.packetBytes - bytes + 29 * (pool.packets - packets)) / 1_000
-        #expect(sealed <= 350, "\(sealed) B/s")
+        #expect(sealed <= 220, "\(sealed) B/s")
     }
 
     @Test("tables and queues stay small through churn")
