@@ -159,6 +159,8 @@ int godwit_ctx_configure(SSL_CTX *ctx, int is_server) {
     return 1;
 }
 
+void godwit_keep_buffers(SSL *ssl) { SSL_clear_mode(ssl, SSL_MODE_RELEASE_BUFFERS); }
+
 int godwit_ctx_set_revocations(SSL_CTX *ctx, godwit_revocation_check check, void *list) {
     revocation_check = check;
     return SSL_CTX_set_ex_data(ctx, revocations_index, list);

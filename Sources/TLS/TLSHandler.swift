@@ -45,6 +45,8 @@ package final class TLSHandler: ChannelDuplexHandler {
     /// Header, content type and tag of a TLS 1.3 record (RFC 8446, section 5.2).
     private static let recordOverhead = 5 + 1 + 16
     private static let recordPlaintextLimit = 16_384
+    /// After so many flushes libssl keeps its two buffers of 17 KiB, instead of allocating one for each record.
+    package static let flushesUntilBusy = 1000
 
     private let context: TLSContext
     private let handshakeTimeout: TimeAmount
@@ -53,6 +55,9 @@ package final class TLSHandler: ChannelDuplexHandler {
     private var state = State.idle
     private var pending: ByteBuffer?
     private var promises: [EventLoopPromise<Void>] = []
+    private var forPlaintext = ReusedBuffer()
+    private var forCiphertext = ReusedBuffer()
+    private var flushCount = 0
 
     /// Makes a handler for a new connection.
     package init(context: TLSContext, handshakeTimeout: TimeAmount) throws {
@@ -114,8 +119,8 @@ package final class TLSHandler: ChannelDuplexHandler {
 
     private func start(_ context: ChannelHandlerContext) {
         guard case .idle = state else { return }
-        let timeout = context.eventLoop.assumeIsolated().scheduleTask(in: handshakeTimeout) { [weak self] in
-            guard let self, case .handshaking = self.state else { return }
+        let timeout = context.eventLoop.assumeIsolated().scheduleTask(in: handshakeTimeout) {
+            guard case .handshaking = self.state else { return }
             self.fail(
                 context,
                 TLSError(
@@ -164,11 +169,11 @@ package final class TLSHandler: ChannelDuplexHandler {
         guard ciphertextLeft > 0 else { return nil }
         // Plaintext is never longer than its ciphertext; a record of which the beginning came earlier may still need
         // more room.
-        var plaintext = context.channel.allocator.buffer(capacity: ciphertextLeft)
+        var plaintext = forPlaintext.take(capacity: ciphertextLeft)
         var result: Int32 = 1
         repeat {
             let room = max(1, Int(unsafe SSL_pending(ssl)), min(ciphertextLeft, Self.recordPlaintextLimit))
-            ERR_clear_error()
+            LibSSL.forgetErrors()
             unsafe plaintext.writeWithUnsafeMutableBytes(minimumWritableBytes: room) { bytes in
                 var count = 0
                 unsafe result = SSL_read_ex(ssl, bytes.baseAddress, bytes.count, &count)
@@ -177,6 +182,7 @@ package final class TLSHandler: ChannelDuplexHandler {
         } while unsafe result == 1 && (ciphertextLeft > 0 || SSL_pending(ssl) > 0)
         sendSpill(context)
         if result != 1 { finishReading(context, result) }
+        forPlaintext.keep(plaintext)
         return plaintext
     }
 
@@ -291,9 +297,11 @@ package final class TLSHandler: ChannelDuplexHandler {
         }
         let records = (count + Self.recordPlaintextLimit - 1) / Self.recordPlaintextLimit
         let capacity = count + records * Self.recordOverhead
-        var sealed = context.channel.allocator.buffer(capacity: capacity)
+        var sealed = forCiphertext.take(capacity: capacity)
         var result: Int32 = 0
-        ERR_clear_error()
+        flushCount += 1
+        if flushCount == Self.flushesUntilBusy { unsafe godwit_keep_buffers(ssl) }
+        LibSSL.forgetErrors()
         unsafe sealed.writeWithUnsafeMutableBytes(minimumWritableBytes: capacity) { room in
             unsafe window.pointee.out = room.baseAddress?.assumingMemoryBound(to: UInt8.self)
             unsafe window.pointee.out_capacity = room.count
@@ -317,6 +325,7 @@ package final class TLSHandler: ChannelDuplexHandler {
             context.close(promise: nil)
             return
         }
+        forCiphertext.keep(sealed)
         finishPromises(sealed, context)
     }
 

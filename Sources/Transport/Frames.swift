@@ -5,11 +5,28 @@ import WireFormat
 
 extension ByteBuffer {
     /// Appends a frame.
-    ///
-    /// One reservation for the header: this runs once for every message.
-    @inline(__always)
     mutating func writeFrame(_ kind: FrameKind, flags: UInt8 = 0, stream: UInt32, _ payload: ByteBuffer) {
-        writeMultipleIntegers(UInt32(payload.readableBytes), kind.rawValue, flags, stream)
+        writeFrame(kind, flags, stream, prefixByteCount: 0, payload) { _ in }
+    }
+
+    /// In one piece: this runs for every message, and NIO checks its buffer anew for each number that it writes.
+    @inline(__always)
+    private mutating func writeFrame(
+        _ kind: FrameKind,
+        _ flags: UInt8,
+        _ stream: UInt32,
+        prefixByteCount: Int,
+        _ payload: ByteBuffer,
+        prefix: (inout OutputRawSpan) -> Void
+    ) {
+        let length = prefixByteCount + payload.readableBytes
+        writeWithOutputRawSpan(minimumWritableBytes: FrameHeader.byteCount + length) { output in
+            output.append(bigEndian: UInt32(length))
+            output.append(kind.rawValue)
+            output.append(flags)
+            output.append(bigEndian: stream)
+            prefix(&output)
+        }
         writeImmutableBuffer(payload)
     }
 
@@ -26,15 +43,10 @@ extension ByteBuffer {
         timeoutMilliseconds: UInt32,
         _ payload: ByteBuffer
     ) {
-        writeMultipleIntegers(
-            UInt32(payload.readableBytes + RequestPrefix.byteCount),
-            FrameKind.request.rawValue,
-            flags,
-            stream,
-            method,
-            timeoutMilliseconds
-        )
-        writeImmutableBuffer(payload)
+        writeFrame(.request, flags, stream, prefixByteCount: RequestPrefix.byteCount, payload) { output in
+            output.append(bigEndian: method)
+            output.append(bigEndian: timeoutMilliseconds)
+        }
     }
 
     /// Appends a frame with credit.
@@ -63,6 +75,13 @@ extension ByteBuffer {
             preconditionFailure("a proto3 message cannot be written: \(type(of: message).protoMessageName)")
         }
         self.init(bytes: bytes)
+    }
+}
+
+extension OutputRawSpan {
+    @inline(__always)
+    fileprivate mutating func append(bigEndian number: some FixedWidthInteger) {
+        for byte in (0..<number.bitWidth / 8).reversed() { append(UInt8(truncatingIfNeeded: number >> (8 * byte))) }
     }
 }
 
@@ -106,6 +125,8 @@ struct FrameReader {
         }
         buffer.moveReaderIndex(forwardBy: FrameHeader.byteCount)
         guard let payload = buffer.readSlice(length: header.payloadByteCount) else { return nil }
+        // Its memory may serve the next read.
+        if buffer.readableBytes == 0 { buffer = ByteBuffer() }
         return (header, payload)
     }
 }

@@ -63,6 +63,7 @@ final class RPCClientConnection: ChannelInboundHandler {
     private var reader = FrameReader(payloadLimit: helloPayloadLimit)
     private var calls: [UInt32: Call] = [:]
     private var outbound = ByteBuffer()
+    private var forOutbound = ReusedBuffer()
     private var isReading = false
     private var isFlushScheduled = false
     private var isDraining = false
@@ -519,7 +520,8 @@ final class RPCClientConnection: ChannelInboundHandler {
     private func flushFrames() {
         guard outbound.readableBytes > 0, let context else { return }
         let frames = outbound
-        outbound = context.channel.allocator.buffer(capacity: min(frames.readableBytes, 4096))
+        outbound = forOutbound.take(capacity: min(frames.readableBytes, 4096))
+        forOutbound.keep(frames)
         context.writeAndFlush(wrapOutboundOut(frames), promise: nil)
     }
 }

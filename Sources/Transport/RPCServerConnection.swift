@@ -32,6 +32,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
     var inboxes: [UInt32: Inbox] = [:]
     var allowsBothWays = false
     var outbound = ByteBuffer()
+    private var forOutbound = ReusedBuffer()
     /// Answers that wait for others to leave with.
     private var patient = (frames: ByteBuffer(), count: 0)
     private var patienceEnd: Scheduled<Void>?
@@ -391,7 +392,8 @@ final class RPCServerConnection: ChannelDuplexHandler {
         if outbound.readableBytes > 0 { takePatient() }
         guard outbound.readableBytes > 0, let context else { return }
         let frames = outbound
-        outbound = context.channel.allocator.buffer(capacity: min(frames.readableBytes, 4096))
+        outbound = forOutbound.take(capacity: min(frames.readableBytes, 4096))
+        forOutbound.keep(frames)
         context.writeAndFlush(wrapOutboundOut(frames), promise: nil)
     }
 

@@ -43,6 +43,23 @@ struct TLSHandlerTests {
         #expect(Array(pair.server.witness.received.readableBytesView) == bytes)
     }
 
+    @Test func `Messages of all sizes arrive before and after a connection keeps its buffers`() throws {
+        let cluster = try Cluster()
+        let pair = try connect(cluster.user, cluster.node)
+        var generator = SeededGenerator(seed: 11)
+        var sent = ByteBuffer()
+        for number in 0..<TLSHandler.flushesUntilBusy + 200 {
+            let count = Int.random(in: 1...(number.isMultiple(of: 50) ? 40_000 : 3000), using: &generator)
+            let message = ByteBuffer(repeating: UInt8(truncatingIfNeeded: number), count: count)
+            sent.writeImmutableBuffer(message)
+            for end in [pair.client, pair.server] { end.channel.writeAndFlush(message, promise: nil) }
+            // Some records still wait for the line when the next is sealed.
+            if Bool.random(using: &generator) { try pair.exchange(chunk: 1500) }
+        }
+        try pair.exchange()
+        #expect(pair.server.witness.received == sent && pair.client.witness.received == sent)
+    }
+
     @Test func `What is written before the handshake goes out after it`() throws {
         let cluster = try Cluster()
         let pair = Pair(

@@ -38,6 +38,9 @@ void godwit_window_discard(godwit_window *window);
 /* TLS 1.3 only, both sides verified, no tickets, no session cache, buffers released when idle; 1 on success. */
 int godwit_ctx_configure(SSL_CTX *ctx, int is_server);
 
+/* Lets a connection keep its buffers between records. */
+void godwit_keep_buffers(SSL *ssl);
+
 /* Says whether a certificate is refused although its authority vouches for it: 0 it is good, 1 it is revoked, 2 its authority may
    not vouch for it. `issuer` and `anchor`, the certificates above it and at the end of its chain, come with the peer's own
    certificate only. */
