@@ -78,7 +78,26 @@ int godwit_wait_child(pid_t pid, int peek, int block, struct godwit_wait_result 
     return failed;
 }
 
-void godwit_limit_heaps(int count) { mallopt(M_ARENA_MAX, count); }
+void godwit_shape_heaps(int count, int step_bytes) {
+    mallopt(M_ARENA_MAX, count);
+    mallopt(M_TOP_PAD, step_bytes);
+    // With that glibc no longer raises these by itself, and would map every large buffer anew; they are its highest.
+    mallopt(M_MMAP_THRESHOLD, 32 << 20);
+    mallopt(M_TRIM_THRESHOLD, 64 << 20);
+}
+
+void godwit_avoid_this_processor(pthread_attr_t *attributes) {
+    cpu_set_t set;
+    int here = sched_getcpu();
+    if (here < 0 || sched_getaffinity(0, sizeof set, &set) != 0) return;
+    CPU_CLR(here, &set);
+    if (CPU_COUNT(&set) > 0) pthread_attr_setaffinity_np(attributes, sizeof set, &set);
+}
+
+void godwit_allow_all_processors(void) {
+    cpu_set_t set;
+    if (sched_getaffinity(getpid(), sizeof set, &set) == 0) sched_setaffinity(0, sizeof set, &set);
+}
 
 int godwit_set_subreaper(int on) { return prctl(PR_SET_CHILD_SUBREAPER, (unsigned long)on, 0, 0, 0); }
 

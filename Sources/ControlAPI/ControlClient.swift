@@ -20,8 +20,8 @@ package final class ControlClient: Sendable {
     private init(_ rpc: RPCClient, _ signatory: any Signatory) { (self.rpc, self.signatory) = (rpc, signatory) }
 
     /// Does beforehand what the first connection of a process would wait for; it blocks its thread.
-    package static func warmUp() {
-        TLSContext.warmUp()
+    package static func warmUp(_ identity: EarlyIdentity) {
+        identity.read()
         RPCClient.warmUp(on: sharedLoop)
     }
 
@@ -36,7 +36,7 @@ package final class ControlClient: Sendable {
         connectTimeout: Duration = .seconds(5),
         group: (any EventLoopGroup)? = nil
     ) async throws -> ControlClient {
-        let tls = try TLSContext(.client, credentials.identity)
+        let tls = try credentials.tls ?? TLSContext(.client, credentials.identity)
         let configuration = RPCClientConfiguration(
             software: software,
             connectTimeout: .nanoseconds(connectTimeout.nanosecondsClamped)

@@ -9,6 +9,8 @@ package struct Credentials: Sendable {
     package let agents: [AgentAddress]
     /// Which agents are known to be revoked; nil remembers none.
     package var revocations: RevocationFile?
+    /// For the identity, where that was made beforehand.
+    private(set) var tls: TLSContext?
 
     package init(identity: IdentityBundle, agents: [AgentAddress]) { (self.identity, self.agents) = (identity, agents) }
 
@@ -22,25 +24,31 @@ package struct Credentials: Sendable {
     package static func load(
         identityPath: String? = nil,
         agents: [String] = [],
+        early: EarlyIdentity? = nil,
         environment: (String) -> String? = environmentVariable
     ) throws -> Credentials {
-        let folder = try folder(environment)
-        let path = identityPath ?? environment("GODWIT_IDENTITY") ?? folder.map { "\($0)/identity.pem" }
-        guard let path else {
+        let folder = folder(environment)
+        guard let path = identityPath ?? usualIdentityPath(environment) else {
             throw RPCFailure(
                 .invalid,
                 "no identity file: $HOME is not set; name the file with --identity or in $GODWIT_IDENTITY"
             )
         }
+        let ready = early?.take(path)
         var credentials = Credentials(
-            identity: try IdentityBundle.load(path),
+            identity: try ready?.bundle ?? IdentityBundle.load(path),
             agents: try addresses(agents, environment, folder)
         )
+        credentials.tls = ready?.tls
         credentials.revocations = .of(identity: path, cluster: credentials.identity.identity.cluster, else: folder)
         return credentials
     }
 
-    private static func folder(_ environment: (String) -> String?) throws -> String? {
+    static func usualIdentityPath(_ environment: (String) -> String?) -> String? {
+        environment("GODWIT_IDENTITY") ?? folder(environment).map { "\($0)/identity.pem" }
+    }
+
+    private static func folder(_ environment: (String) -> String?) -> String? {
         if let base = environment("XDG_CONFIG_HOME") { return "\(base)/godwit" }
         return environment("HOME").map { "\($0)/.config/godwit" }
     }

@@ -9,18 +9,42 @@ package enum SystemThread {
         init(name: String, run: @escaping @Sendable () -> Void) { (self.name, self.run) = (name, run) }
     }
 
-    /// Lets the threads that start from now on allocate from the process's first heap.
+    /// Gives the next thread a heap of its own, and lets all later ones share the two.
     ///
-    /// For a program that lives for milliseconds: glibc grows further heaps page by page, with a system call each.
-    package static func shareHeap() { godwit_limit_heaps(1) }
+    /// For a program that lives for milliseconds: two threads on one heap wait for each other, and glibc would grow
+    /// further heaps page by page, with a system call each.
+    package static func useTwoHeaps() { godwit_shape_heaps(2, 2 << 20) }
 
     /// Starts a detached thread.
     package static func start(name: String, _ body: @escaping @Sendable () -> Void) throws(SystemError) {
+        unsafe try start(name: name, attributes: nil, body)
+    }
+
+    /// Starts a detached thread on another processor than the caller's, if there is one; from there it may move.
+    ///
+    /// Linux often queues a new thread behind its maker for some milliseconds, while the processor is idle on which
+    /// the program's parent has just run.
+    package static func startBeside(name: String, _ body: @escaping @Sendable () -> Void) throws(SystemError) {
+        var attributes = pthread_attr_t()
+        unsafe pthread_attr_init(&attributes)
+        defer { unsafe pthread_attr_destroy(&attributes) }
+        unsafe godwit_avoid_this_processor(&attributes)
+        unsafe try start(name: name, attributes: &attributes) {
+            godwit_allow_all_processors()
+            body()
+        }
+    }
+
+    private static func start(
+        name: String,
+        attributes: UnsafePointer<pthread_attr_t>?,
+        _ body: @escaping @Sendable () -> Void
+    ) throws(SystemError) {
         let box = unsafe Unmanaged.passRetained(Body(name: name, run: body))
         var thread = pthread_t()
         let failure = unsafe pthread_create(
             &thread,
-            nil,
+            attributes,
             { argument in
                 guard let argument = unsafe argument else { return nil }
                 let body = unsafe Unmanaged<Body>.fromOpaque(argument).takeRetainedValue()

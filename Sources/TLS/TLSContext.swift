@@ -32,12 +32,11 @@ package final class TLSContext: Sendable {
         settings = Mutex(try LibSSLContext(role, bundle, authorities, revocations))
     }
 
-    /// Has libcrypto build its tables of ciphers, which takes longer than a handshake.
+    /// Spares libcrypto the names by which programs before version 3 found ciphers: a fifth of its start.
     ///
-    /// For a spare thread of a program that has just started.
-    package static func warmUp() {
-        LibSSL.enter()
-        unsafe SSL_CTX_free(SSL_CTX_new(TLS_client_method()))
+    /// Before its first use, in a process where nothing else uses libcrypto.
+    package static func forgoLegacyCiphers() {
+        OPENSSL_init_crypto(LibSSL.options | UInt64(OPENSSL_INIT_NO_ADD_ALL_CIPHERS), nil)
     }
 
     /// Shows another certificate of the same identity, and trusts these authorities only, in connections that are made

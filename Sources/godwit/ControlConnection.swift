@@ -18,8 +18,8 @@ struct ControlConnection: AgentConnection {
     private static let connectLimit = Duration.seconds(10)
 
     /// Connects to the first agent that answers.
-    static func open(_ request: ConnectionRequest) async throws -> any AgentConnection {
-        var loaded = try Self.credentials(for: request)
+    static func open(_ request: ConnectionRequest, early: EarlyIdentity) async throws -> any AgentConnection {
+        var loaded = try Self.credentials(for: request, early: early)
         let limit = min(request.timeout ?? connectLimit, connectLimit)
         // News of revocations must not use up the time of the command itself.
         loaded.revocations?.patience = limit / 5
@@ -43,9 +43,9 @@ struct ControlConnection: AgentConnection {
     }
 
     /// Reads the identity, and finds the agents.
-    static func credentials(for request: ConnectionRequest) throws -> Credentials {
+    static func credentials(for request: ConnectionRequest, early: EarlyIdentity? = nil) throws -> Credentials {
         do {
-            return try Credentials.load(identityPath: request.identity, agents: request.agents)
+            return try Credentials.load(identityPath: request.identity, agents: request.agents, early: early)
         } catch let error as TLSError {
             throw CommandFailure(.failure, error.message)
         } catch let failure as RPCFailure {

@@ -40,15 +40,31 @@ struct Godwit: ParsableCommand {
               130  interrupted
             """,
         version: version,
-        subcommands: [
-            JobGroup.self, RunCommand.self, SecretGroup.self, CheckpointGroup.self, NodeGroup.self, SiteGroup.self,
-            ClusterGroup.self,
-            StatusCommand.self,
-            TopCommand.self,
-            AccountGroup.self, QueueGroup.self, ScaleGroup.self, AuthorityGroup.self, AccessGroup.self,
-            NetworkGroup.self, ForwardCommand.self, CompletionsCommand.self,
-        ]
+        subcommands: commands.map(\.value)
     )
+
+    /// By their first words, in the order of the help: to ask a group for its name would set up all its commands.
+    static var commands: KeyValuePairs<String, any ParsableCommand.Type> {
+        [
+            "job": JobGroup.self,
+            "run": RunCommand.self,
+            "secret": SecretGroup.self,
+            "checkpoint": CheckpointGroup.self,
+            "node": NodeGroup.self,
+            "site": SiteGroup.self,
+            "cluster": ClusterGroup.self,
+            "status": StatusCommand.self,
+            "top": TopCommand.self,
+            "account": AccountGroup.self,
+            "queue": QueueGroup.self,
+            "scale": ScaleGroup.self,
+            "ca": AuthorityGroup.self,
+            "access": AccessGroup.self,
+            "network": NetworkGroup.self,
+            "forward": ForwardCommand.self,
+            "completions": CompletionsCommand.self,
+        ]
+    }
 }
 
 /// A command that does something, as opposed to a group that only holds others.

@@ -1,8 +1,18 @@
 import ArgumentParser
 import ClusterModel
 
+/// One of a few words.
+protocol WordChoice: ExpressibleByArgument, CaseIterable, RawRepresentable<String>, Sendable {}
+
+// ArgumentParser asks for these at every start, and would find them by reflection.
+extension WordChoice {
+    static var allValueStrings: [String] { allCases.map { $0.rawValue } }
+    static var allValueDescriptions: [String: String] { [:] }
+    var defaultValueDescription: String { rawValue }
+}
+
 /// What `--output` takes.
-protocol OutputChoice: ExpressibleByArgument, Sendable {
+protocol OutputChoice: WordChoice {
     /// The default.
     static var table: Self { get }
 }
@@ -13,7 +23,7 @@ typealias ClusterOptions = GlobalOptions<OutputFormat>
 typealias OutputOptions = PrintingOptions<OutputFormat>
 
 /// How answers are printed.
-enum OutputFormat: String, OutputChoice, CaseIterable {
+enum OutputFormat: String, OutputChoice {
     /// For people.
     case table
     /// For programs: the proto3 JSON mapping of the messages in proto/control.proto.
@@ -21,7 +31,7 @@ enum OutputFormat: String, OutputChoice, CaseIterable {
 }
 
 /// When colours are used.
-enum ColorChoice: String, ExpressibleByArgument, CaseIterable, Sendable {
+enum ColorChoice: String, WordChoice {
     /// On a terminal, unless NO_COLOR is set.
     case auto
     case always, never

@@ -1,6 +1,7 @@
 import ArgumentParser
 import ControlAPI
 import LinuxSystem
+import TLS
 
 /// The program's entry.
 @main
@@ -9,24 +10,44 @@ enum Program {
     @TaskLocal static var hasTerminator = false
 
     static func main() async {
-        SystemThread.shareHeap()
+        SystemThread.useTwoHeaps()
         let arguments = Array(CommandLine.arguments.dropFirst())
+        let identity = EarlyIdentity(likelyPath: likelyIdentity(in: arguments))
         // To parse the arguments takes as long, and nearly every command connects.
-        if arguments != ["--version"] { try? SystemThread.start(name: "warm-up") { ControlClient.warmUp() } }
-        let status = await execute(arguments, in: .live())
+        if arguments != ["--version"] {
+            try? SystemThread.startBeside(name: "warm-up") {
+                TLSContext.forgoLegacyCiphers()
+                ControlClient.warmUp(identity)
+            }
+        }
+        let status = await execute(arguments, in: .live(identity))
         endProcess(status)
+    }
+
+    /// What the parser will probably find for `--identity`; a wrong guess only costs time.
+    static func likelyIdentity(in arguments: [String]) -> String? {
+        let words = arguments.prefix { $0 != "--" }
+        if let place = words.firstIndex(of: "--identity") { return words.dropFirst(place + 1).first }
+        return words.first { $0.hasPrefix("--identity=") }.map { String($0.dropFirst("--identity=".count)) }
     }
 
     /// Runs one command line; what goes wrong is printed on standard error in one line.
     static func execute(_ arguments: [String], in surroundings: Surroundings) async -> ExitStatus {
         defer { for channel in [surroundings.output, surroundings.diagnostics] { channel.finish() } }
+        // Before the first `await`, which waits for another thread to start.
+        let command = direct(hoistingGlobalOptions(arguments))
         return await Terminal.$isRaw.withValue(arguments.prefix { $0 != "--" }.contains("--raw")) {
-            await $hasTerminator.withValue(arguments.contains("--")) { await run(arguments, in: surroundings) }
+            await $hasTerminator.withValue(arguments.contains("--")) { await run(command, arguments, in: surroundings) }
         }
     }
 
-    private static func run(_ arguments: [String], in surroundings: Surroundings) async -> ExitStatus {
+    private static func run(
+        _ direct: (any GodwitCommand)?,
+        _ arguments: [String],
+        in surroundings: Surroundings
+    ) async -> ExitStatus {
         do {
+            if let direct { return try await direct.run(in: surroundings) }
             if arguments == ["--version"] {
                 try surroundings.output.send("\(Godwit.version)\n")
                 return .success
@@ -37,7 +58,6 @@ enum Program {
                 return .success
             }
             let arguments = hoistingGlobalOptions(arguments)
-            if let command = direct(arguments) { return try await command.run(in: surroundings) }
             if let correction = ForeignWords.correction(arguments) { throw CommandFailure(.usage, correction) }
             let parsed = try Godwit.parseAsRoot(arguments)
             guard let command = parsed as? any GodwitCommand else {
@@ -63,8 +83,8 @@ enum Program {
     /// People wait for every start, and the tree of all commands takes its time. Whatever does not succeed here goes
     /// through the tree, which knows how to say it.
     private static func direct(_ arguments: [String]) -> (any GodwitCommand)? {
-        var found: any ParsableCommand.Type = Godwit.self
-        var rest = arguments[...]
+        guard var found = Godwit.commands.first(where: { $0.key == arguments.first })?.value else { return nil }
+        var rest = arguments.dropFirst()
         while let word = rest.first,
             let next = found.configuration.subcommands.first(where: { $0.configuration.commandName == word })
         {

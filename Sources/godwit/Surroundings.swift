@@ -1,4 +1,5 @@
 import ClusterModel
+import ControlAPI
 import Glibc
 import LinuxSystem
 import Synchronization
@@ -29,7 +30,7 @@ struct Surroundings: Sendable {
     var edit: @Sendable (String) -> Bool = { _ in false }
 
     /// The real terminal, clock, environment and cluster.
-    static func live() -> Surroundings {
+    static func live(_ identity: EarlyIdentity) -> Surroundings {
         // A closed pipe is reported by write(2) as EPIPE; the signal would end the process without a word.
         _ = signal(SIGPIPE, SIG_IGN)
         Interruption.prepare()
@@ -45,7 +46,7 @@ struct Surroundings: Sendable {
             environment: { name in unsafe getenv(name).map { unsafe String(cString: $0) } },
             calendar: .local,
             readStandardInput: { try File.readStandardInput() },
-            connect: { try await ControlConnection.open($0) },
+            connect: { try await ControlConnection.open($0, early: identity) },
             onInterrupt: { Interruption.note.set(Terminal.harmless($0)) },
             divertInterrupt: { receiver in Interruption.receiver.withLock { $0 = receiver } },
             ask: { question in

@@ -27,6 +27,10 @@ struct HelpTests {
         try expectGolden(run.output, "help-\(entry.words.joined(separator: "-")).txt")
     }
 
+    @Test func everyCommandIsListedUnderItsName() {
+        for (word, command) in Godwit.commands { #expect(command.configuration.commandName == word) }
+    }
+
     @Test func everyCommandSaysWhatItDoes() {
         for entry in Self.entries {
             let abstract = entry.command.configuration.abstract

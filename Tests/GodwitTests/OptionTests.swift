@@ -33,6 +33,13 @@ struct OptionTests {
         }
     }
 
+    @Test func theIdentityIsGuessedBeforeParsing() {
+        #expect(Program.likelyIdentity(in: ["status", "--identity", "a.pem"]) == "a.pem")
+        #expect(Program.likelyIdentity(in: ["--identity=a=b.pem", "status"]) == "a=b.pem")
+        #expect(Program.likelyIdentity(in: ["status", "--identity"]) == nil)
+        #expect(Program.likelyIdentity(in: ["job", "exec", "a", "--", "--identity", "a.pem"]) == nil)
+    }
+
     @Test func globalOptionsMayStandFirst() {
         #expect(
             Program.hoistingGlobalOptions(["-o", "json", "--agent=a:1", "job", "list"])

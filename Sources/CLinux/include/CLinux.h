@@ -7,6 +7,7 @@
 #ifndef GODWIT_CLINUX_H
 #define GODWIT_CLINUX_H
 
+#include <pthread.h>
 #include <spawn.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -41,8 +42,14 @@ int godwit_wait_pidfd(int descriptor, struct godwit_wait_result *_Nonnull result
 /// waitid(2) for one child by number; with `peek` the child stays to be reaped, with `block` the call waits.
 int godwit_wait_child(pid_t pid, int peek, int block, struct godwit_wait_result *_Nonnull result);
 
-/// mallopt(M_ARENA_MAX).
-void godwit_limit_heaps(int count);
+/// mallopt(M_ARENA_MAX) and mallopt(M_TOP_PAD).
+void godwit_shape_heaps(int count, int step_bytes);
+
+/// Keeps a new thread off the caller's processor, if the caller may use another.
+void godwit_avoid_this_processor(pthread_attr_t *_Nonnull attributes);
+
+/// Lets the calling thread run wherever the process's first thread may.
+void godwit_allow_all_processors(void);
 
 /// prctl(PR_SET_CHILD_SUBREAPER).
 int godwit_set_subreaper(int on);

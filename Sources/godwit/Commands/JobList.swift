@@ -20,7 +20,7 @@ struct JobList: GodwitCommand {
     )
 
     /// How a list is printed.
-    enum Format: String, OutputChoice, CaseIterable { case table, wide, name, json }
+    enum Format: String, OutputChoice { case table, wide, name, json }
 
     /// What a list is sorted by.
     enum Order: String, ExpressibleByArgument, CaseIterable {

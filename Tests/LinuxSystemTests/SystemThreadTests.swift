@@ -1,0 +1,16 @@
+import LinuxSystem
+import Testing
+
+struct SystemThreadTests {
+    /// The threads that it starts inherit this, the client's event loop among them.
+    @Test func `A thread that starts beside its maker may use all processors`() async throws {
+        let count: Int = try await withCheckedThrowingContinuation { continuation in
+            do {
+                try SystemThread.startBeside(name: "test") { continuation.resume(returning: Machine.processorCount) }
+            } catch {
+                continuation.resume(throwing: error)
+            }
+        }
+        #expect(count == Machine.processorCount)
+    }
+}
