@@ -79,6 +79,7 @@ extension ByteBuffer {
 }
 
 extension OutputRawSpan {
+    /// Byte by byte, since `append(_:as:)` is unsafe.
     @inline(__always)
     fileprivate mutating func append(bigEndian number: some FixedWidthInteger) {
         for byte in (0..<number.bitWidth / 8).reversed() { append(UInt8(truncatingIfNeeded: number >> (8 * byte))) }
