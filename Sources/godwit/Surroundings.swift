@@ -12,7 +12,7 @@ struct Surroundings: Sendable {
     var diagnostics: OutputChannel
     /// Seconds since 1970.
     var now: @Sendable () -> Double
-    /// Waits; only between two looks of a `--watch`.
+    /// Waits, and lets other tasks run: what tells of progress loops over this until its command cancels it.
     var sleep: @Sendable (Duration) async throws -> Void
     var environment: @Sendable (String) -> String?
     var calendar: LocalCalendar

@@ -228,7 +228,10 @@ func execute(
         output: channel(output),
         diagnostics: channel(diagnostics),
         now: { noon + 50 },
-        sleep: { _ in try Task.checkCancellation() },
+        sleep: { _ in
+            await Task.yield()
+            try Task.checkCancellation()
+        },
         environment: { ["LANG": "C.UTF-8", "NO_COLOR": "1"].merging(variables) { $1 }[$0] },
         calendar: .utc,
         readStandardInput: { Array(input.utf8) },
