@@ -67,11 +67,10 @@ int godwit_wait_pidfd(int descriptor, struct godwit_wait_result *result) {
     return failed;
 }
 
-int godwit_wait_child(pid_t pid, int peek, int block, struct godwit_wait_result *result) {
+int godwit_wait_child(pid_t pid, struct godwit_wait_result *result) {
     siginfo_t info;
     memset(&info, 0, sizeof info);
-    int options = WEXITED | (block ? 0 : WNOHANG) | (peek ? WNOWAIT : 0);
-    int failed = pid > 0 ? waitid(P_PID, (id_t)pid, &info, options) : waitid(P_ALL, 0, &info, options);
+    int failed = waitid(P_PID, (id_t)pid, &info, WEXITED);
     result->pid = info.si_pid;
     result->code = info.si_code;
     result->status = info.si_status;
@@ -100,8 +99,6 @@ void godwit_allow_all_processors(void) {
 }
 
 int godwit_set_subreaper(int on) { return prctl(PR_SET_CHILD_SUBREAPER, (unsigned long)on, 0, 0, 0); }
-
-int godwit_get_subreaper(int *on) { return prctl(PR_GET_CHILD_SUBREAPER, on, 0, 0, 0); }
 
 int godwit_boot_timer(void) { return timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK); }
 

@@ -117,17 +117,6 @@ package struct Pidfd: ~Copyable, Sendable {
 
 /// The calling process and its children.
 package enum ProcessControl {
-    /// Has orphaned descendants become children of this process instead of pid 1's.
-    package static func becomeSubreaper() throws(SystemError) {
-        _ = try retrying("become a subreaper", "") { godwit_set_subreaper(1) }
-    }
-
-    /// Whether orphaned descendants become children of this process.
-    package static var isSubreaper: Bool {
-        var answer: Int32 = 0
-        return unsafe godwit_get_subreaper(&answer) == 0 && answer != 0
-    }
-
     /// Starts a session of its own, without a controlling terminal; returns its number.
     @discardableResult
     package static func startSession() throws(SystemError) -> Int32 { try retrying("start a session", "") { setsid() } }
@@ -144,30 +133,8 @@ package enum ProcessControl {
     package static func waitForChild(_ pid: Int32) throws(SystemError) -> ProcessExit {
         var result = godwit_wait_result()
         while true {
-            _ = try retrying("wait for process", String(pid)) { unsafe godwit_wait_child(pid, 0, 1, &result) }
+            _ = try retrying("wait for process", String(pid)) { unsafe godwit_wait_child(pid, &result) }
             if let exit = ProcessExit(result) { return exit }
-        }
-    }
-
-    /// Reaps children that nobody waits for, as a subreaper must; returns how each ended.
-    ///
-    /// A child for which `isExpected` answers true is left to the code that waits for it. The kernel shows the ended
-    /// children one at a time, so those behind an expected one are reaped at the next call.
-    package static func reapOrphans(
-        except isExpected: (Int32) -> Bool
-    ) throws(SystemError) -> [(pid: Int32, exit: ProcessExit)] {
-        var reaped: [(pid: Int32, exit: ProcessExit)] = []
-        while true {
-            var result = godwit_wait_result()
-            do throws(SystemError) {
-                _ = try retrying("look for ended children", "") { unsafe godwit_wait_child(0, 1, 0, &result) }
-            } catch  where error.code == ECHILD {
-                return reaped
-            }
-            guard result.pid != 0, !isExpected(result.pid) else { return reaped }
-            let pid = result.pid
-            _ = try retrying("wait for process", String(pid)) { unsafe godwit_wait_child(pid, 0, 0, &result) }
-            if let exit = ProcessExit(result) { reaped.append((pid, exit)) }
         }
     }
 

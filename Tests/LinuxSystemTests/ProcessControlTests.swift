@@ -56,32 +56,6 @@ import Testing
         #expect(ProcessIdentity(of: -1) == nil)
     }
 
-    @Test func `a subreaper inherits orphans and reaps them`() async throws {
-        try ProcessControl.becomeSubreaper()
-        #expect(ProcessControl.isSubreaper)
-        let result = try await ProcessRunner.run(
-            ProgramCommand("/bin/sh", ["-c", "(exec sleep 0.05) >/dev/null 2>&1 & echo $!"]),
-            timeout: patience
-        )
-        let orphan = try #require(Int32(result.outputText))
-        var exits: [ProcessExit] = []
-        // The kernel shows one ended child at a time. Other tests of this process have children of their own, which are
-        // not to be taken from them; what nobody takes for seconds is an orphan as well, and would hide this one for
-        // ever.
-        var shown = (pid: Int32(0), since: MonotonicClock.nanoseconds())
-        let isReaped = try await eventually {
-            let reaped = try ProcessControl.reapOrphans { pid in
-                if pid == orphan { return false }
-                let now = MonotonicClock.nanoseconds()
-                if shown.pid != pid { shown = (pid, now) }
-                return .nanoseconds(now - shown.since) < .seconds(5)
-            }
-            exits += reaped.filter { $0.pid == orphan }.map(\.exit)
-            return !exits.isEmpty
-        }
-        #expect(isReaped && exits == [.exited(code: 0)])
-    }
-
     @Test func `exits read as people say them`() {
         #expect(ProcessExit.exited(code: 3).description == "exit status 3")
         #expect(ProcessExit.signalled(number: 11, hasDumpedCore: true).description == "signal 11, core dumped")

@@ -39,8 +39,8 @@ struct godwit_wait_result {
 /// waitid(2) for one child through its pidfd, without waiting; reaps it when it has ended.
 int godwit_wait_pidfd(int descriptor, struct godwit_wait_result *_Nonnull result);
 
-/// waitid(2) for one child by number; with `peek` the child stays to be reaped, with `block` the call waits.
-int godwit_wait_child(pid_t pid, int peek, int block, struct godwit_wait_result *_Nonnull result);
+/// waitid(2) for one child by number: waits until it ends, and reaps it.
+int godwit_wait_child(pid_t pid, struct godwit_wait_result *_Nonnull result);
 
 /// mallopt(M_ARENA_MAX) and mallopt(M_TOP_PAD).
 void godwit_shape_heaps(int count, int step_bytes);
@@ -53,9 +53,6 @@ void godwit_allow_all_processors(void);
 
 /// prctl(PR_SET_CHILD_SUBREAPER).
 int godwit_set_subreaper(int on);
-
-/// prctl(PR_GET_CHILD_SUBREAPER).
-int godwit_get_subreaper(int *_Nonnull on);
 
 /// timerfd_create(2) on CLOCK_BOOTTIME, which goes on while the machine is suspended; readable when the moment has come.
 int godwit_boot_timer(void);
