@@ -297,13 +297,13 @@ final class PeerConnection: Sendable {
         let waiters = state.withLock { state -> [CheckedContinuation<RPCClient, any Error>]? in
             guard state.attempt == attempt, case .connecting = state.phase else { return nil }
             state.phase = .open(client, since: surroundings.now())
+            surroundings.counters.connected.add(1)
             deliver(&state)
             defer { state.waiters = [:] }
             return state.waiters.sorted { $0.key < $1.key }.map(\.value)
         }
         // Ended meanwhile: the client closes when it is let go.
         guard let waiters else { return }
-        surroundings.counters.connected.add(1)
         surroundings.observe(.connected(node))
         for waiter in waiters { waiter.resume(returning: client) }
         client.whenClosed { [weak self] in self?.closed(attempt) }
@@ -313,6 +313,7 @@ final class PeerConnection: Sendable {
         let failure = failure.notBegun
         var isNews = false
         let waiters = state.withLock { state -> [UInt64: CheckedContinuation<RPCClient, any Error>] in
+            surroundings.counters.failed.add(1)
             guard state.attempt == attempt, case .connecting = state.phase else { return [:] }
             isNews = state.failureCount == 0
             backOff(&state, failure)
@@ -320,7 +321,6 @@ final class PeerConnection: Sendable {
             defer { state.waiters = [:] }
             return state.waiters
         }
-        surroundings.counters.failed.add(1)
         if isNews { surroundings.observe(.unreachable(node, failure)) }
         for (_, waiter) in waiters.sorted(by: { $0.key < $1.key }) { waiter.resume(throwing: failure) }
     }
