@@ -267,6 +267,7 @@ final class ClusterAgent: Sendable {
         )
         (settings.raft, settings.fencing, settings.voters) = (calm, bench.fencing, bench.voterPlan)
         (settings.proposalPatience, settings.leaderPatience) = (.seconds(60), .seconds(60))
+        settings.nodePatience = .seconds(60)
         settings.controller.period = .milliseconds(100)
         settings.controller.writeRetry = (.milliseconds(10), .milliseconds(100))
         settings.controller.diskProblem = { disk.problem }

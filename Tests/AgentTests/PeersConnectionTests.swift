@@ -262,7 +262,8 @@ struct PeersConnectionTests {
                 capabilities: [],
                 startedAt: .now
             )
-            let words = await OtherNodes(facts, link: agents[0].link).words(of: agents[1...].map(\.node))
+            let others = OtherNodes(facts, link: agents[0].link, patience: Self.wait)
+            let words = await others.words(of: agents[1...].map(\.node))
             #expect(ControlService.Survey(words: words).expired == [agents[1].node])
         }
     }

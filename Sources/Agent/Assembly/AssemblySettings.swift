@@ -21,6 +21,8 @@ struct AssemblySettings: Sendable {
     var proposalPatience = Duration.seconds(15)
     /// How long a call waits for a leader.
     var leaderPatience = Duration.seconds(2)
+    /// How long an answer to a user waits for what only another node knows.
+    var nodePatience = Duration.seconds(2)
     /// In force when the agent starts alone; in a cluster see `ArchiveDuty`.
     var limits = StateLimits()
     /// Jobs that this agent's archive holds at most.

@@ -274,7 +274,7 @@ struct Parts: Sendable {
             departure: departure,
             checkpoints: CheckpointAccess(images: boundaries.images, link: boundaries.link, keeper: keeper),
             secrets: secrets,
-            others: OtherNodes(settings.facts, link: boundaries.link),
+            others: OtherNodes(settings.facts, link: boundaries.link, patience: settings.nodePatience),
             notifyRules: settings.notify,
             logger: base.logger,
             now: base.now
