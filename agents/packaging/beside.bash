@@ -87,6 +87,15 @@ if [[ $only_print == yes ]]; then
     exit 0
 fi
 
+# leave_if_bundled PATH: in Godwit's package the program lies beside this script, and the agent takes that one first.
+leave_if_bundled() {
+    local program
+    program=$(dirname "${BASH_SOURCE[0]}")/$1
+    [[ $force == no && -x $program ]] || return 0
+    say "$program comes with Godwit's package; nothing to do"
+    exit 0
+}
+
 lock() {
     mkdir -p "$root/bin"
     exec 8>"$root/.lock"
@@ -118,6 +127,8 @@ Dir::State::Lists "$work/lists";
 Dir::State::Status "$work/status";
 Dir::State::Extended_States "$work/extended_states";
 Dir::Cache "$work/cache";
+Dir::Cache::pkgcache "pkgcache.bin";
+Dir::Cache::srcpkgcache "srcpkgcache.bin";
 Dir::Log "$work";
 APT::Sandbox::User "root";
 APT::Architecture "$(dpkg --print-architecture)";
@@ -157,4 +168,40 @@ CONF
     for file in "${packages[@]}"; do
         dpkg -x "$file" "$work/tree" || fail "could not unpack ${file##*/}; is the disk full?"
     done
+}
+
+# linked_licence SOURCE FILE: writes the copyright file of a source package whose code is linked statically.
+# The archive has that file only inside the source's binary packages, so the smallest ones are tried.
+linked_licence() {
+    local name
+    [[ -s $work/available ]] || apt-cache -c "$work/apt.conf" dumpavail | grep -E '^(Package:|Source:|Size:|$)' >"$work/available"
+    while read -r _ name; do
+        rm -rf "$work/linked"
+        mkdir "$work/linked"
+        (cd "$work/linked" && apt download "$name" && dpkg -x ./*.deb tree) || continue
+        if cp "$work/linked/tree/usr/share/doc/$name/copyright" "$2" 2>/dev/null; then return 0; fi
+    done < <(awk -v want="$1" '$1 == "Package:" { name = source = $2 } $1 == "Source:" { source = $2 } $1 == "Size:" { size = $2 }
+        !NF && source == want { print size, name }' "$work/available" | sort -n)
+    fail "found no copyright file for $1, which is linked into $package"
+}
+
+# write_notices FOLDER FILE...: for the packages that hold these files of $work/tree, writes their copyright files and `sources`,
+# a list of their source packages with versions. Whoever passes the files on must pass these on too.
+write_notices() {
+    local folder=$1 file name source version
+    shift
+    mkdir -p "$folder"
+    realpath --relative-to="$work/tree" "$@" | sed 's|^|./|' >"$work/used"
+    for file in "${packages[@]}"; do
+        [[ -n $(dpkg-deb --fsys-tarfile "$file" | tar -t | grep -xFf "$work/used") ]] || continue
+        # shellcheck disable=SC2016 # They are dpkg's variables.
+        read -r name source version < <(dpkg-deb --show --showformat '${Package} ${source:Package} ${source:Version}\n' "$file")
+        cp "$work/tree/usr/share/doc/$name/copyright" "$folder/$source.copyright" || fail "the package $name has no copyright file"
+        echo "$source $version"
+        while read -r source version; do
+            [[ -e $folder/$source.copyright ]] || linked_licence "$source" "$folder/$source.copyright"
+            echo "$source $version"
+        done < <(dpkg-deb --field "$file" Built-Using Static-Built-Using | grep -oE '[^ ]+ \(= [^)]+' | sed 's/ (=//')
+    done >"$folder/sources"
+    sort -u -o "$folder/sources" "$folder/sources"
 }
