@@ -1,0 +1,123 @@
+"""Jobs on one machine."""
+
+from check import Setting
+from expectations import each, eventually, expect, expect_equal
+from node import ROOTFS
+
+# The agent takes up to a minute for its checkpoints. A program that holds a shutdown up would add systemd's 90 s.
+SHUTDOWN_SECONDS = 100
+
+
+def limits(setting: Setting) -> None:
+    """A job's processes are in a cgroup with its CPU, memory and process limits, and their CPU time is counted."""
+    setting.cluster()
+    job = setting.submit("limited")
+    job.expect_counting()
+    job.expect_limits()
+    job.expect_accounting()
+
+
+def deadline(setting: Setting) -> None:
+    """A job meets its deadline beside a greedy one that has a hundred times its weight."""
+    setting.cluster()
+    greedy = setting.submit("greedy", "1000000", resources={"cpus": 1}, weight=100)
+    eventually(greedy.process)
+    job = setting.submit("due", "500", resources={"cpus": 1}, objective={"cpuTime": "7s", "frame": "35s"})
+    eventually(job.process)
+    summary = job.expect_ended("completed")
+    greedy.process()
+    greedy.remove()
+    expect_equal("the deadline", summary.get("condition"), "met")
+    expect(summary["endedUnixSeconds"] <= summary["deadlineUnixSeconds"], f"the job ended late: {summary}")
+    used, told = int(job.command("logs").removeprefix("used ")) / 100, summary["consumedCpuSeconds"]
+    expect(used - 0.5 <= told <= used + 3, f"the job used {used} s of CPU time, and the agent counted {told} s")
+
+
+def restore(setting: Setting) -> None:
+    """A restored job has its limits and accounting, and can be checkpointed, paused and cancelled."""
+    setting.cluster()
+    job = setting.submit("restored", "ignore-term")
+    job.checkpoint_and_restore()
+
+    def pause() -> None:
+        process = job.process()
+        job.command("pause")
+        eventually(process.expect_frozen, 15)
+        count = process.expect_standing_still(3)
+        job.command("resume")
+        job.expect_counting(count)
+
+    def cancel() -> None:
+        job.command("cancel", "--grace 1s")
+        job.expect_ended("cancelled", 30)
+
+    each(job.expect_limits, job.expect_accounting, lambda: job.command("checkpoint"), pause, cancel)
+
+
+def unix_user(setting: Setting) -> None:
+    """A job that runs as a Unix user starts, is checkpointed and is restored."""
+    node = setting.cluster()
+    node.run(
+        f"godwit access accounts set ada 1000:1000; godwit access paths add {ROOTFS}; "
+        "rm -f ada.pem; godwit ca issue --user ada --right submit --out ada.pem"
+    )
+    job = setting.submit("ada", options="--identity ada.pem")
+
+    def expect_user() -> None:
+        expect_equal("the job's user", node.run(f"ps -o uid=,gid= -p {job.process().number}").split(), ["1000", "1000"])
+
+    job.expect_counting()
+    expect_user()
+    job.checkpoint_and_restore()
+    expect_user()
+    job.expect_limits()
+
+
+def exec_environment(setting: Setting) -> None:
+    """`job exec` inherits neither the unit's umask nor its environment variables."""
+    setting.cluster()
+    job = setting.submit("entered")
+    job.expect_counting()
+    eventually(job.expect_running)
+    umask, *variables = job.command("exec", "sh -c 'umask; env'").splitlines()
+    expect_equal("the umask", umask, "0022")
+    names = {variable.partition("=")[0] for variable in variables}
+    expect_equal("what comes from systemd", names & {"NOTIFY_SOCKET", "INVOCATION_ID", "JOURNAL_STREAM"}, set())
+
+
+def restart(setting: Setting) -> None:
+    """Containers run on through a restart of the agent, and systemd finds no left-over process."""
+    node = setting.cluster()
+    job = setting.submit("adopted")
+    count, process = job.expect_counting(), job.process()
+    node.run("journalctl --lines 1 --cursor-file cursor; systemctl restart godwitd", seconds=180)
+    job.expect_counting(count)
+    job.expect_limits()
+    expect_equal("the job's process", job.process(), process)
+    journal = node.run("journalctl --sync; journalctl --cursor-file cursor --unit godwitd").splitlines()
+    expect(any("Started" in line for line in journal), f"the journal does not have the restart: {journal}")
+    expect_equal("what systemd complains of", [line for line in journal if "left-over process" in line], [])
+
+
+def apparmor(setting: Setting) -> None:
+    """A checkpoint is restored although runc's AppArmor profile has been unloaded since."""
+    node = setting.cluster()
+    node.run("grep '^runc ' /sys/kernel/security/apparmor/profiles")
+    job = setting.submit("unlabelled")
+    setting.afterwards(node, "apparmor_parser --replace /etc/apparmor.d/runc")
+    job.checkpoint_and_restore(between="apparmor_parser -R /etc/apparmor.d/runc", seconds=60)
+    job.expect_limits()
+
+
+def reboot(setting: Setting) -> None:
+    """Jobs without a checkpoint continue after `systemctl reboot`, also one that answers TERM with exit 0."""
+    node = setting.cluster()
+    jobs = [setting.submit("plain"), setting.submit("polite", "exit-on-term")]
+    counts = [job.expect_counting() for job in jobs]
+    for job in jobs:
+        expect_equal("the number of checkpoints", eventually(job.expect_running).get("checkpointCount", 0), 0)
+    node.reboot(SHUTDOWN_SECONDS)
+    for job, count in zip(jobs, counts, strict=True):
+        job.expect_counting(count, seconds=120)
+        job.expect_limits()
+    node.expect_no_problem()

@@ -1,0 +1,112 @@
+"""The containers' network between two machines, alone and beside other programs that manage networks."""
+
+from check import Setting
+from expectations import each, eventually, expect, expect_equal
+from job import Job
+from node import ROOTFS, Node
+
+ROUTING = "for family in -4 -6; do ip $family rule show table 7420; ip $family route show table 7420; done"
+
+
+class Servers:
+    """A container with an address and a web server on each machine."""
+
+    def __init__(self, setting: Setting) -> None:
+        setting.nodes[0].run("godwit network enable")
+        self.jobs = [
+            setting.submit("web", "serve", network={"address": "automatic"}, constraints={"node": node.name})
+            for node in setting.nodes
+        ]
+        for job in self.jobs:
+            job.expect_counting()
+        self.addresses = {job: eventually(job.expect_running)["address"].partition("/")[0] for job in self.jobs}
+
+    def _fetch(self, client: Job, server: Job, host: str) -> None:
+        process = client.process()
+        script = f"nsenter --target {process.number} --net --mount /bin/timeout 8 /bin/wget -qO- http://{host}:8080/"
+        eventually(lambda: expect_equal(f"the answer of {host}", process.node.run(script), server.name), 30)
+
+    def expect_connected(self) -> None:
+        """Each reaches the other by its address and by its name."""
+        for client, server in (self.jobs, reversed(self.jobs)):
+            self._fetch(client, server, self.addresses[server])
+            self._fetch(client, server, f"{server.name}.godwit")
+
+
+def reach(setting: Setting) -> None:
+    """Containers on two machines reach each other by address and by name, and can use ping."""
+    first = setting.cluster()
+    servers = Servers(setting)
+    client, server = servers.jobs
+
+    def ping() -> None:
+        # Debian's ping with its libraries: busybox's needs NET_RAW, which containers do not have.
+        root = f"/proc/{client.process().number}/root"
+        client.process().node.run(f"cp --parents /usr/bin/ping $(ldd /usr/bin/ping | grep -o '/[^ ]*') {root}")
+        client.command("exec", f"/usr/bin/ping -c 1 -w 20 {servers.addresses[server]}")
+
+    each(servers.expect_connected, ping, first.expect_no_problem)
+
+
+def networkd(setting: Setting) -> None:
+    """A restart of systemd-networkd leaves Godwit's routing rules and routes alone."""
+    setting.cluster()
+    servers = Servers(setting)
+    servers.expect_connected()
+    node = setting.nodes[1]
+    before = node.run(ROUTING)
+    expect("lookup 7420" in before, f"there is no rule for the table 7420: {before}")
+    # A stopped agent cannot hide the damage by repairing it.
+    agent = node.agent_process()
+    after = node.run(
+        f"trap 'kill -CONT {agent}' EXIT; kill -STOP {agent}; systemctl restart systemd-networkd; "
+        f"/usr/lib/systemd/systemd-networkd-wait-online --interface eth0 --ipv4 --timeout 20; sleep 2; {ROUTING}"
+    )
+    expect_equal("the routing", after.splitlines(), before.splitlines())
+    servers.expect_connected()
+
+
+def ufw(setting: Setting) -> None:
+    """Containers reach each other and resolve names behind a ufw that allows only ssh and Godwit's ports."""
+    first = setting.cluster()
+    servers = Servers(setting)
+    # One machine is enough, since packets cross its firewall in both directions.
+    node = setting.nodes[1]
+    setting.afterwards(node, "ufw disable")
+    node.run(
+        "ufw allow proto tcp to any port 22,7420; ufw allow proto udp to any port 7419:7421; ufw --force enable",
+        seconds=300,
+    )
+    node.run("iptables -S >rules; grep -x -e '-P INPUT DROP' rules; grep -x -e '-P FORWARD DROP' rules")
+    servers.expect_connected()
+    first.expect_no_problem()
+
+
+def start_docker(setting: Setting, node: Node) -> None:
+    setting.afterwards(node, "systemctl stop docker.socket docker containerd lan-server; iptables -P FORWARD ACCEPT")
+    node.run(f"systemctl start docker; tar -c -C {ROOTFS} . | docker import - busybox", seconds=300)
+    node.run("hostname >/srv/index.html; systemd-run --collect --unit lan-server busybox httpd -f -p 8081 -h /srv")
+
+
+def docker(setting: Setting) -> None:
+    """Godwit's and Docker's containers both work, whether Docker starts before the network is enabled or after."""
+    first, second = setting.cluster(), setting.nodes[1]
+    first.run("godwit network disable")
+    for node in setting.nodes:
+        eventually(lambda node=node: node.run("grep -x 0 /proc/sys/net/ipv4/ip_forward"))
+    start_docker(setting, first)
+    first.run("iptables -S FORWARD | grep -x -e '-P FORWARD DROP'")
+    servers = Servers(setting)
+    second.run("grep -x 1 /proc/sys/net/ipv4/ip_forward")
+    start_docker(setting, second)
+
+    def docker_reaches(node: Node, other: Node) -> None:
+        script = f"docker run --rm --pull never busybox timeout 8 wget -qO- http://{other.address}:8081/"
+        eventually(lambda: expect_equal(f"the answer to Docker on {node.name}", node.run(script), other.name), 45)
+
+    each(
+        lambda: docker_reaches(first, second),
+        lambda: docker_reaches(second, first),
+        servers.expect_connected,
+        first.expect_no_problem,
+    )
