@@ -20,11 +20,11 @@ def whole_life(setting: Setting) -> None:
     """A deadline job is checkpointed, restored, migrated, survives a reboot and ends, always within its limits."""
     first, second = setting.cluster(), setting.nodes[1]
     # A constraint would also forbid the migration.
-    setting.afterwards(first, f"godwit node uncordon {second.name}")
+    setting.afterwards(first, f"godwit node undrain {second.name}")
     first.run(f"godwit node cordon {second.name}")
     job = setting.submit("traveller", objective={"cpuTime": "2m", "frame": "30m"})
     job.expect_counting()
-    first.run(f"godwit node uncordon {second.name}")
+    first.run(f"godwit node undrain {second.name}")
     job.expect_limits()
     expect_equal("the job's node", job.process().node.name, first.name)
 

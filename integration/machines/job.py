@@ -58,6 +58,7 @@ class Job:
         self.control = nodes[0]
         self.name = f"{name}-{secrets.token_hex(2)}"
         self.has_ended = False
+        self.last_seen: Process | None = None
         self.finder = f"pgrep --oldest --full '^sh /workload {self.name} '"
 
     def submit(self, mode: str, keys: dict[str, Any], options: str) -> None:
@@ -83,15 +84,26 @@ class Job:
     def process(self) -> Process:
         found = self.processes()
         expect(len(found) == 1, f"{self.name} must run once, and runs as {found}")
+        self.last_seen = found[0]
         return found[0]
+
+    def count(self) -> Count:
+        """Searches for the process only when it is no longer where it was, since that is slow under emulation."""
+        if process := self.last_seen:
+            with contextlib.suppress(Failure):
+                process.node.run(
+                    f"mapfile -d '' words </proc/{process.number}/cmdline; [[ ${{words[2]}} == {self.name} ]]"
+                )
+                return process.count()
+        return self.process().count()
 
     def expect_counting(self, since: Count | None = None, seconds: float = 60) -> Count:
         """Waits until the job counts. With `since` it must be the same program, and have gone further."""
         # A restore brings the file along, so only a line that is written after this look proves anything.
-        first = eventually(lambda: self.process().count(), seconds)
+        first = eventually(self.count, seconds)
 
         def advanced() -> Count:
-            count = self.process().count()
+            count = self.count()
             expect(
                 count != first and not (since and count.token == since.token and count.number <= since.number),
                 f"{self.name} stands at {count.number}",

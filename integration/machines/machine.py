@@ -102,6 +102,7 @@ class Machine:
     def boot(self) -> None:
         if self.process():
             return
+        self.disconnect()
         with self.lab.starting:
             expect(not self.lab.closed, "the run is ending")
             self._start()
@@ -125,7 +126,8 @@ class Machine:
         on_host(
             *(*self.lab.inside, "env", *self.lab.clock(), "qemu-system-x86_64", "-nodefaults", "-display", "none"),
             # QEMU ends at a reboot, which tells exactly when the old system is gone.
-            *("-no-reboot", "-daemonize", "-pidfile", self.file("pid"), "-serial", f"file:{self.file('console')}"),
+            *("-no-reboot", "-daemonize", "-pidfile", self.file("pid"), "-D", self.file("qemu")),
+            *("-chardev", f"file,id=console,append=on,path={self.file('console')}", "-serial", "chardev:console"),
             *(("-accel", "kvm", "-cpu", "host") if has_kvm and PACE == 1 else ("-accel", "tcg", "-cpu", "Nehalem")),
             *("-smp", "1", "-m", "1536", "-device", "virtio-rng-pci", "-drive", f"file={disk},if=virtio,cache=unsafe"),
             *("-nic", f"tap,ifname=tap{self.number},script=no,downscript=no,{card}"),
@@ -163,7 +165,12 @@ class Machine:
             shell.close()
 
     def console(self) -> str:
-        return "\n".join(self.file("console").read_text(errors="replace").splitlines()[-15:])
+        texts = [file.read_text(errors="replace") for file in map(self.file, ("console", "qemu")) if file.exists()]
+        return "\n".join("".join(texts).splitlines()[-60:])
+
+    def expect_on(self) -> None:
+        if not self.process():
+            raise Failure(f"{self.name} is off; its console ends with:\n{self.console()}")
 
     def ssh(self) -> list[str]:
         options = (
@@ -178,9 +185,10 @@ class Machine:
     def run(self, script: str, seconds: float = 120) -> str:
         """Runs a bash script as root, which stops at the first command that fails, and returns its output."""
         began = time.monotonic()
+        self.expect_on()
         self.shell = self.shell or Shell(self.ssh())
         try:
-            status, output, errors = self.shell.run(script, seconds / PACE)
+            status, output, errors = self.shell.run(script, seconds / PACE, self.expect_on)
         except Failure as failure:
             self.disconnect()
             raise Failure(f"{self.name}: {script}: {failure}") from None

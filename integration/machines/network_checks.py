@@ -19,10 +19,11 @@ class Servers:
         ]
         for job in self.jobs:
             job.expect_counting()
+        self.processes = {job: job.process() for job in self.jobs}
         self.addresses = {job: eventually(job.expect_running)["address"].partition("/")[0] for job in self.jobs}
 
     def _fetch(self, client: Job, server: Job, host: str) -> None:
-        process = client.process()
+        process = self.processes[client]
         script = f"nsenter --target {process.number} --net --mount /bin/timeout 8 /bin/wget -qO- http://{host}:8080/"
         eventually(lambda: expect_equal(f"the answer of {host}", process.node.run(script), server.name), 30)
 
@@ -41,8 +42,10 @@ def reach(setting: Setting) -> None:
 
     def ping() -> None:
         # Debian's ping with its libraries: busybox's needs NET_RAW, which containers do not have.
-        root = f"/proc/{client.process().number}/root"
-        client.process().node.run(f"cp --parents /usr/bin/ping $(ldd /usr/bin/ping | grep -o '/[^ ]*') {root}")
+        process = servers.processes[client]
+        process.node.run(
+            f"cp --parents /usr/bin/ping $(ldd /usr/bin/ping | grep -o '/[^ ]*') /proc/{process.number}/root"
+        )
         client.command("exec", f"/usr/bin/ping -c 1 -w 20 {servers.addresses[server]}")
 
     each(servers.expect_connected, ping, first.expect_no_problem)

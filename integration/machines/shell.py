@@ -6,8 +6,9 @@ import select
 import shlex
 import subprocess
 import time
+from collections.abc import Callable
 
-from expectations import Failure, expect
+from expectations import expect
 
 
 class Shell:
@@ -16,7 +17,7 @@ class Shell:
             [*ssh, "exec bash"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, bufsize=0
         )
 
-    def run(self, script: str, seconds: float) -> tuple[int, str, str]:
+    def run(self, script: str, seconds: float, while_waiting: Callable[[], None]) -> tuple[int, str, str]:
         """Returns status, output and error output. After a failure the shell is of no further use."""
         line = (
             f"(set -e; eval {shlex.quote(script)}) </dev/null 2>/run/errors.$$; status=$?; "
@@ -26,8 +27,9 @@ class Shell:
         with contextlib.suppress(BrokenPipeError):
             self.process.stdin.write(line.encode())
         while answer.count(b"\0") < 3:
-            if not select.select([self.process.stdout], [], [], max(0, end - time.monotonic()))[0]:
-                raise Failure(f"no end within {seconds:g} s")
+            while not select.select([self.process.stdout], [], [], 1)[0]:
+                while_waiting()
+                expect(time.monotonic() < end, f"no end within {seconds:g} s")
             more = os.read(self.process.stdout.fileno(), 1 << 16)
             expect(more, "the connection has ended")
             answer += more
