@@ -32,13 +32,15 @@ def whole_life(setting: Setting) -> None:
     job.expect_limits()
 
     count = job.expect_counting()
-    job.command("migrate", f"--to {second.name}")
-    count = job.expect_counting(count)
+    with job.losing_nothing():
+        job.command("migrate", f"--to {second.name}")
+        count = job.expect_counting(count)
     job.expect_limits()
     expect_equal("the job's node", job.process().node.name, second.name)
 
-    second.reboot(SHUTDOWN_SECONDS)
-    count = job.expect_counting(count, seconds=120)
+    with job.losing_nothing():
+        second.reboot(SHUTDOWN_SECONDS)
+        count = job.expect_counting(count, seconds=120)
     job.expect_limits()
     job.expect_accounting()
 

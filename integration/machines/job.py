@@ -4,7 +4,7 @@ import contextlib
 import json
 import secrets
 import shlex
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -113,6 +113,17 @@ class Job:
         count = eventually(advanced, seconds)
         expect(not since or count.token == since.token, f"{self.name} has begun anew: {count}, after {since}")
         return count
+
+    @contextlib.contextmanager
+    def losing_nothing(self) -> Iterator[None]:
+        """A job that fell back to an older checkpoint soon passes its former count, but lacks a file written now."""
+        mark = f"root/tmp/mark-{secrets.token_hex(4)}"
+        process = self.process()
+        process.node.run(f"touch /proc/{process.number}/{mark}")
+        yield
+        process = self.process()
+        is_there = process.node.run(f"test ! -e /proc/{process.number}/{mark} || echo yes")
+        expect(is_there, f"{self.name} has fallen back to an older checkpoint")
 
     def expect_running(self) -> dict[str, Any]:
         summary = self.summary()

@@ -175,7 +175,7 @@ class Machine:
     def ssh(self) -> list[str]:
         options = (
             *("BatchMode=yes", "StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "LogLevel=error"),
-            "ConnectTimeout=120",
+            "ConnectTimeout=30",
             # The cheapest under emulation.
             *("KexAlgorithms=curve25519-sha256", "Ciphers=chacha20-poly1305@openssh.com"),
         )
