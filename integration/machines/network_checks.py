@@ -104,7 +104,9 @@ def docker(setting: Setting) -> None:
     start_docker(setting, second)
 
     def docker_reaches(node: Node, other: Node) -> None:
-        script = f"docker run --rm --pull never busybox timeout 8 wget -qO- http://{other.address}:8081/"
+        # The exit keeps wget from becoming the container's first process, which timeout's signal would not end.
+        fetch = f"timeout 8 wget -qO- http://{other.address}:8081/; exit"
+        script = f"docker run --rm --pull never busybox sh -c '{fetch}'"
         eventually(lambda: expect_equal(f"the answer to Docker on {node.name}", node.run(script), other.name), 45)
 
     each(
