@@ -27,6 +27,11 @@ package struct Firewall: Sendable, Equatable {
         "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "169.254.0.0/16", "fc00::/7", "fe80::/10",
     ].compactMap { IPPrefix($0) }
 
+    /// The bridges of Docker, Podman, libvirt, LXC, LXD and Incus.
+    private static let bridgesOfOtherEngines = [
+        "docker*", "br-*", "podman*", "cni-podman*", "virbr*", "lxcbr*", "lxdbr*", "incusbr*",
+    ]
+
     private let plan: NetworkPlan
     private let rules: [SiteRule]
     private let expected: [IPv4Address]
@@ -78,6 +83,13 @@ package struct Firewall: Sendable, Equatable {
             "udp sport \(machine.tunnelPort) ct state untracked accept",
             #"meta iifkind "bridge" meta oifkind "bridge" accept"#,
         ]
+        // Those programs find forwarding switched on, and filter the packets of their bridges themselves.
+        let neighbours = Self.bridgesOfOtherEngines.flatMap {
+            [
+                "iifname \"\($0)\" accept", "oifname \"\($0)\" ct state established,related accept",
+                "oifname \"\($0)\" ct status dnat accept",
+            ]
+        }
         return [
             chain(
                 "forward",
@@ -86,6 +98,7 @@ package struct Firewall: Sendable, Equatable {
                 ours("iifname", "goto inner"),
                 ours("oifname", "goto outer"),
                 others,
+                machine.unforwarded.isEmpty ? [] : neighbours,
                 machine.unforwarded.map { "meta nfproto \($0) drop" }
             ),
             chain(

@@ -64,10 +64,11 @@ package actor Dnsmasq: NameServer {
         let arguments = [
             "--conf-file=/dev/null", "--pid-file=\(processFile)", "--user=nobody", "--bind-interfaces",
             "--listen-address=\(address)",
-            "--no-hosts", "--addn-hosts=\(hostsFile)", "--local=/godwit/", "--log-facility=-",
+            "--no-hosts", "--addn-hosts=\(hostsFile)", "--local=/godwit/",
         ]
         // It goes into the background when it listens.
-        let result = try await ProcessRunner.run(ProgramCommand(program, arguments), timeout: .seconds(20))
+        let result = try await ProcessRunner.run(.tool(program, arguments), timeout: .seconds(20))
+        if result.hasTimedOut { throw failing("dnsmasq did not start within 20 s; the machine may be overloaded.") }
         guard result.isSuccess else {
             throw failing(
                 "\(result.complaint.prefix(200)). Have other name servers of this machine listen on their own addresses only."

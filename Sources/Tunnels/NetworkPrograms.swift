@@ -8,14 +8,21 @@ package enum NetworkPrograms {
         var hasModule = FileSystem.exists("/sys/module/wireguard")
         if !hasModule { hasModule = await succeeds("modprobe", "--dry-run", "wireguard") }
         let wireGuard = hasModule ? "the kernel's" : FileSystem.exists("/dev/net/tun") ? WireGuardProgram.path : nil
-        let filter = await succeeds("nft", "list", "tables") ? ProcessRunner.find("nft") : nil
+        var (filter, filterRemedy) = (FilterProgram.find("nft"), "")
+        do { _ = try await FilterProgram.run("nft", ["list", "tables"]) } catch {
+            (filter, filterRemedy) = (nil, "\(error)")
+        }
+        let blocking = await SystemHostFirewall.blockingChain()
         return [
-            report(
-                "nftables",
-                filter,
-                "This node takes no part in the cluster's network.",
-                "Install it (apt-get install nftables), and run this as root."
-            ),
+            report("nftables", filter, "This node takes no part in the cluster's network.", filterRemedy),
+            blocking.map {
+                .absent(
+                    "firewall",
+                    $0.problem,
+                    cost: "Containers with an address reach no other node.",
+                    remedy: $0.remedy
+                )
+            } ?? .present("firewall", "no nftables chain drops the packets of containers"),
             report(
                 "wireguard",
                 wireGuard,
@@ -32,7 +39,7 @@ package enum NetworkPrograms {
     }
 
     private static func succeeds(_ program: String, _ arguments: String...) async -> Bool {
-        (try? await ProcessRunner.run(ProgramCommand(program, arguments), timeout: .seconds(10)))?.isSuccess == true
+        (try? await ProcessRunner.run(.tool(program, arguments), timeout: .seconds(30)))?.isSuccess == true
     }
 
     private static func report(_ name: String, _ found: String?, _ cost: String, _ remedy: String) -> CapabilityReport {

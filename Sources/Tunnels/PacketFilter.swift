@@ -21,10 +21,6 @@ package protocol PacketFilter: Sendable {
 
 /// The kernel's filter, through nft(8). Each table has one caller at a time.
 package actor Nftables: PacketFilter {
-    struct Failure: Error, CustomStringConvertible {
-        let description: String
-    }
-
     private var written: [String: String] = [:]
 
     /// Writes nothing yet.
@@ -55,14 +51,7 @@ package actor Nftables: PacketFilter {
 
     /// One script is one transaction.
     private func run(_ script: String) async throws {
-        guard let program = ProcessRunner.find("nft") else {
-            throw Failure(description: "There is no nft. Install it: apt-get install nftables")
-        }
-        let command = ProgramCommand(program, ["-f", "-"])
-        let result = try await ProcessRunner.run(command, input: Array(script.utf8), timeout: .seconds(30))
-        if result.isSuccess { return }
-        let said = result.complaint.split(separator: "\n").prefix(2).joined(separator: ": ").prefix(300)
-        throw Failure(description: "nft failed (\(said)). It needs root and a kernel with nf_tables.")
+        _ = try await FilterProgram.run("nft", ["-f", "-"], input: script)
     }
 }
 

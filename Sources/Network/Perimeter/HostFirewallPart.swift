@@ -1,0 +1,34 @@
+import ClusterModel
+package import ClusterState
+package import Tunnels
+
+/// Lets the cluster's packets through the machine's own firewall, which Docker and ufw set to drop forwarded packets.
+///
+/// That opens nothing: Godwit's own filter still judges every packet of these interfaces. Of the machine itself only
+/// the name server is opened, and the ports between nodes are left to the administrator.
+package struct HostFirewallPart: NetworkPart {
+    private let firewall: any HostFirewall
+    private let tunnelPort: Int
+
+    /// Changes nothing yet.
+    package init(_ firewall: any HostFirewall, tunnelPort: Int) {
+        (self.firewall, self.tunnelPort) = (firewall, tunnelPort)
+    }
+
+    package func follow(_ plan: NetworkPlan, _ state: ClusterState) async throws {
+        let interfaces = [
+            NetworkNames.bridge, NetworkNames.site, WireGuardNames.tunnelPrefix + "+", GuestPart.prefix + "+",
+        ]
+        var rules = interfaces.flatMap { [HostRule("FORWARD", "-i \($0)"), HostRule("FORWARD", "-o \($0)")] }
+        if plan.own.isGateway {
+            // What a relay passes on.
+            rules.append(HostRule("FORWARD", "-p udp -m udp --sport \(tunnelPort) -m conntrack --ctstate UNTRACKED"))
+        }
+        rules += ["udp", "tcp"].map {
+            HostRule("INPUT", "-d \(plan.settings.gateway)/32 -p \($0) -m \($0) --dport 53", isIPv4Only: true)
+        }
+        try await firewall.allow(rules)
+    }
+
+    package func remove() async { try? await firewall.allow([]) }
+}

@@ -1,0 +1,34 @@
+internal import ClusterModel
+internal import LinuxSystem
+
+/// Runs nft(8) or iptables(8), and says why it failed.
+enum FilterProgram {
+    struct Failure: Error, CustomStringConvertible {
+        let description: String
+    }
+
+    static func find(_ name: String) -> String? { ProcessRunner.find(name, in: ProcessRunner.toolSearchPath) }
+
+    /// Returns what the program printed.
+    static func run(
+        _ name: String,
+        _ arguments: [String],
+        input: String = "",
+        timeout: Duration = .seconds(30)
+    ) async throws -> String {
+        guard let program = find(name) else {
+            let package = name == "nft" ? "nftables" : "iptables"
+            throw Failure(description: "There is no \(name). Install it: apt-get install \(package)")
+        }
+        let result = try await ProcessRunner.run(.tool(program, arguments), input: Array(input.utf8), timeout: timeout)
+        if result.isSuccess { return result.outputText }
+        if result.hasTimedOut {
+            throw Failure(
+                description:
+                    "\(name) did not end within \(timeout.text); the machine may be overloaded. It is tried again."
+            )
+        }
+        let said = result.complaint.split(separator: "\n").prefix(2).joined(separator: ": ").prefix(300)
+        throw Failure(description: "\(name) failed (\(said)). It needs root and a kernel with nf_tables.")
+    }
+}

@@ -1,0 +1,166 @@
+internal import LinuxSystem
+
+/// An accept rule in one of the built-in chains of iptables(8).
+package struct HostRule: Sendable, Equatable {
+    /// `FORWARD` or `INPUT`.
+    package let chain: String
+    /// What it matches, word by word and as `iptables -S` prints it.
+    package let match: [String]
+    /// Whether it is for IPv4 alone.
+    package let isIPv4Only: Bool
+
+    /// Takes the match as one text; nothing that a user wrote may be in it.
+    package init(_ chain: String, _ match: String, isIPv4Only: Bool = false) {
+        (self.chain, self.match, self.isIPv4Only) = (chain, match.split(separator: " ").map(String.init), isIPv4Only)
+    }
+
+    /// The comment by which Godwit knows its rules.
+    static let mark = ["-m", "comment", "--comment", "godwit"]
+
+    /// What follows `-I` or `-D`.
+    var words: [String] { [chain] + match + Self.mark + ["-j", "ACCEPT"] }
+}
+
+/// The firewalls that other programs keep on a machine, such as Docker and ufw.
+///
+/// A packet must pass every table, so an accept in Godwit's own does not undo a drop in theirs.
+package protocol HostFirewall: Sendable {
+    /// Makes these the only rules of Godwit's in iptables; throws with the remedy when another firewall blocks.
+    func allow(_ rules: [HostRule]) async throws
+}
+
+/// The firewalls of this network namespace. One caller at a time.
+package actor SystemHostFirewall: HostFirewall {
+    /// The legacy backend tells of no change, so it is read again after this time.
+    private static let legacyInterval = Duration.seconds(5)
+
+    private struct Check {
+        var rules: [HostRule]
+        var generation: UInt32?
+        var at: ContinuousClock.Instant
+        var problem: (any Error)?
+    }
+
+    private var last: Check?
+
+    /// Changes nothing yet.
+    package init() {}
+
+    package func allow(_ rules: [HostRule]) async throws {
+        let generation = Self.generation()
+        let isStale = last.map { check in
+            check.rules != rules || check.generation != generation
+                || check.at.duration(to: .now) > Self.legacyInterval && (check.problem != nil || Self.hasLegacyTables)
+        }
+        if isStale ?? true {
+            var check = Check(rules: rules, generation: generation, at: .now)
+            do { try await Self.apply(rules) } catch { check.problem = error }
+            last = check
+        }
+        if let problem = last?.problem { throw problem }
+    }
+
+    private static func apply(_ rules: [HostRule]) async throws {
+        for program in ["iptables", "ip6tables"] where FilterProgram.find(program) != nil {
+            // A kernel without IPv6, or without what this backend needs, has no such firewall either.
+            guard let listed = try? await FilterProgram.run(program, ["-w", "10", "-S"]) else { continue }
+            let wanted = rules.filter { program == "iptables" || !$0.isIPv4Only }
+            for change in IPTablesRules(listed).changes(toHave: wanted) {
+                _ = try await FilterProgram.run(program, ["-w", "10"] + change)
+            }
+        }
+        if !rules.isEmpty, let chain = await blockingChain() {
+            throw FilterProgram.Failure(description: "\(chain.problem) \(chain.remedy)")
+        }
+    }
+
+    /// A forward chain of nftables that drops the containers' packets.
+    ///
+    /// The agent leaves it alone: such a chain is written by an administrator, and is loaded from a file.
+    static func blockingChain() async -> NftChain? {
+        let listed = (try? await FilterProgram.run("nft", ["list", "chains"])) ?? ""
+        for chain in NftChain.droppingForwardChains(in: listed) {
+            let rules = try? await FilterProgram.run("nft", ["list", "chain", chain.family, chain.table, chain.name])
+            if rules?.contains("\"godwit") == false { return chain }
+        }
+        return nil
+    }
+
+    /// Changes with every change of nftables, and costs no process: NFT_MSG_GETGEN and its NFTA_GEN_ID.
+    private static func generation() -> UInt32? {
+        let answer = try? NetlinkSocket(.netfilter).request(0x0A10, body: [0, 0, 0, 0], doing: "read nftables")
+        return answer?.first.flatMap { NetlinkAttributes(parsing: $0.dropFirst(4)).integer(1) }
+    }
+
+    private static var hasLegacyTables: Bool {
+        ["ip", "ip6"].contains {
+            (try? FileSystem.readText("/proc/net/\($0)_tables_names"))?.contains("filter") == true
+        }
+    }
+}
+
+/// The filter table as `iptables -S` prints it.
+struct IPTablesRules {
+    private let lines: [[String]]
+
+    init(_ text: String) { lines = text.split(separator: "\n").map { $0.split(separator: " ").map(String.init) } }
+
+    /// The arguments of each call of iptables that makes `wanted` the only rules of Godwit's.
+    ///
+    /// A chain that accepts everything gets none, so a machine without a firewall stays without one.
+    func changes(toHave wanted: [HostRule]) -> [[String]] {
+        let own = lines.filter { $0.first == "-A" && $0.contains(HostRule.mark) }.map { Array($0.dropFirst()) }
+        let needed = wanted.filter { mayDrop($0.chain) }.map(\.words)
+        return own.filter { !needed.contains($0) }.map { ["-D"] + $0 }
+            + needed.filter { !own.contains($0) }.map { ["-I"] + $0 }
+    }
+
+    private func mayDrop(_ chain: String) -> Bool {
+        lines.contains {
+            $0 == ["-P", chain, "DROP"] || $0.starts(with: ["-A", chain]) && !$0.contains(HostRule.mark)
+        }
+    }
+}
+
+/// A base chain of nftables.
+struct NftChain: Equatable {
+    let family: String
+    let table: String
+    let name: String
+
+    /// The forward chains with the policy `drop` in what `nft list chains` prints, apart from those of iptables.
+    static func droppingForwardChains(in text: String) -> [NftChain] {
+        var (family, table, name) = ("", "", "")
+        var found: [NftChain] = []
+        for line in text.split(separator: "\n") {
+            let words = line.split(whereSeparator: \.isWhitespace).map(String.init)
+            if words.count > 2, words[0] == "table" { (family, table) = (words[1], words[2]) }
+            if words.count > 1, words[0] == "chain" { name = words[1] }
+            let isOfIPTables = family != "inet" && table == "filter" && name == "FORWARD"
+            if words.contains(["hook", "forward"]), words.contains(["policy", "drop;"]), !isOfIPTables,
+                ["inet", "ip", "ip6"].contains(family)
+            {
+                found.append(NftChain(family: family, table: table, name: name))
+            }
+        }
+        return found
+    }
+
+    var problem: String { "The nftables chain \(family) \(table) \(name) drops the packets of containers." }
+
+    var remedy: String {
+        "Run this, and add the rules to /etc/nftables.conf: for i in godwit gwt gwg; do for d in iifname oifname; do "
+            + "nft insert rule \(family) \(table) \(name) $d \"$i*\" accept; done; done"
+    }
+}
+
+/// A firewall that only remembers, for tests.
+package actor InMemoryHostFirewall: HostFirewall {
+    /// What was allowed last.
+    package private(set) var rules: [HostRule] = []
+
+    /// Without any rule.
+    package init() {}
+
+    package func allow(_ rules: [HostRule]) { self.rules = rules }
+}
