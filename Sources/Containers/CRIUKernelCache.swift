@@ -39,7 +39,7 @@ package enum CRIUKernelCache {
         let script = #"mount -t tmpfs -o size=1m,mode=0700 godwit /run && "$1" check >/dev/null 2>&1; exec cat "$2""#
         let result = try await Tool("unshare", package: "util-linux").run(
             ["--mount", "--propagation", "private", "/bin/sh", "-c", script, "sh", criu, path],
-            timeout: .seconds(10)
+            timeout: .seconds(45)
         )
         guard result.isSuccess, !result.output.isEmpty, result.output.count <= byteLimit else {
             throw ContainerError(

@@ -39,6 +39,14 @@ enum CRIULog {
         return text.contains("Unlock network")
     }
 
+    /// Whether the log of a restore says that it has failed for good.
+    static func hasGivenUp(_ path: String) -> Bool {
+        guard let text = try? FileSystem.readText(path, limit: 64 << 20) else { return false }
+        return text.split(separator: "\n").suffix(200).contains {
+            $0.contains("Error (") && ($0.contains("): BUG at ") || $0.hasSuffix("): Restoring FAILED."))
+        }
+    }
+
     /// An error with CRIU's reason, from the log of a dump or a restore.
     static func failure(
         _ code: ContainerError.Code,

@@ -111,6 +111,10 @@ struct ContainerLink: Sendable {
                 "link set \(host) up" + (network.routed.map { " mtu \($0.mtu)" } ?? ""),
             ]
         )
+        // So that ping(8) works without CAP_NET_RAW, for every user.
+        try? await NetworkNamespace.run(in: namespace) { () throws(SystemError) in
+            try FileSystem.writeValue("0 2147483647", to: "/proc/sys/net/ipv4/ping_group_range")
+        }
         if let routed = network.routed, let gateway = network.gateway {
             return try await configure(network.address.address, gateway: gateway, routed)
         }

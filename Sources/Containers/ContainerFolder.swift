@@ -187,7 +187,7 @@ struct ContainerFolder: Sendable, Equatable {
             case ("signal", .some(let signal)): .signal(signal)
             default: .unknown
             }
-        return ContainerExit(
+        var exit = ContainerExit(
             cause: cause,
             endedAt: Timestamp(rawValue: at),
             memoryKillCount: lines["oom-kills"]?.first.flatMap { Int($0) } ?? 0,
@@ -195,6 +195,10 @@ struct ContainerFolder: Sendable, Equatable {
             isFenced: lines["fenced"]?.first == "yes",
             isMemoryLost: lines["pages"]?.first == "lost"
         )
+        // A shim before 0.5.0 does not say so, and its container was ended by the signal.
+        let wasRebooted = cause == .signal(SIGTERM) && readShim().map { $0.boot != Machine.bootID } == true
+        exit.isShutdown = lines["shutdown"]?.first == "yes" || wasRebooted
+        return exit
     }
 
     /// The lines `key word word` of one of the shim's files; none when it is not there.

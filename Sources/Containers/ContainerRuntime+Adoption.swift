@@ -65,6 +65,8 @@ extension ContainerRuntime {
             if let exit = try await endWithoutMemory(id, folder, process.identity) {
                 found.state = .exited(exit)
             } else if process.identity.isAlive {
+                // It runs on where it is if that fails.
+                try? await repairPlace(of: id, process.identity)
                 setKillOrder(.withDeadline, of: id)
                 if !held.contains(id) {
                     found.wasThawed = FileSystem.exists(folder.freezeMark)

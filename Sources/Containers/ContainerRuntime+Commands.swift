@@ -102,7 +102,7 @@ extension ContainerRuntime {
             "\(container.path)/command-\(UInt64.random(in: 0 ... .max))", try JSONEncoder().encode(process)
         )
         let words = ["exec", "--process", folder + "/process.json", "--pid-file", folder + "/pid", id.rawValue]
-        let command = ProgramCommand(runc.path, ["--root", configuration.runcRoot] + words)
+        let command = ProgramCommand.tool(runc.path, ["--root", configuration.runcRoot] + words).withOpenUmask
         let program = try explaining("starting a program in the container") { () throws(SystemError) in
             try FileSystem.createFolder(folder, mode: 0o700)
             try FileSystem.writePlain(Array(document), to: folder + "/process.json")

@@ -60,7 +60,7 @@ extension ContainerRuntime {
             throw ContainerError(
                 .toolMissing,
                 "This node's CRIU did not wait for the inspection of the job's files.",
-                remedy: "Run \(CRIUInstaller.path) and restart the agent."
+                remedy: "\(BundledPrograms.remedy()), and restart the agent."
             )
         }
         return running

@@ -116,7 +116,7 @@ extension ContainerRuntime {
 
     private func lazyImpossible(_ pages: any PageSource) -> ContainerError {
         pages.close()
-        return ContainerError(.toolMissing, "This node has no CRIU.", remedy: "Run \(CRIUInstaller.path).")
+        return ContainerError(.toolMissing, "This node has no CRIU.", remedy: "\(BundledPrograms.remedy()).")
     }
 
     /// Ends a container whose memory was still to come when its agent ended: only that agent could have had it.

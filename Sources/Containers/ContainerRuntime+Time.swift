@@ -28,7 +28,7 @@ extension ContainerRuntime {
         let (mark, cgroup) = (try folder(of: id).pauseMark, try cgroup(of: id))
         guard isPaused else {
             try FileSystem.removeAll(mark)
-            return try cgroup.thaw()
+            return try unfreeze(id)
         }
         try await cgroup.freeze()
         // Without it the next agent lets the container run for a moment, and no more.

@@ -65,5 +65,6 @@ package struct ContainersConfiguration: Sendable, Equatable {
 
     var containersFolder: String { "\(stateFolder)/containers" }
     var imagesFolder: String { "\(stateFolder)/images" }
+    var leaseMarksFolder: String { "\(runtimeFolder)/lease-expired" }
     var runcRoot: String { "\(runtimeFolder)/runc" }
 }

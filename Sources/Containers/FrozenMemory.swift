@@ -198,7 +198,7 @@ extension ContainerRuntime {
         let command =
             [runc.path] + arguments
             + ["--lazy-pages", "--page-server", "127.0.0.1:1", "--status-fd", "4", id.rawValue]
-        let (program, environment) = (command[0], ["PATH=\(searchPath)", "HOME=/root"])
+        let (program, environment) = (command[0], criuEnvironment)
         let watcher = watcher
         let spawned: (pid: Int32, status: Int32, socket: Int32, guard: DumpGuard) = try explaining("starting runc") {
             () throws(SystemError) in

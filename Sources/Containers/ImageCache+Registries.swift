@@ -71,6 +71,8 @@ extension ImageCache {
         guard reference.hasPrefix("docker://") else { return nil }
         let result = try? await Tool(skopeo, package: "skopeo").run(
             ["inspect", "--no-tags", "--override-os", "linux", "--format", "{{.Digest}}"] + options + [reference],
+            // Proxies, certificates and credential helpers are set there.
+            environment: ProcessRunner.environment,
             timeout: timeout
         )
         guard let result, result.isSuccess else { return nil }
@@ -103,6 +105,8 @@ extension ImageCache {
     private func fetch(_ reference: String, named name: String, into layout: String, _ options: [String]) async throws {
         let result = try await Tool(skopeo, package: "skopeo").run(
             ["copy", "--quiet", "--override-os", "linux"] + options + [reference, "oci:\(layout):image"],
+            // Proxies, certificates and credential helpers are set there.
+            environment: ProcessRunner.environment,
             timeout: timeout
         )
         if result.isSuccess { return }

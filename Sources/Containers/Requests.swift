@@ -57,7 +57,7 @@ package struct StartRequest: Sendable {
     package var devices: [ContainerDevice]
     /// The network of its own; nil means the node's.
     package var network: ContainerNetwork?
-    /// Whether it must end when the node's lease does (`ContainersConfiguration.leaseFile`), with or without an agent.
+    /// Whether it is frozen when the node's lease expires (`leaseFile`), also without an agent.
     package var isFenced = false
     /// What of the node it may use, and as whom; nil means all but Godwit's own, as anybody.
     package var confinement: Confinement?
@@ -134,7 +134,7 @@ package struct RestoreRequest: Sendable {
     /// Whether what arrives goes on being held when the container runs, until `ContainerRuntime.unlockNetwork(of:)`:
     /// for a caller that has older frames to inject first.
     package var staysLocked = false
-    /// Whether it must end when the node's lease does; see ``StartRequest/isFenced``.
+    /// Whether it is frozen when the node's lease expires; see ``StartRequest/isFenced``.
     package var isFenced = false
     /// What of the node it may use, and as whom; nil means all but Godwit's own, as anybody.
     package var confinement: Confinement?
@@ -182,10 +182,12 @@ package struct ContainerExit: Sendable, Equatable, Codable {
     package var memoryKillCount: Int
     /// Lines of output that could not be kept because the disk was full.
     package var droppedLineCount: Int
-    /// Whether its shim killed it because the node's lease had ended: no fault of the program's.
+    /// Whether its shim killed it because the node's lease expired while it started: no fault of the program's.
     package var isFenced: Bool
     /// Whether its shim killed it because memory that was still to come could not be had: no fault of the program's.
     package var isMemoryLost: Bool
+    /// Whether it ended while the machine was shutting down, which tells every process to end.
+    package var isShutdown = false
 
     package init(
         cause: Cause,

@@ -29,20 +29,16 @@ struct Tool: Sendable {
     /// only part of a name) must not get it from the umask of the agent, which may hide everything.
     func run(
         _ arguments: [String],
-        environment: [String]? = nil,
+        environment: [String] = ProcessRunner.toolEnvironment,
         input: String = "",
         forContainers: Bool = false,
         timeout: Duration
     ) async throws -> ProgramResult {
-        let shell = ["-c", "umask 022 && exec \"$@\"", name, path]
+        let command = ProgramCommand(path, arguments, environment: environment)
         let result: ProgramResult
         do {
             result = try await ProcessRunner.run(
-                ProgramCommand(
-                    forContainers ? "/bin/sh" : path,
-                    forContainers ? shell + arguments : arguments,
-                    environment: environment
-                ),
+                forContainers ? command.withOpenUmask : command,
                 input: Array(input.utf8),
                 timeout: timeout
             )
@@ -65,16 +61,7 @@ struct Tool: Sendable {
         return searchPath.split(separator: ":").map { "\($0)/\(name)" }.first { FileSystem.isExecutable($0) }
     }
 
-    /// `PATH`, with the folders of system programs even where a user's or a service's `PATH` lacks them.
-    static let searchPath: String = {
-        let given = unsafe getenv("PATH").map { unsafe String(cString: $0) } ?? ""
-        var folders = given.split(separator: ":").map(String.init)
-        for folder in ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"]
-        where !folders.contains(folder) {
-            folders.append(folder)
-        }
-        return folders.joined(separator: ":")
-    }()
+    static var searchPath: String { ProcessRunner.toolSearchPath }
 }
 
 /// Whether a program's complaint says that a disk is full.

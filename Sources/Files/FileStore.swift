@@ -133,7 +133,7 @@ package final class FileStore: Sendable {
                 group.addTask(name: "file.unpack") {
                     try await Self.run(
                         isZip
-                            ? ProgramCommand("unzip", ["-qqo", entry.content, "-d", path]) : ProgramCommand("tar", tar)
+                            ? .tool("unzip", ["-qqo", entry.content, "-d", path]) : .tool("tar", tar)
                     )
                 }
                 // A small archive can hold more than any disk.
@@ -146,7 +146,7 @@ package final class FileStore: Sendable {
                 defer { group.cancelAll() }
                 try await group.next()
             }
-            try await Self.run(ProgramCommand("chmod", ["-R", "u+w,a+rX,go-w,a-s", path]))
+            try await Self.run(.tool("chmod", ["-R", "u+w,a+rX,go-w,a-s", path]))
         }
     }
 
@@ -157,7 +157,7 @@ package final class FileStore: Sendable {
             try FileSystem.removeAll(draft)
             defer { try? FileSystem.removeAll(draft) }
             try await make(draft)
-            try await Self.run(ProgramCommand("sync", ["--file-system", draft]))
+            try await Self.run(.tool("sync", ["--file-system", draft]))
             try FileSystem.move(draft, to: path)
             return path
         }

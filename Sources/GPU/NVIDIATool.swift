@@ -24,7 +24,7 @@ package struct NVIDIATool: Sendable {
     }
 
     private func ask(_ question: String) throws -> String {
-        let command = ProgramCommand(program, [question, "--format=csv,noheader,nounits"])
+        let command = ProgramCommand.tool(program, [question, "--format=csv,noheader,nounits"])
         let result = try ProcessRunner.runBlocking(command, timeout: .seconds(5))
         guard result.isSuccess else {
             throw GPUError.tool(

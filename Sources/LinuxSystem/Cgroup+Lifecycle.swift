@@ -10,9 +10,8 @@ extension Cgroup {
     /// delays it; when `timeout` is over, or the task is cancelled, everything runs again and it fails.
     @concurrent
     package func freeze(timeout: Duration = .seconds(5)) async throws {
-        let (file, isUnified) = try file("freezer", v1: "freezer.state", v2: "cgroup.freeze")
         let start = MonotonicClock.nanoseconds()
-        try FileSystem.writeValue(isUnified ? "1" : "FROZEN", to: file)
+        try beginFreeze()
         do {
             var rounds = 0
             while try !isFrozen() {
@@ -34,13 +33,22 @@ extension Cgroup {
                 }
                 // A v1 group in which processes fork can stay FREEZING: a second request takes the new ones in
                 // (cgroup-v1/freezer).
-                if !isUnified, rounds.isMultiple(of: 64) { try FileSystem.writeValue("FROZEN", to: file) }
+                if rounds.isMultiple(of: 64) { try beginFreeze() }
             }
         } catch {
             try? thaw()
             throw error
         }
     }
+
+    /// Asks the kernel to stop all its processes, and waits for nothing.
+    package func beginFreeze() throws(SystemError) {
+        let (file, isUnified) = try file("freezer", v1: "freezer.state", v2: "cgroup.freeze")
+        try FileSystem.writeValue(isUnified ? "1" : "FROZEN", to: file)
+    }
+
+    /// The file that freezes and thaws it; nil without a freezer.
+    package var freezerFile: String? { try? file("freezer", v1: "freezer.state", v2: "cgroup.freeze").path }
 
     /// Lets all its processes run again; returns when they do.
     package func thaw() throws {

@@ -152,7 +152,7 @@ package struct CgroupSlice: Sendable, Equatable {
     }
 
     /// A process that has ended meanwhile need not be moved.
-    private static func move(_ pid: Int32, to folder: String) throws(SystemError) {
+    static func move(_ pid: Int32, to folder: String) throws(SystemError) {
         do throws(SystemError) {
             try FileSystem.writeValue("\(pid)\n", to: "\(folder)/cgroup.procs")
         } catch  where error.code == ESRCH {
@@ -199,7 +199,7 @@ package struct CgroupSlice: Sendable, Equatable {
         return cgroup.exists ? cgroup : nil
     }
 
-    /// The names of the cgroups below the slice, sorted; the agent's own leaf is not among them.
+    /// The names of the cgroups below the slice, sorted; those of the agent and its helpers are not among them.
     package func names() throws(SystemError) -> [String] {
         var names: Set<String> = []
         for place in hierarchy.places {
@@ -209,7 +209,7 @@ package struct CgroupSlice: Sendable, Equatable {
                 names.insert(name)
             }
         }
-        names.remove("agent")
+        names.subtract(["agent", Self.helpers])
         return names.sorted()
     }
 

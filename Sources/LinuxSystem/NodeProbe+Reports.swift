@@ -147,6 +147,7 @@ extension NodeProbe {
         if let tool, tool.banner.contains("GNU tar") {
             return .present("tar", "\(tool.version?.description ?? tool.banner) at \(tool.path)", isRequired: true)
         }
+        if let tool, tool.hasTimedOut { return .present("tar", "\(tool.banner) at \(tool.path)", isRequired: true) }
         return .absent(
             "tar",
             tool.map { "\($0.banner) at \($0.path)" } ?? "not found",
@@ -156,8 +157,11 @@ extension NodeProbe {
         )
     }
 
+    private static let overloadRemedy =
+        "The machine is overloaded or its disk hangs. Restart the agent when that is over."
+
     func checkpointing(_ facts: MachineFacts) -> [CapabilityReport] {
-        let install = "Run \(CRIUInstaller.path), which puts CRIU 4.2 or newer beside the system."
+        let install = "CRIU 4.2 or newer is needed. \(BundledPrograms.remedy())."
         guard let criu = facts.criu else {
             return [
                 .absent(
@@ -175,7 +179,7 @@ extension NodeProbe {
                     "criu",
                     "\(version): \(criu.complaint)",
                     cost: "No checkpoints: jobs start anew after a failure and cannot migrate.",
-                    remedy: install
+                    remedy: criu.tool.hasTimedOut ? Self.overloadRemedy : install
                 )
             ]
         }
@@ -208,17 +212,23 @@ extension NodeProbe {
 
     // MARK: Storage and devices
 
-    func storage(_ facts: MachineFacts) -> [CapabilityReport] {
-        let fileSystems = (try? FileSystem.readText("/proc/filesystems")) ?? ""
-        let hasOverlay = fileSystems.split(separator: "\n").contains { $0.hasSuffix("\toverlay") }
+    /// Where overlayfs is; nil when the kernel has none. The first mount loads it if it is a module.
+    func overlayfs() async -> String? {
+        let fileSystems = (try? FileSystem.readText(configuration.fileSystemList)) ?? ""
+        if fileSystems.split(separator: "\n").contains(where: { $0.hasSuffix("\toverlay") }) { return "in the kernel" }
+        let command = ProgramCommand.tool(configuration.modprobe, ["--dry-run", "overlay"])
+        let result = try? await ProcessRunner.run(command, timeout: configuration.timeLimit)
+        return result?.isSuccess == true ? "a module that is loaded on first use" : nil
+    }
+
+    func storage(_ facts: MachineFacts, overlayfs: String?) -> [CapabilityReport] {
         let overlay: CapabilityReport =
-            hasOverlay
-            ? .present("overlayfs", "in the kernel", isRequired: true)
-            : .absent(
+            overlayfs.map { .present("overlayfs", $0, isRequired: true) }
+            ?? .absent(
                 "overlayfs",
-                "not in /proc/filesystems",
+                "neither in the kernel nor among its modules",
                 cost: "Containers cannot share images.",
-                remedy: "Load it: modprobe overlay.",
+                remedy: "Install the modules of the running kernel, or boot one with CONFIG_OVERLAY_FS.",
                 isRequired: true
             )
         return [overlay, fastSpace(facts.memory), stateSpace()]

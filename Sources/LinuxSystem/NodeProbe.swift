@@ -10,6 +10,8 @@ package struct ToolFacts: Sendable, Equatable {
     package var version: VersionNumber?
     /// The first line of what it says about itself.
     package var banner: String
+    /// Whether it gave no answer in time, which says nothing against the program.
+    package var hasTimedOut = false
 }
 
 /// What CRIU can do on this kernel.
@@ -62,7 +64,7 @@ package struct NodeProbe: Sendable {
         /// A path, or a name that is looked for in `PATH`; runs the containers.
         package var runc = "runc"
         /// Tried in this order; the first that works is taken, otherwise the first that exists.
-        package var criu = ["/opt/godwit/criu/bin/criu", "criu"]
+        package var criu = BundledPrograms.criu
         /// As `runc`; fetches images from registries and archives.
         package var skopeo = "skopeo"
         /// As `runc`; unpacks images.
@@ -75,8 +77,12 @@ package struct NodeProbe: Sendable {
         package var fastFolder = "/dev/shm"
         /// Where jobs, images and checkpoints are kept.
         package var stateFolder = "/var/lib/godwit"
-        /// How long any one program may take.
-        package var timeLimit = Duration.seconds(10)
+        /// Lists the file systems that the kernel has loaded.
+        package var fileSystemList = "/proc/filesystems"
+        /// Knows which modules the kernel can load.
+        package var modprobe = "modprobe"
+        /// How long any one program may take; a slow machine needs most of that for `criu check` while it boots.
+        package var timeLimit = Duration.seconds(45)
 
         /// The defaults.
         package init() {}
@@ -101,6 +107,7 @@ package struct NodeProbe: Sendable {
         async let skopeo = tool(configuration.skopeo, ["--version"])
         async let umoci = tool(configuration.umoci, ["--version"])
         async let tar = tool(configuration.tar, ["--version"])
+        let overlayfs = await overlayfs()
         let facts = MachineFacts(
             kernel: Machine.kernelVersion,
             kernelRelease: Machine.kernelRelease,
@@ -116,7 +123,7 @@ package struct NodeProbe: Sendable {
         )
         let reports =
             [kernel(facts)] + cgroups(facts.cgroups) + [pressure()] + runtime(facts) + checkpointing(facts)
-            + storage(facts) + devices() + service() + privileges()
+            + storage(facts, overlayfs: overlayfs) + devices() + service() + privileges()
         return Result(facts: facts, capabilities: reports)
     }
 
@@ -125,14 +132,17 @@ package struct NodeProbe: Sendable {
     func tool(_ name: String, _ arguments: [String]) async -> ToolFacts? {
         guard let path = ProcessRunner.find(name),
             let result = try? await ProcessRunner.run(
-                ProgramCommand(path, arguments),
+                .tool(path, arguments),
                 timeout: configuration.timeLimit,
                 outputLimit: 16 << 10
             )
         else { return nil }
+        if result.hasTimedOut { return ToolFacts(path: path, version: nil, banner: silence, hasTimedOut: true) }
         let banner = (result.outputText.isEmpty ? result.errorText : result.outputText).prefix { !$0.isNewline }
         return ToolFacts(path: path, version: Self.version(in: String(banner)), banner: String(banner))
     }
+
+    private var silence: String { "no answer within \(configuration.timeLimit.text)" }
 
     /// The first word of a banner that is a version: `runc version 1.1.5+ds1`, `tar (GNU tar) 1.34`, `Version: 4.2.1`,
     /// `GitID: v4.2`.
@@ -173,6 +183,8 @@ package struct NodeProbe: Sendable {
                 ""
             }
         guard check.isSuccess else {
+            var tool = tool
+            tool.hasTimedOut = check.complaint == silence
             return CRIUFacts(tool: tool, works: false, hasLazyPages: false, complaint: complaint)
         }
         let lazy = await criu(tool.path, ["check", "--feature", "uffd-noncoop"])
@@ -186,9 +198,9 @@ package struct NodeProbe: Sendable {
 
     private func criu(_ path: String, _ arguments: [String]) async -> (isSuccess: Bool, complaint: String) {
         do {
-            let command = ProgramCommand(path, arguments)
+            let command = ProgramCommand.tool(path, arguments)
             let result = try await ProcessRunner.run(command, timeout: configuration.timeLimit, outputLimit: 64 << 10)
-            if result.hasTimedOut { return (false, "no answer within \(configuration.timeLimit.text)") }
+            if result.hasTimedOut { return (false, silence) }
             let lines = result.complaint.split(separator: "\n")
             // The first error is the cause, those after it follow from it.
             return (result.isSuccess, String(lines.first { $0.hasPrefix("Error") } ?? lines.last ?? ""))

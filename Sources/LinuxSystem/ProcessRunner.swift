@@ -8,7 +8,7 @@ package struct ProgramCommand: Sendable, Equatable {
     package var program: String
     /// Without the program's own name.
     package var arguments: [String]
-    /// `KEY=VALUE` each; nil gives it this process's environment.
+    /// `KEY=VALUE` each; nil gives it ``ProcessRunner/environment``.
     package var environment: [String]?
     /// nil leaves it in this process's.
     package var workingDirectory: String?
@@ -59,6 +59,9 @@ package struct ProgramResult: Sendable, Equatable {
 /// No fork: a copy of a Swift process with threads could only deadlock. Children get exactly the descriptors that are
 /// named, default signal handling, and an empty signal mask.
 package enum ProcessRunner {
+    /// How long a killed program is waited for; one that hangs in the kernel never ends.
+    private static let killTimeout = Duration.seconds(30)
+
     /// Starts a program and returns its number; the caller must wait for it (``ProcessWatcher``).
     ///
     /// The descriptors are borrowed; nil means /dev/null. `inherited` appear in the child as 3, 4, ... in this order.
@@ -112,7 +115,7 @@ package enum ProcessRunner {
 
         var pid: Int32 = 0
         let failure = unsafe withCStrings([command.program] + command.arguments) { arguments in
-            unsafe withEnvironment(command.environment) { environment in
+            unsafe withCStrings(command.environment ?? Self.environment) { environment in
                 unsafe posix_spawn(&pid, path, &actions, &attributes, arguments, environment)
             }
         }
@@ -128,7 +131,7 @@ package enum ProcessRunner {
         let path = try executable(ProgramCommand(words[0]))
         var pid: Int32 = 0
         let failure = unsafe withCStrings(words) { arguments in
-            unsafe withEnvironment(nil) { unsafe posix_spawn(&pid, path, nil, nil, arguments, $0) }
+            unsafe withCStrings(environment) { unsafe posix_spawn(&pid, path, nil, nil, arguments, $0) }
         }
         guard failure == 0 else { throw SystemError("start", path, code: failure) }
         return try ProcessControl.waitForChild(pid)
@@ -241,7 +244,7 @@ package enum ProcessRunner {
         var output = BoundedOutput(limit: outputLimit)
         var errorOutput = BoundedOutput(limit: outputLimit)
         var (written, hasTimedOut, isKilled) = (0, false, false)
-        let deadline = start.addingReportingOverflow(max(0, timeout.nanoseconds)).partialValue
+        var deadline = start.addingReportingOverflow(max(0, timeout.nanoseconds)).partialValue
         while true {
             var queries = [
                 pollfd(fd: process.descriptor.rawValue, events: Int16(POLLIN), revents: 0),
@@ -250,12 +253,23 @@ package enum ProcessRunner {
                 pollfd(fd: inputWrite, events: Int16(POLLOUT), revents: 0),
                 pollfd(fd: isKilled ? -1 : cancellation ?? -1, events: Int16(POLLIN), revents: 0),
             ]
-            let left = isKilled ? -1 : max(0, (deadline - MonotonicClock.nanoseconds() + 999_999) / 1_000_000)
+            let left = max(0, (deadline - MonotonicClock.nanoseconds() + 999_999) / 1_000_000)
             let ready = unsafe poll(&queries, UInt(queries.count), Int32(clamping: left))
             if ready < 0 && errno != EINTR { throw SystemError.last("wait for", command.program) }
-            if ready == 0 && !isKilled { hasTimedOut = true }
-            if (ready == 0 || (ready > 0 && queries[4].revents != 0)) && !isKilled {
+            guard ready != 0 || !isKilled else {
+                throw SystemError(
+                    "kill",
+                    command.program,
+                    code: ETIMEDOUT,
+                    remedy: "It hangs in the kernel, usually on a file system: look at /proc/\(pid)/stack."
+                )
+            }
+            // Also when it keeps writing.
+            let isLate = !isKilled && (ready == 0 || left == 0 && queries[0].revents == 0)
+            if isLate { hasTimedOut = true }
+            if isLate || queries[4].revents != 0 {
                 kill(-pid, SIGKILL)
+                deadline = MonotonicClock.nanoseconds() + Self.killTimeout.nanoseconds
                 isKilled = true
             }
             guard ready > 0 else { continue }
@@ -301,23 +315,6 @@ package enum ProcessRunner {
         let folders =
             searchPath ?? environmentVariable("PATH") ?? "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
         return folders.split(separator: ":").lazy.map { "\($0)/\(name)" }.first { FileSystem.isExecutable($0) }
-    }
-
-    /// One variable of this process's environment.
-    package static func environmentVariable(_ name: String) -> String? {
-        guard let value = unsafe getenv(name) else { return nil }
-        return unsafe String(cString: value)
-    }
-
-    /// This process's environment, `KEY=VALUE` each.
-    package static var environment: [String] {
-        var result: [String] = []
-        guard var next = unsafe godwit_environment() else { return [] }
-        while let variable = unsafe next.pointee {
-            unsafe result.append(String(cString: variable))
-            unsafe next += 1
-        }
-        return result
     }
 
     // MARK: Details
@@ -374,14 +371,6 @@ package enum ProcessRunner {
             guard let base = buffer.baseAddress else { preconditionFailure("an array with an element has storage") }
             return unsafe body(base)
         }
-    }
-
-    private static func withEnvironment<Result>(
-        _ variables: [String]?,
-        _ body: (UnsafePointer<UnsafeMutablePointer<CChar>?>?) -> Result
-    ) -> Result {
-        guard let variables else { return unsafe body(godwit_environment().map { unsafe UnsafePointer($0) }) }
-        return unsafe withCStrings(variables) { unsafe body($0) }
     }
 }
 

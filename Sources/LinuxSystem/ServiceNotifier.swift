@@ -1,4 +1,5 @@
 internal import CLinux
+internal import ClusterModel
 internal import Glibc
 
 /// Tells the service manager how the agent is doing: sd_notify(3), over the socket in `NOTIFY_SOCKET`.
@@ -10,6 +11,8 @@ package struct ServiceNotifier: Sendable {
         /// Configuration is being read again; `ready` ends it.
         case reloading
         case stopping
+        /// Stopping will take so much longer from now on, whatever `TimeoutStopSec` says.
+        case needsTime(Duration)
         /// Still alive; due before every ``ServiceNotifier/watchdogInterval``.
         case watchdog
         case status(String)
@@ -40,6 +43,12 @@ package struct ServiceNotifier: Sendable {
             watchdogMicroseconds.flatMap { Int64($0) }.flatMap { $0 > 0 && isForUs ? .microseconds($0 / 2) : nil }
     }
 
+    /// Whether the whole machine is shutting down, as opposed to this service being stopped or restarted.
+    package func isMachineShuttingDown() async -> Bool {
+        let result = try? await ProcessRunner.run(.tool("systemctl", ["is-system-running"]), timeout: .seconds(20))
+        return result?.outputText == "stopping"
+    }
+
     /// Sends one message.
     package func send(_ message: Message) throws(SystemError) {
         try send(text: Self.text(of: message))
@@ -53,6 +62,7 @@ package struct ServiceNotifier: Sendable {
             // systemd 253 wants the moment as well for Type=notify-reload (sd_notify(3)).
             "RELOADING=1\nMONOTONIC_USEC=\(MonotonicClock.nanoseconds() / 1000)"
         case .stopping: "STOPPING=1"
+        case .needsTime(let time): "EXTEND_TIMEOUT_USEC=\(time.nanoseconds / 1000)"
         case .watchdog: "WATCHDOG=1"
         case .status(let text): "STATUS=\(oneLine(text))"
         case .mainProcess(let pid): "MAINPID=\(pid)"

@@ -32,7 +32,7 @@ package enum PlatformObstacle: Sendable, Equatable {
         case .criu(nil, _): "has no CRIU that works, so it cannot go on from a job's memory"
         case .criu(let found?, let wanted):
             "has CRIU \(found), which is older than the \(wanted.map { "\($0)" } ?? "one") that the job's memory is written by"
-        case .kernel(let found, let wanted): "runs kernel \(found), and the job began under \(wanted)"
+        case .kernel(let found, let wanted): "runs kernel \(found), and the job has run under \(wanted)"
         }
     }
 

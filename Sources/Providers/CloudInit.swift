@@ -14,16 +14,17 @@ package enum CloudInit {
         var settings = ["GODWIT_CLUSTER_JOIN=\(launch.seeds.joined(separator: ","))", "GODWIT_CLUSTER_VOTER=never"]
         if !noticeAddress.isEmpty { settings.append("GODWIT_MACHINES_NOTICE_ADDRESS=\(noticeAddress)") }
         let files = [
-            ("/etc/godwit/node.pem", launch.identity),
-            ("/etc/godwit/machine.env", settings.map { $0 + "\n" }.joined()),
+            ("/etc/godwit/node.pem", launch.identity, "0600"),
+            ("/etc/godwit/machine.env", settings.map { $0 + "\n" }.joined(), "0600"),
+            // No secret, and systemd warns of a unit file that is not world-readable.
             (
                 "/etc/systemd/system/godwitd.service.d/machine.conf",
-                "[Service]\nEnvironmentFile=/etc/godwit/machine.env\n"
+                "[Service]\nEnvironmentFile=/etc/godwit/machine.env\n", "0644"
             ),
         ]
         var lines = ["#cloud-config", "hostname: \(jsonString(name))", "write_files:"]
-        for (path, content) in files where !content.isEmpty {
-            lines += ["  - path: \(path)", "    permissions: \"0600\"", "    content: |"]
+        for (path, content, mode) in files where !content.isEmpty {
+            lines += ["  - path: \(path)", "    permissions: \"\(mode)\"", "    content: |"]
             lines += content.split(separator: "\n").map { "      \($0)" }
         }
         lines.append("runcmd:")
@@ -41,6 +42,7 @@ package enum CloudInit {
         // A new machine's own updates hold the locks of apt for a while.
         "for try in 1 2 3 4 5 6; do apt-get update && break; sleep 10; done",
         "DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 install -y ./godwit.deb",
+        // Packages before 0.5.0 carry no CRIU; with later ones this does nothing.
         "/usr/lib/godwit/install-criu",
     ].joined(separator: "; ")
 

@@ -2,48 +2,62 @@ internal import CLinux
 internal import CPOSIX
 internal import Synchronization
 
-/// Tells when the node may not run this container any more, because its agent has not extended the lease.
+/// Keeps the container from running while the node's lease has expired.
 ///
 /// The agent may be stopped, killed or stuck at that moment, so everything is known from a file that it wrote before. A
-/// thread of its own looks at that file: the other one writes the log, and may be held up by a disk that hangs. What
-/// the lease is measured with goes on while the machine is suspended, and so does the timer: a machine that slept too
-/// long wakes up here.
+/// thread of its own reads that file: the other one writes the log, and may be held up by a disk that hangs. The
+/// lease's clock and the timer go on while the machine is suspended.
+///
+/// A running container is frozen, and only the agent thaws it: a renewed lease does not say that the job is still this
+/// node's. One that is still starting, or that cannot be frozen, is killed.
 final class Fence: Sendable {
-    /// How long the shim has to end the container in good order, in seconds; then this does it.
+    /// How long the shim has to kill the container in good order, in seconds; then this does it.
     ///
     /// Both are within the 5 s that a leader counts on (`FencingConfiguration.stopTime`).
     private static let grace: UInt32 = 2
+    /// How often a freeze is repeated: CRIU thaws what it dumps, and a cgroup v1 freeze can miss a forking process.
+    private static let repeatMicroseconds: UInt32 = 100_000
+
+    private enum Phase: UInt8, AtomicRepresentable {
+        case starting, running, closed
+    }
 
     private let path: String
     /// The file that lists the container's processes.
     private let processes: String?
-    private let hasEnded = Atomic(false)
+    private let freezer: Freezer?
+    private let phase = Atomic(Phase.starting)
     private let killed = Atomic(false)
     /// Becomes readable when ``isClosed`` has become true, and stays so.
     let event: Int32
     /// The other end of that pipe.
     private let bell: Int32
 
-    /// nil when the container has no lease; one that has ended already is closed from the beginning.
-    init?(lease path: String?, processes: String?) {
-        guard let path else { return nil }
-        (self.path, self.processes) = (path, processes)
+    /// nil when the container has no lease; one that has expired already is closed from the beginning.
+    init?(_ specification: ShimSpecification) {
+        guard let lease = specification.lease else { return nil }
+        (path, processes, freezer) = (lease, specification.processes, Freezer(specification))
         var ends: (Int32, Int32) = (-1, -1)
         guard unsafe godwit_pipe(&ends.0, &ends.1) == 0 else { fail("cannot make a pipe: error \(errno)") }
         (event, bell) = ends
-        var lease = Lease(boot: bootID())
-        if lease.isOver(at: bootNanoseconds(), file: read) { close() } else { start(lease) }
+        var first = Lease(boot: bootID())
+        if first.isOver(at: bootNanoseconds(), file: read) { close() } else { start(first) }
     }
 
-    /// Whether the lease has ended; once it has, it stays so, and whoever asked must see to the end of the container.
-    var isClosed: Bool { hasEnded.load(ordering: .acquiring) }
-    /// Whether this had to end the container, since the shim had not.
+    /// Whether the container must be killed; once it must, that stays so, and whoever asked must see to it.
+    var isClosed: Bool { phase.load(ordering: .acquiring) == .closed }
+    /// Whether this had to kill the container, since the shim had not.
     var hasKilled: Bool { killed.load(ordering: .acquiring) }
+
+    /// The container runs: from now on it is frozen instead of killed.
+    func containerRuns() {
+        _ = phase.compareExchange(expected: .starting, desired: .running, ordering: .acquiringAndReleasing)
+    }
 
     private func read() -> [UInt8]? { readFile(path, limit: 256) }
 
     private func close() {
-        hasEnded.store(true, ordering: .releasing)
+        phase.store(.closed, ordering: .releasing)
         writeAll([1], to: bell)
     }
 
@@ -75,22 +89,63 @@ final class Fence: Sendable {
         if failure != 0 { fail("cannot start a thread: error \(failure)") }
     }
 
-    /// Waits for the end of the lease, and then for that of the container; the end of the shim ends it.
+    /// Enforces the lease until the shim ends.
     private func run(_ first: Lease) {
         var lease = first
         let timer = godwit_boot_timer()
         repeat {
-            var wait = pollfd(fd: timer, events: Int16(POLLIN), revents: 0)
-            if timer >= 0 { godwit_set_boot_timer(timer, lease.nextLook) }
-            // Without a timer (all descriptors are in use) it looks now and then.
-            _ = unsafe poll(&wait, 1, timer >= 0 ? -1 : 500)
-        } while !lease.isOver(at: bootNanoseconds(), file: read)
+            while !lease.isOver(at: bootNanoseconds(), file: read) {
+                var wait = pollfd(fd: timer, events: Int16(POLLIN), revents: 0)
+                if timer >= 0 { godwit_set_boot_timer(timer, lease.nextLook) }
+                // Without a timer (all descriptors are in use) it looks now and then.
+                _ = unsafe poll(&wait, 1, timer >= 0 ? -1 : 500)
+            }
+        } while freeze()
         close()
         sleep(Self.grace)
         while let processes {
             if !killProcesses(listedIn: processes) { killed.store(true, ordering: .releasing) }
             usleep(200_000)
         }
+    }
+
+    /// Freezes the container and lets a moment pass; false when it has to be killed instead.
+    private func freeze() -> Bool {
+        let found = phase.compareExchange(expected: .starting, desired: .closed, ordering: .acquiringAndReleasing)
+        guard found.original == .running, let freezer else { return false }
+        // Without the mark nobody would thaw it.
+        while true {
+            guard freezer.freeze() else { return false }
+            let isMarked = freezer.mark()
+            usleep(Self.repeatMicroseconds)
+            if isMarked { return true }
+        }
+    }
+}
+
+/// The freezer of the container's cgroup, and the mark by which the agent learns that the lease has frozen it.
+private struct Freezer {
+    let file: String
+    let markFile: String
+
+    init?(_ specification: ShimSpecification) {
+        guard let file = specification.freezer, let mark = specification.leaseMark else { return nil }
+        (self.file, markFile) = (file, mark)
+    }
+
+    func freeze() -> Bool {
+        let descriptor = unsafe godwit_open(file, O_WRONLY | O_CLOEXEC, 0)
+        guard descriptor >= 0 else { return false }
+        defer { close(descriptor) }
+        let isUnified = file.utf8.reversed().starts(with: "cgroup.freeze".utf8.reversed())
+        return writeAll(Array((isUnified ? "1" : "FROZEN").utf8), to: descriptor)
+    }
+
+    /// Made after the freeze, and removed by the agent before the thaw: a frozen container is never left without it.
+    func mark() -> Bool {
+        let descriptor = unsafe godwit_open(markFile, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
+        if descriptor >= 0 { close(descriptor) }
+        return descriptor >= 0
     }
 }
 

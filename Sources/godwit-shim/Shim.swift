@@ -19,10 +19,11 @@ struct Shim {
     /// What fetches the container's memory; nil when all of it is there, or has arrived.
     private var fetcher: PageFetcher?
     private var alarm = Alarm()
+    private var shutdown = ShutdownNotice()
 
     init(_ specification: ShimSpecification) {
         self.specification = specification
-        fence = Fence(lease: specification.lease, processes: specification.processes)
+        fence = Fence(specification)
         log = LogWriter(
             folder: "logs",
             fileBytes: specification.logFileBytes,
@@ -47,6 +48,7 @@ struct Shim {
         guard let text = readFile(specification.processFile, limit: 64),
             let first = pid_t(String(decoding: text.filter { $0 > 32 }, as: UTF8.self))
         else { return finishFailedStart(-1) }
+        fence?.containerRuns()
         announce(first)
         let end = wait(for: first)
         let moment = wallClockNanoseconds()
@@ -63,7 +65,7 @@ struct Shim {
     private func detach() {
         setsid()
         _ = godwit_set_subreaper(1)
-        for number in ignoredSignals { godwit_ignore_signal(number) }
+        for number in ignoredSignals where number != SIGTERM { godwit_ignore_signal(number) }
         let null = unsafe godwit_open("/dev/null", O_RDWR | O_CLOEXEC, 0)
         for number: Int32 in 0...2 { dup2(null, number) }
         godwit_close_on_exec(Self.reportDescriptor)
@@ -223,10 +225,12 @@ struct Shim {
         waits.append(pollfd(fd: watch, events: Int16(POLLIN), revents: 0))
         waits.append(pollfd(fd: fence?.event ?? -1, events: Int16(POLLIN), revents: 0))
         waits.append(pollfd(fd: watch >= 0 ? fetcher?.events ?? -1 : -1, events: Int16(POLLIN), revents: 0))
+        waits.append(pollfd(fd: shutdown.event, events: Int16(POLLIN), revents: 0))
         waits.append(pollfd(fd: alarm.event, events: Int16(POLLIN), revents: 0))
         let ready = unsafe poll(&waits, nfds_t(waits.count), timeout)
         if ready <= 0 { return false }
         if waits.last?.revents != 0 { alarm.listen() }
+        if waits[waits.count - 2].revents != 0 { shutdown.listen() }
         for index in streams.indices where waits[index].revents != 0 { streams[index].copy(to: &log) }
         return waits[streams.count].revents != 0
     }
@@ -265,7 +269,7 @@ struct Shim {
             at \(moment)
             oom-kills \(memoryKills())
             lines-dropped \(log.droppedLineCount)
-            \(end.isFenced ? "fenced yes\n" : "")\(end.isLost ? "pages lost\n" : "")
+            \(end.isFenced ? "fenced yes\n" : "")\(end.isLost ? "pages lost\n" : "")\(shutdown.isRecent ? "shutdown yes\n" : "")
             """
         // A minute of trying covers a disk that an administrator is clearing; the container is gone in any case.
         for _ in 0..<60 {

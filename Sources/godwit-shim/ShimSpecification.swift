@@ -14,6 +14,10 @@ struct ShimSpecification {
     var memoryEvents: String?
     /// The file that says how long the container may run; nil means that there is no limit.
     var lease: String?
+    /// The cgroup file that freezes the container when the lease expires (`cgroup.freeze` or `freezer.state`).
+    var freezer: String?
+    /// The file to create while the lease has the container frozen.
+    var leaseMark: String?
     /// The program that fetches memory after the container runs, and its arguments; empty when all of it is there from
     /// the beginning.
     ///
@@ -35,6 +39,8 @@ struct ShimSpecification {
             case "log-file-count": logFileCount = max(1, Int(value) ?? logFileCount)
             case "memory-events": memoryEvents = value
             case "lease": lease = value
+            case "freezer": freezer = value
+            case "lease-mark": leaseMark = value
             case "pages-command": pagesCommand.append(value)
             case "processes": processes = value
             default: return nil

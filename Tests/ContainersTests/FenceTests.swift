@@ -19,14 +19,11 @@ struct FenceTests {
     /// Longer than any test, however busy the machine is: what is to end gets a shorter one later.
     private let long = Duration.seconds(3600)
 
-    /// Whether SIGKILL waits for the process, or took it already.
-    private func isKilled(_ process: Int32) throws -> Bool {
-        guard let status = try? FileSystem.readText("/proc/\(process)/status"), !status.contains("\nState:\tZ") else {
-            return true
+    /// Waits until the shim has frozen a container.
+    private func awaitFreeze(of id: ContainerID, _ runtime: ContainerRuntime) async throws {
+        while try !runtime.frozenForLease().contains(id) || !runtime.cgroup(of: id).isFrozen() {
+            try await Task.sleep(for: .milliseconds(5))  // polls: what the shim does
         }
-        let waiting = status.split(separator: "\n").first { $0.hasPrefix("SigPnd:") }
-        let signals = try #require(waiting?.split(separator: "\t").last.flatMap { UInt64($0, radix: 16) })
-        return signals & 1 << UInt64(SIGKILL - 1) != 0
     }
 
     private func fenced(_ request: StartRequest) -> StartRequest {
@@ -41,18 +38,44 @@ struct FenceTests {
         return try ContainerRuntime(configuration, slice: node.slice, criu: await NodeFacts.shared.value.criu)
     }
 
-    @Test func `A container ends with its lease, not before, and an agent that starts later learns why`() async throws {
+    @Test func `A container is frozen when its lease expires, and only the agent's word thaws it`() async throws {
         try await TestNode.run { node in
             try lend(long, node)
-            let running = try await node.runtime.start(fenced(node.request("a-1", ["/probe", "stubborn"])))
-            _ = try await node.line(of: running.id) { $0 == "ready" }
+            let running = try await node.runtime.start(fenced(node.request("a-1", ["/probe", "count"])))
+            _ = try await node.line(of: running.id) { $0 == "count 3" }
             // More than a shim takes to look at it again, so that it waits for this very moment.
             let end = try lend(.seconds(6), node)
-            let exit = try await node.runtime.exit(of: running.id)
+            try await awaitFreeze(of: running.id, node.runtime)
             #expect(BootClock.nanoseconds() >= end)
-            #expect(exit.isFenced && exit.cause == .signal(SIGKILL))
-            #expect(!running.process.isAlive)
-            #expect(try await newRuntime(node).adopt().map(\.state) == [.exited(exit)])
+            let file = "\(node.folder)/state/containers/a-1/layer/upper/data/file"
+            let before = try FileSystem.readText(file)
+
+            // Neither a renewal, nor an adoption, nor the end of a pause or a checkpoint lets it run.
+            try lend(long, node)
+            let later = try await newRuntime(node)
+            #expect(try await later.adopt().map(\.state) == [.running(running)])
+            try await later.setPaused(false, of: running.id)
+            try later.unfreeze(running.id)
+            #expect(try later.cgroup(of: running.id).isFrozen())
+            #expect(try FileSystem.readText(file) == before)
+
+            // The shim may freeze it once more before it reads the renewal, and leaves its mark then.
+            while try FileSystem.readText(file) == before {
+                for id in later.frozenForLease() { try later.thawAfterLease(id) }
+                try await Task.sleep(for: .milliseconds(5))  // polls: the file that the program writes
+            }
+            #expect(running.process.isAlive)
+        }
+    }
+
+    @Test func `A container that somebody thaws without a lease is frozen again`() async throws {
+        try await TestNode.run { node in
+            try lend(long, node)
+            let running = try await node.runtime.start(fenced(node.request("a-1", ["/probe", "count"])))
+            try lend(.zero, node)
+            try await awaitFreeze(of: running.id, node.runtime)
+            try node.runtime.thawAfterLease(running.id)
+            try await awaitFreeze(of: running.id, node.runtime)
         }
     }
 
@@ -130,27 +153,24 @@ struct FenceTests {
         }
     }
 
-    @Test func `A frozen container whose lease is over never runs again`() async throws {
+    @Test func `A container that the lease has frozen is removed without running again`() async throws {
         try await TestNode.run { node in
-            let cgroup = try node.runtime.cgroup(of: ContainerID(rawValue: "a-1"))
             let file = "\(node.folder)/state/containers/a-1/layer/upper/data/file"
             try lend(long, node)
             let running = try await node.runtime.start(fenced(node.request("a-1", ["/probe", "count"])))
             _ = try await node.line(of: running.id) { $0 == "count 3" }
-            try await cgroup.freeze()
-            let before = try FileSystem.readText(file)
             try lend(.zero, node)
-            // The first hierarchy delivers the kill with the thaw, the second at once.
-            while try !cgroup.processes().allSatisfy(isKilled) {
-                try await Task.sleep(for: .milliseconds(5))  // polls: signals that wait for a frozen process
-            }
-            try? cgroup.thaw()
-            #expect(try await node.runtime.exit(of: running.id).isFenced)
+            try await awaitFreeze(of: running.id, node.runtime)
+            let before = try FileSystem.readText(file)
+            try await node.runtime.cgroup(of: running.id).kill()
+            #expect(try await node.runtime.exit(of: running.id).cause == .signal(SIGKILL))
             #expect(try FileSystem.readText(file) == before, "it went on counting after the thaw")
+            try await node.runtime.remove(running.id)
+            #expect(node.runtime.frozenForLease().isEmpty)
         }
     }
 
-    @Test func `A container ends with its lease although a disk that hangs holds up its log`() async throws {
+    @Test func `A container is frozen without a lease although a disk that hangs holds up its log`() async throws {
         try await TestNode.run { node in
             // Whoever opens such a file to write waits for a reader.
             let script = """
@@ -166,12 +186,11 @@ struct FenceTests {
             let folder = "\(node.folder)/state/containers/a-1"
             try FileSystem.writeAtomically("", to: "\(folder)/bundle/rootfs/data/question")
             try lend(.zero, node)
-            while running.process.isAlive {
-                try await Task.sleep(for: .milliseconds(5))  // polls: a process whose parent is held up
-            }
-            #expect(try runtime.recordedExit(of: running.id) == nil, "nothing held up the shim")
+            try await awaitFreeze(of: running.id, runtime)
+            #expect(FileSystem.status("\(folder)/logs/0000000001.log")?.kind != .file, "nothing held up the shim")
             let reader = try OwnedDescriptor(opening: "\(folder)/logs/0000000001.log", O_RDONLY | O_NONBLOCK)
-            #expect(try await runtime.exit(of: running.id).isFenced)
+            try await runtime.cgroup(of: running.id).kill()
+            _ = try await runtime.exit(of: running.id)
             _ = consume reader
         }
     }
@@ -193,7 +212,7 @@ struct FenceTests {
             let second = try await node.runtime.restore(request)
             _ = try await node.line(of: second.id) { $0.hasPrefix("count") }
             try lend(.zero, node)
-            #expect(try await node.runtime.exit(of: second.id).isFenced)
+            try await awaitFreeze(of: second.id, node.runtime)
         }
     }
 }

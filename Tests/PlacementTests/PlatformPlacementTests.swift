@@ -87,7 +87,7 @@ struct PlatformPlacementTests {
                 (platform.largePageBytes, text) = (
                     64 << 10, "has pages of 64 KiB, and the job's memory is in pages of 4 KiB"
                 )
-            case 4: (platform.kernel, text) = (.init(5, 15), "runs kernel 5.15, and the job began under 6.12")
+            case 4: (platform.kernel, text) = (.init(5, 15), "runs kernel 5.15, and the job has run under 6.12")
             default:
                 platform.features = ProcessorFeatures(["fpu"], architecture: "amd64")
                 text = "has processors without sse2, avx2, avx512f, avx512vl"

@@ -87,7 +87,7 @@ struct LocalNetwork {
     @discardableResult
     private static func ip(_ lines: [String], in namespace: String? = nil) async throws -> String {
         let result = try await ProcessRunner.run(
-            ProgramCommand("ip", (namespace.map { ["-netns", $0] } ?? []) + ["-batch", "-"]),
+            .tool("ip", (namespace.map { ["-netns", $0] } ?? []) + ["-batch", "-"]),
             input: Array(lines.map { $0 + "\n" }.joined().utf8),
             timeout: .seconds(60)
         )

@@ -1,0 +1,61 @@
+internal import Glibc
+internal import ResourceSamples
+
+// Whether processes are where they should be, and putting them there.
+extension Cgroup {
+    /// The path of another cgroup that a process is in, for any controller that limits or counts it.
+    ///
+    /// Nil when it is in this one or below it, or is ending: the kernel shows an ending process in the root.
+    package func otherPlace(of process: ProcessIdentity) -> String? {
+        guard let bytes = try? FileSystem.read("/proc/\(process.pid)/cgroup"),
+            let memberships = try? CgroupMembership.parse(bytes.span)
+        else { return nil }
+        let other = memberships.first { membership in
+            let counts =
+                membership.isUnified
+                ? hierarchy.mode == .v2
+                : membership.controllers.contains { CgroupHierarchy.wanted.contains($0) && hierarchy.has($0) }
+            return counts && !(membership.path + "/").hasPrefix(path + "/")
+        }
+        guard let other, process.isAlive, !Self.isEnding(process.pid) else { return nil }
+        return other.path
+    }
+
+    /// PF_EXITING in field 9 of /proc/PID/stat (proc(5)).
+    private static func isEnding(_ pid: Int32) -> Bool {
+        guard let line = try? FileSystem.readText("/proc/\(pid)/stat"), let bracket = line.lastIndex(of: ")") else {
+            return true
+        }
+        let flags = line[bracket...].split(separator: " ").dropFirst(7).first.flatMap { UInt64($0) }
+        return (flags ?? 0) & 4 != 0
+    }
+
+    /// Moves all processes of another cgroup into this one, apart from `staying`.
+    package func takeProcesses(of other: Cgroup, besides staying: Int32? = nil) throws {
+        // A process that forks meanwhile leaves a child behind, hence the rounds.
+        for _ in 0..<10 {
+            let left = try other.processes().filter { $0 != staying }
+            if left.isEmpty { return }
+            for place in hierarchy.places {
+                for pid in left { try CgroupSlice.move(pid, to: place.mountPoint + path) }
+            }
+        }
+    }
+}
+
+extension CgroupSlice {
+    /// The leaf for the processes that outlive the agent: shims, the name server, wireguard-go.
+    static let helpers = "helpers"
+
+    /// Moves all other processes out of the agent's systemd service, where the next start would report each as left
+    /// over from an unclean termination.
+    package func takeHelpersOfService() throws {
+        // An agent that another service has started must leave that service's processes alone.
+        guard ProcessRunner.environmentVariable("SYSTEMD_EXEC_PID") == "\(getpid())" else { return }
+        let bytes = try FileSystem.read("/proc/self/cgroup")
+        guard hierarchy.mode == .v2, let own = try CgroupMembership.parse(bytes.span).first(where: \.isUnified),
+            own.path.hasSuffix(".service"), !path.hasPrefix(own.path)
+        else { return }
+        try create(Self.helpers).takeProcesses(of: Cgroup(hierarchy: hierarchy, path: own.path), besides: getpid())
+    }
+}
