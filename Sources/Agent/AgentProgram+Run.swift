@@ -91,6 +91,7 @@ extension AgentProgram {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: min(4, Machine.processorCount))
         let agent = try await SystemAgent(configuration, base, host: host, monitor: monitor, group: group)
         let departure = try await agent.run()
+        host.releaseHelpers()
         try await store.close()
         if let departure {
             try mark.leave(departure, now: base.now())

@@ -91,6 +91,7 @@ struct SystemAgent: Sendable {
             tls: (tls, lateServer, peers),
             relay: relay
         )
+        boundaries.hostFirewall = SystemHostFirewall()
         boundaries.providers = try AgentProgram.providers(configuration)
         if let notice = configuration.machines.noticeAddress.map(SpotNotice.init(address:)) {
             boundaries.reclaimNotice = { try await notice.read() != nil }
@@ -127,8 +128,13 @@ struct SystemAgent: Sendable {
                 ?? place
         }
         if try await enter(telling: notifier) {
+            let shutdown = ShutdownService(
+                notifier: ServiceNotifier(),
+                controller: assembly.controller,
+                limit: configuration.shutdown.checkpointTime
+            )
             // One without a name is called by all that reflection finds in it, which is slow and not for a log.
-            let named = (services + [notifier]).map {
+            let named = (services + [shutdown, notifier]).map {
                 ServiceGroupConfiguration.ServiceConfiguration(service: $0, serviceName: "\(type(of: $0))")
             }
             let running = ServiceGroup(

@@ -218,6 +218,8 @@ package struct LogConfiguration: Sendable, Equatable {
 package struct ShutdownConfiguration: Sendable, Equatable {
     /// Longest that requests in flight may take to end.
     package var grace: Duration = .seconds(10)
+    /// Longest that a shutdown of the machine waits for the checkpoints of its jobs.
+    package var checkpointTime: Duration = .seconds(60)
 }
 
 /// Bounds of what the agent takes on.

@@ -151,7 +151,7 @@ extension ConfigurationField {
             "partitionTimeout",
             \.cluster.partitionTimeout,
             .seconds(5) ... .seconds(3600),
-            "How long jobs run on a node that hears no leader, unless they say `onPartition: continue`; a lost node's jobs "
+            "How long jobs run on a node that hears no leader before they are frozen, unless they say `onPartition: continue`; a lost node's jobs "
                 + "start elsewhere a little later. The same on every node."
         ),
         .choice(

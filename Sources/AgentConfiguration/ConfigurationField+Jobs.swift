@@ -183,6 +183,13 @@ extension ConfigurationField {
             .zero ... .seconds(600),
             "Longest that requests in flight may take to end."
         ),
+        .duration(
+            .shutdown,
+            "checkpointTime",
+            \.shutdown.checkpointTime,
+            .zero ... .seconds(1500),
+            "Longest that a shutdown or reboot of the machine waits for the checkpoints of its jobs; 0s takes none."
+        ),
         .flag(.limits, "schedulesJobs", \.limits.schedulesJobs, "Whether containers are started on this node."),
         .integer(
             .limits,

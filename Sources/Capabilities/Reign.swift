@@ -56,6 +56,7 @@ package actor Reign {
     package func renew(_ node: NodeID, keeping revision: UInt64 = 0, pause: Duration = .zero) async -> LogIndex? {
         let heard = steady()
         await replica.wasAsked(by: node, pause: pause)
+        if let end = await replica.lastIndexOfStalledSoleVoter, await !replica.state.isSettling { return end }
         guard await replica.isUpToDate(isUnhurried: true), let term = await replica.leadingTerm,
             await !replica.state.isSettling
         else { return nil }

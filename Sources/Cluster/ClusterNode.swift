@@ -40,6 +40,7 @@ package final class ClusterNode: CallRouting, Service {
         /// Whether the first other member is being taken in: from before that on, this one's right to run must end some
         /// day.
         var isTakingIn = false
+        var isRegistering = false
         /// Members that are to become learners.
         var entering: Set<RaftMemberID> = []
         /// Where others reach this agent; known when it listens.
@@ -230,9 +231,10 @@ package final class ClusterNode: CallRouting, Service {
         let pause = await pause(under: status.isLeader ? facts.node : status.leader.flatMap(directory.node(of:)))
         let sent = replica.clock()
         var answer: LogIndex?
-        if status.isLeader {
+        let grantor = await replica.leaseGrantor
+        if grantor == replica.member {
             answer = await reign.renew(facts.node, keeping: revision, pause: pause)
-        } else if let member = status.leader, let leader = directory.node(of: member) {
+        } else if let member = grantor, let leader = directory.node(of: member) {
             answer = try? await peers.renewRightToRun(
                 from: leader,
                 keeping: revision,
@@ -244,8 +246,18 @@ package final class ClusterNode: CallRouting, Service {
         let applied = await replica.status.applied
         _ = await keepToSite()
         fence.note(isAlone: false, applied: applied, answer: answer.map { ($0, sent) })
-        await register()
+        if await replica.lastFailure == nil { await register() } else { registerInBackground() }
         return answer != nil && pause > .zero
+    }
+
+    /// A node that cannot write its log never sees its registration applied, and the next renewal must not wait for it.
+    private func registerInBackground() {
+        guard !view.withLock({ exchange(&$0.isRegistering, with: true) }) else { return }
+        Task(name: "node.register") {
+            await register()
+            try? await Task.sleep(for: .seconds(30))
+            view.withLock { $0.isRegistering = false }
+        }
     }
 
     /// By how much the next look may come later than usual.

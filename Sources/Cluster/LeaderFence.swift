@@ -52,7 +52,7 @@ package final class LeaderFence: Fence {
 
     package var mayRun: Bool { state.withLock { $0.isAlone || $0.authority.mayRun(at: clock()) } }
 
-    package var mustEnd: Bool {
+    package var hasExpired: Bool {
         state.withLock { !$0.isAlone && !$0.authority.mayRun(at: clock()) && $0.promised <= clock() }
     }
 
@@ -71,7 +71,7 @@ package final class LeaderFence: Fence {
     func note(isAlone: Bool, applied: LogIndex, answer: (index: LogIndex, sent: ContinuousClock.Instant)? = nil) {
         let wasAlone = state.withLock { state in
             defer { state.isAlone = isAlone }
-            if let answer { state.authority.granted(index: answer.index, toRequestSentAt: answer.sent) }
+            if let answer { state.authority.granted(index: answer.index, toRequestSentAt: answer.sent, at: clock()) }
             state.authority.applied(through: applied)
             return state.isAlone
         }

@@ -7,7 +7,7 @@ import Synchronization
 
 /// How long this node may run containers, where the shims read it: the fence that holds when the agent does not.
 ///
-/// A shim kills its container when the lease has ended, whether the agent is stopped, hangs or is gone. So whoever
+/// A shim freezes its container when the lease has expired, whether the agent is stopped, hangs or is gone. So whoever
 /// extends it promises that nobody else starts the node's jobs before that end. The end is counted by the clock that
 /// goes on while the machine is suspended.
 package final class LeaseFile: Sendable {
@@ -15,7 +15,7 @@ package final class LeaseFile: Sendable {
     enum Lease: Sendable, Equatable {
         /// Containers need nobody's word: the node is a cluster of its own.
         case unlimited
-        /// In nanoseconds of `BootClock`; containers are ended then.
+        /// In nanoseconds of `BootClock`; containers are frozen then.
         case until(nanoseconds: Int64)
         /// Left over from before the machine was restarted: for containers, it has ended.
         case otherBoot

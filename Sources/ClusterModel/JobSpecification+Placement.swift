@@ -2,7 +2,7 @@
 extension JobSpecification {
     /// What happens to the container on a node that hears from no leader for `cluster.partitionTimeout`.
     package enum PartitionRule: String, Sendable, Codable, CaseIterable {
-        /// It is stopped, after a checkpoint where there is time for one: two containers of the job never run at once.
+        /// It is frozen until the node hears from a leader again: two containers of the job never run at once.
         case stop
         /// It runs on.
         ///

@@ -39,11 +39,15 @@ package enum ContainerExit: Sendable, Codable, Equatable {
     case signalled(number: Int32, isOutOfMemory: Bool)
     /// The container could not be started; the sentence says why and what to do.
     case notStarted(reason: String)
-    /// Its node ended it, having been out of touch with the cluster's leader for longer than it may run containers
-    /// without.
+    /// Its node killed it because the node's lease had expired and it could not be frozen, as during its start.
     case fenced
     /// It is gone and nobody saw it end: the machine or its supervisor crashed.
     case lost
+    /// It was stopped because its machine shut down; version 10.
+    case shutdown
+
+    /// Whether its node took it away, so that its end says nothing about the program.
+    package var isInterruption: Bool { self == .fenced || self == .lost || self == .shutdown }
 
     /// Whether the command itself said that it succeeded.
     package var isSuccess: Bool { self == .exited(code: 0) }

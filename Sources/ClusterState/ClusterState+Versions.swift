@@ -35,6 +35,9 @@ extension ClusterState {
     /// Whether every node knows moves and preemption.
     package var knowsMigrations: Bool { version >= 6 }
 
+    /// Whether every node knows a shutdown as the end of a container.
+    package var knowsShutdowns: Bool { objection(toVersion: 10) == nil }
+
     /// Whether every node knows jobs that wait for what is in the way of their restore.
     package var keepsWaitingRestores: Bool { surroundings.keepsWaitingRestores }
 }

@@ -79,7 +79,7 @@ extension ControlService {
         return holders.filter { holder in contacts[holder].map { isSilent(since: $0, at: moment) } ?? false }
     }
 
-    /// Whether a node has not been heard for half of the time after which it ends its jobs.
+    /// Whether a node has not been heard for half of the time after which it freezes its jobs.
     private func isSilent(since contact: ContinuousClock.Instant, at moment: ContinuousClock.Instant) -> Bool {
         contact.duration(to: moment) > fencing.partitionTimeout / 2
     }
@@ -90,10 +90,10 @@ extension ControlService {
         return isSilent(since: contact, at: replica.clock())
     }
 
-    /// Those of these jobs whose containers have ended as far as this node can tell, and who runs them now it cannot
+    /// Those of these jobs whose containers do not run as far as this node can tell, and who runs them now it cannot
     /// know; each with the reason.
     ///
-    /// A node that hears no leader for the partition timeout ends its jobs, and so does one that the leader does not
+    /// A node that hears no leader for the partition timeout freezes its jobs, and so does one that the leader does not
     /// hear.
     func unsure(of records: [JobRecord]) async -> [JobID: String] {
         let state = await replica.state
@@ -101,18 +101,24 @@ extension ControlService {
         let status = await replica.status
         let moment = replica.clock()
         let leaderless = status.isLeader ? .zero : status.lastLeaderContact?.duration(to: moment) ?? .zero
-        let ended = await controller.endedOutOfTouch(among: records)
+        let fates = await controller.fatesWithoutLease(among: records)
         let contacts = await leader?.lastContacts(with: Set(records.compactMap(\.node))) ?? [:]
         var reasons: [JobID: String] = [:]
         for record in records where record.state.mayHaveContainer {
             guard let holder = record.node else { continue }
             let limit = max(fencing.partitionTimeout, state.node(holder).map(state.timeout(supposedOf:)) ?? .zero)
             if holder == node.node {
-                guard let endedByItself = ended[record.id] else { continue }
-                reasons[record.id] =
-                    endedByItself
-                    ? "It has ended on node \(holder), which has lost contact with the cluster and could not report it yet."
-                    : "Node \(holder) stopped it after losing contact with the cluster; another node may be running it now."
+                reasons[record.id] = fates[record.id].map { fate in
+                    switch fate {
+                    case .endedByItself:
+                        "It has ended on node \(holder), which has lost contact with the cluster and could not report it yet."
+                    case .frozen:
+                        "Node \(holder) froze it after losing contact with the cluster. It continues there when contact "
+                            + "returns, unless it was started on another node meanwhile."
+                    case .stopped:
+                        "Node \(holder) stopped it after losing contact with the cluster; another node may be running it now."
+                    }
+                }
             } else if leaderless > limit {
                 let silence = "This agent has heard no leader for \(leaderless.text)"
                 reasons[record.id] =
@@ -121,7 +127,7 @@ extension ControlService {
                 let silence = contacts[holder]?.duration(to: moment), silence > limit
             {
                 reasons[record.id] =
-                    "Node \(holder) has not answered for \(silence.text), so it should have stopped the job."
+                    "Node \(holder) has not answered for \(silence.text), so it should have frozen the job."
             }
         }
         return reasons

@@ -45,6 +45,8 @@ package struct ExitDiagnosis: Sendable, Equatable {
             sentence =
                 "Its node was out of touch with the cluster for longer than `cluster.partitionTimeout` and ended it, so that it "
                 + "cannot run twice."
+        case .shutdown:
+            sentence = "It was stopped because its node shut down."
         case .lost:
             sentence =
                 "Its container was lost: the machine, its disk or the container's supervisor failed, or memory that was still to come "
@@ -58,7 +60,7 @@ package struct ExitDiagnosis: Sendable, Equatable {
     /// A kill signal that neither the program nor the kernel's memory limit explains comes from outside.
     package static func isLoss(_ exit: ContainerExit) -> Bool {
         switch exit {
-        case .fenced, .lost, .signalled(number: 9, isOutOfMemory: false): true
+        case .fenced, .lost, .shutdown, .signalled(number: 9, isOutOfMemory: false): true
         case .exited, .signalled, .notStarted: false
         }
     }

@@ -331,7 +331,7 @@ extension JobChange {
     private mutating func recover(_ exit: ContainerExit, ran: Duration?, cause: String?) {
         let diagnosis = cause ?? ExitDiagnosis(exit, of: record).sentence
         let began = ran.map { time - $0 }
-        record.quickLosses = (ran ?? .zero) < JobRecord.quickLoss ? record.quickLosses + 1 : 0
+        record.quickLosses = (ran ?? .zero) < JobRecord.quickLoss && exit != .shutdown ? record.quickLosses + 1 : 0
         let rule = record.specification.checkpoint.recovery
         let entry = rule == .restore ? restorable(before: nil) : nil
         let absent = rule == .restore && keepsWaitingRestores ? self.absent : nil

@@ -37,7 +37,7 @@ package struct ContainerPlan: Sendable, Equatable {
     var network: ContainerNetwork?
     /// Whether what arrives for a restored container goes on being held until ``ContainerHost/unlockNetwork(_:)``.
     var staysLocked = false
-    /// Whether it must end when the node has been out of touch with the cluster's leader for too long; see `LeaseFile`.
+    /// Whether it is frozen when the node's lease expires; see `LeaseFile`.
     var isFenced: Bool
     /// What of the node it may use, and as whom; nil for a job that is bound to no account.
     var confinement: Confinement?
@@ -209,6 +209,13 @@ package protocol ContainerHost: CheckpointHost, MigrationHost, NetworkHost {
     /// Freezes it until this is taken back, also across ``adopt()``.
     func setPaused(_ isPaused: Bool, of key: ContainerKey) async throws
     func isPaused(_ key: ContainerKey) -> Bool
+
+    /// Freezes it because the node's lease has expired; nothing but ``thawAfterLease(_:)`` lets it run again.
+    func freezeForLease(_ key: ContainerKey) throws
+    /// The containers that are frozen so, by this agent or by their shims.
+    func frozenForLease() -> [ContainerKey]
+    /// Takes that freeze back; a paused container stays frozen.
+    func thawAfterLease(_ key: ContainerKey) throws
 }
 
 /// What checkpoints and restores need of a ``ContainerHost``.

@@ -33,7 +33,7 @@ extension NodeController {
     /// Begins the jobs whose turn it is, on an agent that is alone: nobody assigns them there.
     func beginInOrder(_ state: ClusterState) {
         guard state.nodes.isEmpty else { return scheduler = nil }
-        guard fence.mayRun, !isStopping, state.jobCount(in: .queued) > 0 else { return }
+        guard mayBegin, !isStopping, state.jobCount(in: .queued) > 0 else { return }
         var scheduler = scheduler.take() ?? Scheduler()
         scheduler.look(at: state, lone: settings.lone(node, in: state, claimed: Set(claims.keys)), now: now())
         let waiting = scheduler.planAlone { record in

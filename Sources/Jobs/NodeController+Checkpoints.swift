@@ -31,11 +31,13 @@ extension NodeController {
     }
 
     private func take(_ open: OpenCheckpoint, of record: JobRecord, _ key: ContainerKey) async {
+        let isLast = isShuttingDown && !open.stops
+        containers[key.job]?.isStoppedForShutdown = isLast
         let request = CheckpointRequest(
             job: key.job,
             incarnation: key.incarnation,
             generation: open.generation,
-            stopsContainer: open.stops,
+            stopsContainer: open.stops || isLast,
             expectedBytes: containers[key.job]?.recent.last?.memory ?? .zero
         )
         let shell = CheckpointShell(
@@ -69,6 +71,7 @@ extension NodeController {
             metrics.checkpointFrozen.record(duration: stored.frozen)
             metrics.checkpointTotal.record(duration: stored.total)
         case .failed(let failure):
+            if containers[key.job]?.key == key { containers[key.job]?.isStoppedForShutdown = false }
             metrics.checkpointsFailed.increment()
             logger.warning("checkpoint.failed", metadata: ["job": "\(key.job)", "reason": "\(failure)"])
             await report([

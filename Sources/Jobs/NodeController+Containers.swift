@@ -1,5 +1,5 @@
-package import ClusterModel
-package import ClusterState
+import ClusterModel
+import ClusterState
 import CoreMetrics
 import Logging
 import Metrics
@@ -127,8 +127,7 @@ extension NodeController {
     /// `time` is when it ended; nil: just now.
     func ended(_ key: ContainerKey, _ exit: ContainerExit, at time: Timestamp? = nil) async {
         guard let status = containers[key.job], status.key == key, status.exit == nil else { return }
-        // What the node had no right to run any more was not ended by anything that the job did.
-        let exit = status.isFenced ? .lost : exit
+        let exit = status.isStoppedForShutdown && exit == .signalled(number: 9, isOutOfMemory: false) ? .shutdown : exit
         containers[key.job]?.exit = exit
         // First, so that a generation that turned out to be damaged is not restored again.
         await arrivals[key]?.following.value
@@ -150,7 +149,7 @@ extension NodeController {
                 .exited(
                     job: key.job,
                     incarnation: key.incarnation,
-                    exit: cause,
+                    exit: await knownToCluster(cause),
                     consumed: last?.cpuTime,
                     time: moment,
                     vcpus: available
@@ -197,40 +196,10 @@ extension NodeController {
         }
     }
 
-    /// Ends all containers that may not run while no leader can be reached: by then the leader may have given their
-    /// jobs to others.
-    ///
-    /// Their shims do the same when this agent does not come to it.
-    func endFenced(_ state: ClusterState) {
-        for (job, status) in containers where status.exit == nil && operations[job] == nil {
-            guard state.job(job)?.specification.onPartition != .continue else { continue }
-            if !status.isFenced {
-                logger.warning(
-                    "container.fenced",
-                    metadata: ["container": "\(status.key)", "reason": "no leader was heard from in time"]
-                )
-            }
-            containers[job]?.isFenced = true
-            end(status.key, grace: .zero)
-        }
-    }
-
-    /// Those of these jobs that this node had, and that ended while it heard no leader: who runs them now, it cannot
-    /// know.
-    ///
-    /// True of those that ended by themselves, which no leader knows yet.
-    package func endedOutOfTouch(among records: [JobRecord]) -> [JobID: Bool] {
-        guard fence.mustEnd else { return [:] }
-        var ended: [JobID: Bool] = [:]
-        for record in records where record.node == node && record.state.mayHaveContainer {
-            guard let status = containers[record.id] else {
-                ended[record.id] = false
-                continue
-            }
-            guard let exit = status.exit else { continue }
-            ended[record.id] = exit != .lost && exit != .fenced
-        }
-        return ended
+    /// An exit as every node of the cluster can read it.
+    private func knownToCluster(_ exit: ContainerExit) async -> ContainerExit {
+        guard exit == .shutdown else { return exit }
+        return await newestState.knowsShutdowns ? exit : .lost
     }
 
     /// Reports that a container which should exist does not.

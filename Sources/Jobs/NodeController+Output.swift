@@ -52,7 +52,7 @@ extension NodeController {
 extension JobRecord {
     /// Whether its work ends with this container, as opposed to going on in another from a checkpoint or a move.
     fileprivate func endsForGood(with exit: ContainerExit) -> Bool {
-        guard state.mayHaveContainer, exit != .lost, exit != .fenced else { return false }
+        guard state.mayHaveContainer, !exit.isInterruption else { return false }
         if case .cancel = request { return true }
         // A checkpoint that stops, a move and a restore end it with SIGKILL.
         let isTaken = state == .stopping || openCheckpoint != nil || migration != nil

@@ -9,7 +9,7 @@ extension NodeController {
     ///
     /// What has been said already is not said again: each pass comes by here, and the end of each operation begins one.
     func beginIfRoom(_ record: JobRecord, _ state: ClusterState) {
-        guard fence.mayRun, !record.isOnHold, speaks(of: record, state) else { return }
+        guard mayBegin, !record.isOnHold, speaks(of: record, state) else { return }
         let moment = now()
         if let notBefore = record.notBefore, moment < notBefore { return }
         if let obstacle = obstacle(toBeginning: record, state) {

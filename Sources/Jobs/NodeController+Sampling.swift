@@ -127,7 +127,8 @@ extension NodeController {
             return view
         }
         view.isRunning =
-            !status.isFrozen && !status.isPaused && (record.state == .running || record.state == .checkpointing)
+            !status.isFrozen && !status.isPaused && status.leaseExpired == nil
+            && (record.state == .running || record.state == .checkpointing)
         view.recentUsage = status.usage
         view.cpuPressure = status.recent.last?.cpuPressure.map { $0.some.tenSeconds / 100 }
         view.allocation = status.allocation > .zero ? status.allocation : nil

@@ -23,8 +23,10 @@ extension NodeController {
         /// What its shim was told last; unknown when that was by another agent.
         var alarm: ContainerAlarm?
         var isAlarmUnknown = false
-        /// Whether it is being ended because this node may run nothing any more.
-        var isFenced = false
+        /// Since when it is frozen because the node's lease has expired.
+        var leaseExpired: Timestamp?
+        /// Whether it is stopped with its last checkpoint because the machine shuts down.
+        var isStoppedForShutdown = false
         /// Why the last allocation, or a limit, is not in its cgroup; nil when all is.
         var allocationProblem: String?
         var limitsProblem: String?

@@ -93,6 +93,10 @@ package actor NodeController {
     /// Files that could not be deleted, of which people were told.
     private var removalsFailed: Set<JobGeneration> = []
     var isStopping = false
+    /// Set when the machine shuts down: no container is begun any more, and a checkpoint stops its container.
+    var isShuttingDown = false
+    /// Whether containers may be started and restored now.
+    var mayBegin: Bool { fence.mayRun && !isShuttingDown }
     /// Of the last state that ``newestState`` gave.
     private var newestIndex: UInt64 = 0
 
@@ -194,12 +198,12 @@ package actor NodeController {
         return ([.on(node)] + Self.unplacedGroups(state)).allSatisfy { state.count(of: $0) == 0 }
     }
 
-    /// Ends what this node has no right to run any more.
+    /// Enforces the lease and the time limits.
     ///
     /// Not with the samples: those wait for a leader to take them, and without one they wait for long.
     private func fenceUntilCancelled() async {
         while !Task.isCancelled {
-            if fence.mustEnd { endFenced(await newestState) }
+            await followLease()
             endOverdue()
             let period = min(settings.period, .milliseconds(fence.isUnlimited ? 1000 : 500))
             try? await replica.calm.wait(period, minding: await isIdle() ? .jobs : nil)
@@ -302,13 +306,13 @@ package actor NodeController {
             if let status {
                 // An older incarnation must be gone before the next one starts.
                 if status.exit == nil { end(status.key, grace: .zero) }
-            } else if fence.mayRun {
+            } else if mayBegin {
                 start(record, ContainerKey(job: record.id, incarnation: incarnation))
             }
         case .restore(let incarnation, let generation):
             if let status {
                 if status.exit == nil { end(status.key, grace: .zero) }
-            } else if fence.mayRun {
+            } else if mayBegin {
                 restore(record, ContainerKey(job: record.id, incarnation: incarnation), from: generation)
             }
         case .receive: break

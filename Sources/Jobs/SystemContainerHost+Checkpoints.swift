@@ -60,7 +60,7 @@ extension SystemContainerHost: CheckpointHost {
 
     package func thaw(_ key: ContainerKey) async throws {
         try await runtime.thaw(id(key))
-        try runtime.cgroup(of: id(key)).thaw()
+        try runtime.unfreeze(id(key))
         do { try await unlockNetwork(key) } catch {
             // It runs, and that is what was asked for; the next thaw tries again.
             logger.error("container.network.failed", metadata: ["container": "\(key)", "error": "\(error)"])

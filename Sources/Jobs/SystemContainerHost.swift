@@ -103,6 +103,13 @@ package final class SystemContainerHost: ContainerHost, LogSource {
 
     // MARK: Life
 
+    /// Moves the processes that outlive the agent out of its systemd service.
+    package func releaseHelpers() {
+        do { try runtime.slice.takeHelpersOfService() } catch {
+            logger.warning("helpers.move.failed", metadata: ["error": "\(error)"])
+        }
+    }
+
     package func adopt() async throws -> [FoundContainer] {
         let held = heldMoves()
         let adopted = try await runtime.adopt(holding: Set(held.keys))
@@ -131,7 +138,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
                     continue
                 }
                 // The runtime thaws what one of its own checkpoints froze; this also ends a freeze that had just begun.
-                if !isPaused(key) { try? runtime.cgroup(of: container.id).thaw() }
+                if !isPaused(key) { try? runtime.unfreeze(container.id) }
                 found.append(FoundContainer(key: key, state: .running, devices: devices))
             case .exited(let exit):
                 // Its cgroup is still there, and with it the CPU time that it used.
@@ -272,6 +279,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         isMachineOutOfMemory: Bool = false
     ) -> ClusterModel.ContainerExit {
         if exit.isFenced { return .fenced }
+        if exit.isShutdown { return .shutdown }
         // The node's failure and not the program's: the job goes on from its last checkpoint.
         if exit.isMemoryLost { return ClusterModel.ContainerExit.lost }
         return switch exit.cause {
@@ -285,10 +293,12 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     package func stop(_ key: ContainerKey, grace: Duration) async throws {
         do {
             if grace > .zero {
-                try? runtime.cgroup(of: id(key)).thaw()
+                try? runtime.unfreeze(id(key))
                 _ = try await runtime.stop(id(key), grace: grace)
             } else {
                 try await runtime.kill(id(key))
+                // On cgroup v1 a process dies only when it is thawed, and without a lease the shim freezes it again.
+                if frozenForLease().contains(key) { try? await runtime.cgroup(of: id(key)).kill() }
                 try? runtime.cgroup(of: id(key)).thaw()
                 _ = try await runtime.exit(of: id(key))
             }

@@ -8,7 +8,7 @@ internal import ClusterModel
 package struct FencingConfiguration: Sendable, Equatable {
     /// For so long after the last answered request a node may run containers (`cluster.partitionTimeout`).
     package var partitionTimeout: Duration
-    /// A container is gone, or frozen for good, at most so long after its node's authority ended.
+    /// A container is frozen or gone at most so long after its node's authority ended.
     package var stopTime: Duration
     /// No node's clock gains or loses more than this, in parts per million of the time that passes.
     package var clockDriftPPM: Int64
@@ -74,7 +74,8 @@ package struct FencingConfiguration: Sendable, Equatable {
 ///
 /// The index is there because the node may have been declared lost before: it counts an answer only when it has applied
 /// the entries up to that index, so it has seen what was decided about it while it was away, and does not start a
-/// container that is another's now.
+/// container that is another's now. An answer that arrives before the deadline counts at once: the node cannot have
+/// been declared lost by then. So a node whose log stands still, as on a full disk, keeps its lease.
 ///
 /// What the agent must do at `deadline` must also happen when the agent is stopped, hangs or crashes: whoever
 /// supervises a container holds the deadline too. The instants are those of `ContinuousClock`, which is one clock for
@@ -139,10 +140,11 @@ package struct NodeAuthority: Sendable, Equatable {
     /// - Parameters:
     ///   - index: the last index of the leader's log, as the answer says.
     ///   - sent: when this node sent the request, read before it was sent.
-    package mutating func granted(index: UInt64, toRequestSentAt sent: Instant) {
+    ///   - now: read after the answer arrived; without it the answer counts only when its entry is applied.
+    package mutating func granted(index: UInt64, toRequestSentAt sent: Instant, at now: Instant? = nil) {
         let timeout = sent >= raisedAt ?? sent ? siteTimeout : partitionTimeout
         let grant = Grant(index: index, sent: sent, deadline: sent + timeout)
-        if index <= appliedIndex { return take(grant) }
+        if index <= appliedIndex || now.map(mayRun(at:)) == true { return take(grant) }
         pending.removeAll { $0.deadline <= sent }
         guard pending.count < Self.pendingLimit else { return }
         let place = pending.firstIndex { $0.index > index } ?? pending.endIndex

@@ -63,7 +63,7 @@ package struct NodeLiveness: Sendable, Equatable {
 
     /// From when on the node may be declared lost, unless it is heard from before.
     ///
-    /// By then its authority is over and its containers are gone, whatever it is doing and whatever happened to any
+    /// By then its authority is over and its containers are frozen, whatever it is doing and whatever happened to any
     /// message.
     package func lossDeadline(of node: NodeID, siteTimeout: Duration) -> Instant {
         lastContact(with: node) + configuration.raised(to: siteTimeout).lossDelay

@@ -14,6 +14,22 @@ extension Replica {
     /// Who leads, as far as this member knows; cheap enough for every request, which ``status`` is not.
     package var leader: RaftMemberID? { node.leader }
 
+    /// Whom to ask for the lease.
+    ///
+    /// A member that cannot write its log forgets the leader with each failed write, and so asks the last one.
+    package var leaseGrantor: RaftMemberID? {
+        node.leader ?? (lastFailure == nil ? nil : isSoleVoter ? member : lastLeader)
+    }
+
+    private var isSoleVoter: Bool { node.membership.voters == [member] && !node.membership.isJoint }
+
+    /// The end of the log, if this is the only voter and fails to lead only because it cannot write; else nil.
+    ///
+    /// Nobody can declare a node lost then, and its next term will count every node's silence from its own beginning.
+    package var lastIndexOfStalledSoleVoter: LogIndex? {
+        lastFailure != nil && !node.isLeader && isSoleVoter && standstill == nil && !isClosed ? node.lastIndex : nil
+    }
+
     /// The term that this member leads; nil when it does not lead.
     package var leadingTerm: Term? { node.isLeader ? node.term : nil }
 

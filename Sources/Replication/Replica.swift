@@ -67,6 +67,8 @@ package actor Replica {
     private var wasLeader = false
     private var wasResting = false
     private var knownLeader: RaftMemberID?
+    /// The last member that was seen to lead.
+    private(set) var lastLeader: RaftMemberID?
     var unrest = Unrest()
     /// When a majority last answered this member as its leader: until then it knew everything.
     var ledUntil: ContinuousClock.Instant?
@@ -305,6 +307,7 @@ package actor Replica {
             calm.leaderChanged(isKnown: knownLeader != nil)
         }
         if let leader = node.leader {
+            lastLeader = leader
             // A learner cannot tell a hand-over, and stands for no election.
             if unrest.hasLeader(in: node.term, at: clock(), isHandedOver: node.handedOverTerm == node.term), !isAlone,
                 node.membership.isVoter(member)

@@ -139,7 +139,7 @@ extension SiteService {
     }
 
     private static func fate(after time: Duration) -> String {
-        "Its jobs go on for \(time.text) from then and are ended, unless they say `onPartition: continue`."
+        "Its jobs go on for \(time.text) from then and are frozen, unless they say `onPartition: continue`."
     }
 
     private func linkProblems() async -> [String] {

@@ -3,7 +3,7 @@ package import ClusterModel
 /// The versions of commands and stored state.
 package enum StateVersion {
     /// The newest that this program knows.
-    package static let newest = 9
+    package static let newest = 10
     /// What every node of a cluster knows: before it, a cluster had one node.
     package static let oldest = 2
 }

@@ -100,7 +100,7 @@ extension ClusterProfile.Name: ExpressibleByArgument {}
 
 extension ClusterStatistics {
     fileprivate var summary: String {
-        "\(jobs) jobs, \(acknowledged) acknowledged, \(reads) reads, \(containers) containers, \(fenced) fenced, \(lost) lost, "
+        "\(jobs) jobs, \(acknowledged) acknowledged, \(reads) reads, \(containers) containers, \(fenced) fenced, \(thawed) thawed, \(lost) lost, "
             + "\(reigns) reigns, \(voterChanges) voter changes, \(crashes) crashes, \(snapshots) snapshots, \(committed) entries, \(milliseconds / 1000) s"
     }
 
@@ -119,6 +119,7 @@ extension ClusterStatistics {
         left.reads += right.reads
         left.containers += right.containers
         left.fenced += right.fenced
+        left.thawed += right.thawed
         left.lost += right.lost
         left.reigns += right.reigns
         left.voterChanges += right.voterChanges

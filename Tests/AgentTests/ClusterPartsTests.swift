@@ -42,7 +42,7 @@ struct LeaderFenceTests {
     @Test func aNodeThatIsAloneNeedsNobodysWord() throws {
         try withLease { lease in
             let fence = Self.fence(lease, isAlone: true)
-            #expect(fence.mayRun && !fence.mustEnd)
+            #expect(fence.mayRun && !fence.hasExpired)
             let written = try lease.read()
             #expect(written == .unlimited)
         }
@@ -51,12 +51,12 @@ struct LeaderFenceTests {
     @Test func oneAmongOthersHasNoRightBeforeTheFirstAnswerThatItHasApplied() throws {
         try withLease { lease in
             let fence = Self.fence(lease, isAlone: false)
-            #expect(!fence.mayRun && fence.mustEnd)
+            #expect(!fence.mayRun && fence.hasExpired)
             fence.note(isAlone: false, applied: 4, answer: (index: 5, sent: .now))
             #expect(!fence.mayRun, "what was decided up to entry 5 is not known here yet")
             #expect(try Self.until(lease) == nil)
             fence.note(isAlone: false, applied: 5)
-            #expect(fence.mayRun && !fence.mustEnd)
+            #expect(fence.mayRun && !fence.hasExpired)
             let left = try #require(try Self.until(lease)) - BootClock.nanoseconds()
             #expect(left > Duration.seconds(900).nanoseconds && left <= Duration.seconds(1000).nanoseconds)
         }
@@ -66,7 +66,7 @@ struct LeaderFenceTests {
         try withLease { lease in
             let fence = Self.fence(lease, isAlone: false)
             fence.note(isAlone: false, applied: 9, answer: (index: 1, sent: .now - .seconds(1001)))
-            #expect(!fence.mayRun && fence.mustEnd)
+            #expect(!fence.mayRun && fence.hasExpired)
         }
     }
 
@@ -76,7 +76,7 @@ struct LeaderFenceTests {
             let promised = try Self.until(lease)
             let fence = Self.fence(lease, isAlone: false)
             #expect(!fence.mayRun, "nothing new is begun before a leader was heard")
-            #expect(!fence.mustEnd, "what runs may go on until then")
+            #expect(!fence.hasExpired, "what runs may go on until then")
             fence.note(isAlone: false, applied: 1)
             #expect(try Self.until(lease) == promised)
         }
@@ -98,7 +98,7 @@ struct LeaderFenceTests {
         try withLease { lease in
             let fence = Self.fence(lease, isAlone: true)
             fence.note(isAlone: false, applied: 1)
-            #expect(!fence.mayRun && !fence.mustEnd)
+            #expect(!fence.mayRun && !fence.hasExpired)
             let left = try #require(try Self.until(lease)) - BootClock.nanoseconds()
             #expect(left > Duration.seconds(900).nanoseconds)
         }

@@ -61,7 +61,7 @@ struct ClusterPromisesTests {
                 }
                 if await rest[0].replica.state.node(away.node)?.state == .lost {
                     #expect(!away.fence.mayRun)
-                    #expect(away.host.running.isEmpty, "what runs at \(away.node) has ended before it is declared lost")
+                    #expect(away.host.running.isEmpty, "what runs at \(away.node) is frozen before it is declared lost")
                 }
                 doubts.formUnion(try await Self.list(leader).jobs.filter { $0.state == "unknown" }.map(\.id))
                 try Task.checkCancellation()
@@ -76,7 +76,7 @@ struct ClusterPromisesTests {
             for job in try await Self.list(away).jobs {
                 let isOwn = moving.map(\.rawValue).contains(job.id)
                 #expect(job.state == "unknown")
-                #expect(job.message.contains(isOwn ? "stopped it after losing contact" : "so it cannot tell"))
+                #expect(job.message.contains(isOwn ? "froze it after losing contact" : "so it cannot tell"))
             }
             for job in moving {
                 #expect(try #require(await rest[0].replica.state.job(job)).incarnation > Incarnation(rawValue: 1))
@@ -88,6 +88,21 @@ struct ClusterPromisesTests {
                 return await leader.replica.state.node(away.node)?.state == .active && away.fence.mayRun
             }
             for job in moving { #expect(!Self.isRunning(job, on: away)) }
+            try await ClusterBench.until { away.host.frozenForLease().isEmpty }
+            #expect(!away.host.journal.contains { $0.hasPrefix("thaw") }, "a frozen copy ran again")
+        }
+    }
+
+    @Test func withoutAQuorumJobsAreFrozenAndRunOnWhenItReturns() async throws {
+        try await ClusterBench.with(["a", "b", "c"], fencing: ClusterBench.shortFencing) { bench, agents in
+            let job = try await bench.leader(among: agents).submit("patient", on: agents[1].node)
+            try await ClusterBench.until { await agents[1].replica.state.job(job)?.state == .running }
+            let containers = agents[1].host.running
+            for agent in agents { Self.cut(bench, agent, from: agents) }
+            try await ClusterBench.until { agents[1].host.frozenForLease() == containers }
+            for agent in agents { Self.cut(bench, agent, from: agents, false) }
+            try await ClusterBench.until { !agents[1].host.running.isEmpty }
+            #expect(agents[1].host.running == containers)
         }
     }
 

@@ -119,7 +119,7 @@ struct ClusterRecoveryTests {
         #expect(await c.replica.state.node(agents[1].node)?.state == .lost)
         // By then nothing may run with the old agent any more: its own right had run out.
         #expect(!old.fence.mayRun)
-        #expect(old.fence.mustEnd)
+        #expect(old.fence.hasExpired)
 
         // With its log out of the way it is a new member, and has everything.
         await old.kill()

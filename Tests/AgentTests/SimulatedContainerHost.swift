@@ -41,6 +41,7 @@ final class SimulatedContainerHost: ContainerHost {
         var isMachineOutOfMemory = false
         var isFrozen = false
         var isPaused = false
+        var isFrozenForLease = false
         var alarm: ContainerAlarm?
         var exit: ContainerExit?
         var endedAt: Timestamp?
@@ -110,9 +111,9 @@ final class SimulatedContainerHost: ContainerHost {
 
     func container(_ key: ContainerKey) -> Container? { state.withLock { $0.containers[key] } }
 
-    /// Containers that have not ended.
+    /// Containers that have not ended, and that the lease has not frozen.
     var running: [ContainerKey] {
-        state.withLock { $0.containers.filter { $0.value.exit == nil }.keys.sorted() }
+        state.withLock { $0.containers.filter { $0.value.exit == nil && !$0.value.isFrozenForLease }.keys.sorted() }
     }
 
     var forgottenJobs: [JobID] { state.withLock { $0.forgotten } }
@@ -359,6 +360,17 @@ final class SimulatedContainerHost: ContainerHost {
 
     func isPaused(_ key: ContainerKey) -> Bool { container(key)?.isPaused ?? false }
 
+    func freezeForLease(_ key: ContainerKey) { change(key) { $0.isFrozenForLease = true } }
+
+    func frozenForLease() -> [ContainerKey] {
+        state.withLock { $0.containers.filter { $0.value.isFrozenForLease }.keys.sorted() }
+    }
+
+    func thawAfterLease(_ key: ContainerKey) {
+        try? note(.thaw, key, "after the lease")
+        change(key) { $0.isFrozenForLease = false }
+    }
+
     func thaw(_ key: ContainerKey) async throws {
         try await perform(.thaw, key)
         change(key) { $0.isFrozen = false }
@@ -417,7 +429,7 @@ final class SimulatedContainerHost: ContainerHost {
 extension SimulatedContainerHost.Container {
     /// Takes the CPU time in that was used until now.
     mutating func settle(at moment: ContinuousClock.Instant) {
-        if !isFrozen, exit == nil {
+        if !isFrozen, !isFrozenForLease, exit == nil {
             let vcpus = min(appetite, quota?.rawValue ?? .infinity)
             consumed += .nanoseconds(Int64(since.duration(to: moment).inSeconds * vcpus * 1e9))
         }

@@ -20,6 +20,7 @@ struct ClusterSimulationTests {
             total.jobs += report.statistics.jobs
             total.containers += report.statistics.containers
             total.fenced += report.statistics.fenced
+            total.thawed += report.statistics.thawed
             total.lost += report.statistics.lost
             total.reigns += report.statistics.reigns
             total.crashes += report.statistics.crashes
@@ -30,7 +31,7 @@ struct ClusterSimulationTests {
         #expect(total.jobs > 5 * Self.seedsPerPart && total.reads > 10 * Self.seedsPerPart)
         #expect(total.reigns > Self.seedsPerPart && total.containers > total.jobs)
         if Self.seedsPerPart >= 20 {
-            #expect(total.fenced > 0 && total.lost > 0 && total.crashes > 0 && total.snapshots > 0)
+            #expect(total.fenced > 0 && total.thawed > 0 && total.lost > 0 && total.crashes > 0 && total.snapshots > 0)
         }
     }
 

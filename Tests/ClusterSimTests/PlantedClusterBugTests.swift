@@ -154,6 +154,18 @@ struct PlantedClusterBugTests {
             finding: "voters"
         ),
         Planted(description: "site's time ignored", bugs: .ignoresTimeOfSite, profile: .sites, finding: "two at once"),
+        Planted(
+            description: "thawed without a lease",
+            bugs: .thawsWithoutLease,
+            profile: .partitions,
+            finding: "two at once"
+        ),
+        Planted(
+            description: "thawed by any lease",
+            bugs: .thawsWithAnyLease,
+            profile: .partitions,
+            finding: "two at once"
+        ),
         Planted(description: "lowered at once", bugs: .lowersAtOnce, profile: .sites, finding: "two at once"),
         Planted(description: "long promise kept", bugs: .keepsLongPromise, profile: .sites, finding: "two at once"),
         Planted(description: "votes twice in a term", raft: .votesTwice, profile: .elections, firstSeed: 114),

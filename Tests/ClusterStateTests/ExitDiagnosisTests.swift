@@ -30,7 +30,7 @@ struct ExitDiagnosisTests {
     @Test func everySentenceEndsWithAFullStop() {
         let exits: [ContainerExit] =
             (0...255).map { .exited(code: $0) } + (1...70).map { .signalled(number: $0, isOutOfMemory: $0 % 2 == 0) }
-            + [.fenced, .lost, .notStarted(reason: ""), .notStarted(reason: "x")]
+            + [.fenced, .lost, .shutdown, .notStarted(reason: ""), .notStarted(reason: "x")]
         for exit in exits { #expect(sentence(exit).hasSuffix("."), "\(exit)") }
     }
 
@@ -44,7 +44,7 @@ struct ExitDiagnosisTests {
     }
 
     @Test func onlyAKillFromOutsideIsALoss() {
-        #expect(ExitDiagnosis.isLoss(.fenced))
+        #expect(ExitDiagnosis.isLoss(.fenced) && ExitDiagnosis.isLoss(.shutdown))
         #expect(ExitDiagnosis.isLoss(.lost))
         #expect(ExitDiagnosis.isLoss(.signalled(number: 9, isOutOfMemory: false)))
         #expect(!ExitDiagnosis.isLoss(.signalled(number: 9, isOutOfMemory: true)))

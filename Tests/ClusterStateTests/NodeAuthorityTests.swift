@@ -35,6 +35,16 @@ struct NodeAuthorityTests {
         #expect(authority.deadline == at(31))
     }
 
+    @Test func anAnswerBeforeTheDeadlineCountsAlthoughTheLogStandsStill() {
+        var authority = NodeAuthority(configuration: configuration)
+        authority.granted(index: 0, toRequestSentAt: at(0), at: at(0))
+        authority.granted(index: 5, toRequestSentAt: at(20), at: at(29.9))
+        #expect(authority.deadline == at(50))
+        // The node may have been declared lost by now, and entry 9 would say so.
+        authority.granted(index: 9, toRequestSentAt: at(49), at: at(50))
+        #expect(authority.deadline == at(50))
+    }
+
     @Test func anEarlierAnswerThatComesLateTakesNothingAway() {
         var authority = NodeAuthority(configuration: configuration)
         authority.granted(index: 0, toRequestSentAt: at(5))

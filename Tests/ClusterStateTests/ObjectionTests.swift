@@ -74,6 +74,21 @@ struct ObjectionTests {
         #expect(bench.state.objection(to: command) == nil)
     }
 
+    @Test func aShutdownIsReportedOnlyWhenEveryNodeKnowsIt() {
+        let command = Command.job(
+            .exited(
+                job: Bench.id(1),
+                incarnation: .init(rawValue: 1),
+                exit: .shutdown,
+                consumed: nil,
+                time: Bench.start
+            )
+        )
+        let (mixed, upgraded) = (Self.cluster(10, 9).state, Self.cluster(10, 10).state)
+        #expect(mixed.objection(to: command) != nil && !mixed.knowsShutdowns)
+        #expect(upgraded.objection(to: command) == nil && upgraded.knowsShutdowns)
+    }
+
     @Test func manyNodesAreCounted() {
         let objection = Self.cluster(6, 6, 6, 6, 6, 6, 6).state.objection(to: .job(.submit(Self.withArguments)))
         #expect(objection?.message.contains("n5 (0.6) and 2 more first") == true)

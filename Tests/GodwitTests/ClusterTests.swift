@@ -43,9 +43,9 @@ struct ClusterTests {
         let reply = Scene.status { $0.health.leaderlessSeconds = 12 }
         let verdict = ClusterVerdict(reply, .reader())
         #expect(verdict.summary == "no leader")
-        #expect(verdict.problems.count == 1 && verdict.problems[0].contains("in 18 s it stops its jobs"))
+        #expect(verdict.problems.count == 1 && verdict.problems[0].contains("in 18 s it freezes its jobs"))
         let late = Scene.status { $0.health.leaderlessSeconds = 40 }
-        #expect(ClusterVerdict(late, .reader()).problems[0].contains("it has stopped its jobs"))
+        #expect(ClusterVerdict(late, .reader()).problems[0].contains("it has frozen its jobs"))
         let electing = Scene.status { $0.leader = "" }
         #expect(ClusterVerdict(electing, .reader()).problems[0].contains("an election is under way"))
     }

@@ -46,9 +46,9 @@ cluster:
   tunnelAddress: ""
   # How often a gateway replaces its key of WireGuard. (length of time; 5s...30d; default 1d)
   tunnelKeyPeriod: 1d
-  # How long jobs run on a node that hears no leader, unless they say `onPartition: continue`; a
-  # lost node's jobs start elsewhere a little later. The same on every node. (length of time;
-  # 5s...1h; default 30s)
+  # How long jobs run on a node that hears no leader before they are frozen, unless they say
+  # `onPartition: continue`; a lost node's jobs start elsewhere a little later. The same on every
+  # node. (length of time; 5s...1h; default 30s)
   partitionTimeout: 30s
   # Whether this agent may vote; never for machines that come and go, or have a slow disk. (one of
   # auto, never; default auto)
@@ -228,6 +228,9 @@ notify:
 shutdown:
   # Longest that requests in flight may take to end. (length of time; 0s...10m; default 10s)
   grace: 10s
+  # Longest that a shutdown or reboot of the machine waits for the checkpoints of its jobs; 0s takes
+  # none. (length of time; 0s...25m; default 1m)
+  checkpointTime: 1m
 
 # Bounds of what the agent takes on.
 limits:

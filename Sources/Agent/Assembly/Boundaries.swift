@@ -28,6 +28,8 @@ struct Boundaries: Sendable {
     var network: (kernel: any KernelNetwork, configuration: AgentConfiguration)
     /// The machine's packet filter.
     var filter: any PacketFilter = InMemoryFilter()
+    /// The firewalls of other programs on the machine.
+    var hostFirewall: any HostFirewall = InMemoryHostFirewall()
     /// Answers for the cluster's names.
     var nameServer: any NameServer = InMemoryNameServer()
     /// Whether the disk of the checkpoints is mounted.

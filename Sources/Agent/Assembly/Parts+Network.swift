@@ -30,7 +30,10 @@ extension Parts {
             context,
             hub: base.hub,
             guards: [FirewallPart(context, filter: boundaries.filter, tunnelPort: port)],
-            parts: [paths, guests, NamePart(boundaries.nameServer)]
+            parts: [
+                HostFirewallPart(boundaries.hostFirewall, tunnelPort: port), paths, guests,
+                NamePart(boundaries.nameServer),
+            ]
         ) {
             guard let host = cluster.advertised?.host else { return nil }
             return try underlay(of: host)

@@ -56,6 +56,10 @@ package struct ClusterBugs: OptionSet, Sendable {
     package static let takesJobsOfSilentNode = ClusterBugs(rawValue: 1 << 32)
     /// What a leader concluded is handed on to the next one when it did not come into the log.
     package static let handsDecisionsOn = ClusterBugs(rawValue: 1 << 33)
+    /// An agent thaws a container that its own, perhaps outdated, state gives it, although it has no lease.
+    package static let thawsWithoutLease = ClusterBugs(rawValue: 1 << 38)
+    /// A supervisor thaws its container as soon as the lease is renewed, although the node may have been declared lost.
+    package static let thawsWithAnyLease = ClusterBugs(rawValue: 1 << 39)
     /// A leader counts a pause that a node announced as silence.
     package static let takesPauseForSilence = ClusterBugs(rawValue: 1 << 37)
 

@@ -266,7 +266,7 @@ extension ClusterSimulation {
         else { return false }
         return agents.allSatisfy { agent in
             if agent.number == revoked {
-                return agent.containers.allSatisfy(\.isGone) && !membership.isVoter(agent.member)
+                return agent.containers.allSatisfy(\.isStill) && !membership.isVoter(agent.member)
             }
             return agent.isUp && agent.containers.isEmpty && agent.machine.applied == commit
         }

@@ -409,8 +409,10 @@ package struct ClusterStatistics: Sendable {
     package var reads = 0
     /// Containers that were begun.
     package var containers = 0
-    /// Containers that were stopped because their node had lost its authority.
+    /// Containers that were frozen or killed because their node's lease had expired.
     package var fenced = 0
+    /// Frozen containers that ran on when the lease was renewed.
+    package var thawed = 0
     /// Proposals that a node is lost.
     package var lost = 0
     /// Proposals that a site is cut off.

@@ -62,7 +62,8 @@ extension SimulatedAgent {
     func granted(_ renewal: Renewal, index: LogIndex, by leader: Int) {
         authority.granted(
             index: bugs.contains(.ignoresIndexOfGrant) ? 0 : index,
-            toRequestSentAt: bugs.contains(.countsAuthorityFromAnswer) ? now : renewal.sent
+            toRequestSentAt: bugs.contains(.countsAuthorityFromAnswer) ? now : renewal.sent,
+            at: now
         )
         renewFences()
         guard world.rests else { return }

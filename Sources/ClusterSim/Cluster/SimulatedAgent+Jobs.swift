@@ -6,6 +6,8 @@ import Raft
 struct SimulatedContainer {
     enum Phase: Equatable {
         case creating, running, stopping
+        /// Its supervisor has frozen it; `isDone` when its program would have ended meanwhile.
+        case frozen(isDone: Bool)
         case gone(ContainerExit)
     }
 
@@ -14,20 +16,22 @@ struct SimulatedContainer {
     /// Never used again.
     let number: UInt64
     var phase = Phase.creating
-    /// When the supervisor ends the container unless it hears otherwise; nil: it never does.
+    /// When the supervisor freezes the container unless it hears otherwise; nil: it never does.
     var fence: ContinuousClock.Instant?
-    /// Whether its supervisor has ended it, or is about to.
+    /// Whether its supervisor has killed it while it was being created, or is about to.
     var isFenced = false
     /// Whether a restarted agent has overlooked it.
     var isForgotten = false
 
     var isGone: Bool { if case .gone = phase { true } else { false } }
+    /// Whether it is gone or frozen; a revoked node never learns that it may kill a frozen one.
+    var isStill: Bool { if case .frozen = phase { true } else { isGone } }
     var exit: ContainerExit? { if case .gone(let exit) = phase { exit } else { nil } }
 }
 
 /// What happens to a container.
 enum ContainerStep {
-    case created, done, fenced, killed
+    case created, done, fenced, frozen, killed
 }
 
 // MARK: The node's part
@@ -86,7 +90,10 @@ extension SimulatedAgent {
                 record.map {
                     $0.node == node && $0.incarnation == container.incarnation && $0.state.mayHaveContainer
                 } ?? false
-            if isWanted { continue }
+            if isWanted {
+                if mayRun || bugs.contains(.thawsWithoutLease) { thaw(container.number) }
+                continue
+            }
             if container.isGone {
                 containers.removeAll { $0.number == container.number }
             } else {
@@ -171,7 +178,26 @@ extension SimulatedAgent {
             let isTooLate = !authority.allows(fence, at: now) && !bugs.contains(.keepsLongPromise)
             if fence < deadline || isTooLate { containers[index].fence = deadline }
             if isTooLate { scheduleFence(containers[index]) }
+            if bugs.contains(.thawsWithAnyLease), now < deadline { thaw(containers[index].number) }
         }
+    }
+
+    private func thaw(_ number: UInt64) {
+        guard let index = containers.firstIndex(where: { $0.number == number }),
+            case .frozen(let isDone) = containers[index].phase
+        else { return }
+        let container = containers[index]
+        containers[index].phase = .running
+        world.statistics.thawed += 1
+        world.checkers.noteRunning(
+            container.job,
+            container.incarnation,
+            on: self.number,
+            container: number,
+            at: world.now
+        )
+        scheduleFence(container)
+        if isDone { world.schedule(.container(self.number, number, .done), after: world.runTime()) }
     }
 
     private func scheduleFence(_ container: SimulatedContainer) {
@@ -184,10 +210,14 @@ extension SimulatedAgent {
             containers[index].phase != .stopping
         else { return }
         containers[index].phase = .stopping
+        stop(container, with: .killed)
+    }
+
+    private func stop(_ container: UInt64, with step: ContainerStep) {
         // Frozen or dead within the time that fencing allows, on this machine's own clock.
         let longest = Int64(Double(world.fencing.stopTime.nanoseconds) * 0.9 / clock.rate)
         world.schedule(
-            .container(number, container, .killed),
+            .container(number, container, step),
             after: Int64.random(in: 1_000_000...longest, using: &world.generator)
         )
     }
@@ -211,6 +241,7 @@ extension SimulatedAgent {
             world.mix(container)
             world.schedule(.container(number, container, .done), after: world.runTime())
         case .done:
+            if case .frozen = containers[index].phase { containers[index].phase = .frozen(isDone: true) }
             guard containers[index].phase == .running else { return }
             let exit = world.exit()
             world.checkers.flows.exits[job, default: []].append(exit)
@@ -218,9 +249,15 @@ extension SimulatedAgent {
         case .fenced:
             guard let fence = containers[index].fence, !containers[index].isGone else { return }
             if now < fence { return scheduleFence(containers[index]) }
+            if case .frozen = containers[index].phase { return }
             world.statistics.fenced += 1
+            guard containers[index].phase != .running else { return stop(container, with: .frozen) }
             containers[index].isFenced = true
             kill(container)
+        case .frozen:
+            guard containers[index].phase == .running else { return }
+            containers[index].phase = .frozen(isDone: false)
+            world.checkers.noteStopped(job, container: container)
         case .killed:
             guard containers[index].phase == .stopping else { return }
             end(index, containers[index].isFenced ? .fenced : .lost)

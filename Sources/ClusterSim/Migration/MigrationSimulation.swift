@@ -219,7 +219,8 @@ package struct MigrationSimulation {
                     machines[machine].agent?.hasAuthority = true
                 }
             }
-            if clock >= machines[machine].lease { machines[machine].killAll() }
+            if clock >= machines[machine].lease { machines[machine].fence() }
+            machines[machine].liftFence(of: Self.job, at: clock)
             tick(machine)
         }
     }
@@ -371,7 +372,7 @@ package struct MigrationSimulation {
     private mutating func check(_ step: Int) {
         checkFrames(step)
         let running = machines.flatMap { machine in
-            machine.containers.filter { !$0.isFrozen }.map { "\($0.incarnation) on \(machine.node)" }
+            machine.containers.filter { !$0.isFrozen && !$0.isFenced }.map { "\($0.incarnation) on \(machine.node)" }
         }
         guard running.count > 1 else { return }
         report.violation = "step \(step): \(running.sorted().joined(separator: " and ")) run at once"
@@ -405,7 +406,7 @@ package struct MigrationSimulation {
         }
         let all = machines.flatMap { machine in machine.containers.map { (machine.node, $0) } }
         return all.count == 1 && all[0].0 == record.node && all[0].1.incarnation == record.incarnation
-            && !all[0].1.isFrozen && all[0].1.isOpen && all[0].1.hold == nil
+            && !all[0].1.isFrozen && !all[0].1.isFenced && all[0].1.isOpen && all[0].1.hold == nil
             && machines.allSatisfy { $0.agent?.isIdle == true && $0.mark == nil }
     }
 }

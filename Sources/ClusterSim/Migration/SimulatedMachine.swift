@@ -7,6 +7,8 @@ struct SimulatedMachine: Sendable {
     struct Container: Sendable, Equatable {
         var incarnation: Incarnation
         var isFrozen = false
+        /// Whether its shim has frozen it because the lease expired.
+        var isFenced = false
         /// The move whose source still has memory of it.
         var lacksMemoryOf: UInt64?
         /// The move that it came by; 0 when it was started here.
@@ -71,7 +73,16 @@ struct SimulatedMachine: Sendable {
         agent?.ended.append(incarnation)
     }
 
-    mutating func killAll() { for container in containers { kill(container.incarnation) } }
+    /// What the shims do while the lease has expired.
+    mutating func fence() { for index in containers.indices { containers[index].isFenced = true } }
+
+    /// Thaws what the lease has frozen, if the agent's state gives it to this node and no migration is under way.
+    mutating func liftFence(of job: JobID, at clock: Int) {
+        guard mayRun(at: clock), let record = agent?.state.job(job), record.node == node, record.migration == nil,
+            record.state.mayHaveContainer, agent?.isIdle == true, let index = container(record.incarnation)
+        else { return }
+        containers[index].isFenced = false
+    }
 
     /// Ends what has not got all of its memory, which nobody can bring any more.
     mutating func killIncomplete() {

@@ -85,7 +85,7 @@ extension JobChange {
     /// The sentence for a container that ended because the job's time is over, or nearly; nil when it did not.
     func timeOut(_ exit: ContainerExit) -> String? {
         let terms = record.specification.terms
-        guard let limit = terms.longestRun, exit != .lost, exit != .fenced else { return nil }
+        guard let limit = terms.longestRun, !exit.isInterruption else { return nil }
         let (left, remedy) = (limit - record.runTime(at: time), "Raise `longestRun` to give it more.")
         if left <= .zero {
             return "It ran out of time, and was killed after its longest run of \(limit.text). \(remedy)"

@@ -16,7 +16,7 @@ extension NodeController {
             if let status {
                 if status.exit == nil { end(status.key, grace: .zero) }
             } else if task == .prepare {
-                if fence.mayRun { prepareArrival(record, migration) }
+                if mayBegin { prepareArrival(record, migration) }
             } else {
                 receive(record, migration)
             }

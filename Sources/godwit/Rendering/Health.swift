@@ -23,7 +23,7 @@ struct ClusterVerdict {
             problems.append(
                 "No quorum: \(health.votersAnswering) of \(style.count(health.voterCount, "voter")) "
                     + "\(health.votersAnswering == 1 ? "answers" : "answer"), \(majority) are needed. Nothing is accepted or placed until then, "
-                    + "and after \(style.length(timeout)) without a leader jobs stop unless they say 'onPartition: continue'. "
+                    + "and after \(style.length(timeout)) without a leader jobs are frozen unless they say 'onPartition: continue'. "
                     + (silent.isEmpty
                         ? health.silentVoters.isEmpty
                             ? "Look at the network between the voters." : "What shuts the others out is told below."
@@ -39,7 +39,7 @@ struct ClusterVerdict {
             let left = timeout - health.leaderlessSeconds
             problems.append(
                 "\(Self.name(health.answeredBy)) has not heard from a leader for \(style.length(health.leaderlessSeconds)): "
-                    + (left > 0 ? "in \(style.length(left)) it stops its jobs" : "it has stopped its jobs")
+                    + (left > 0 ? "in \(style.length(left)) it freezes its jobs" : "it has frozen its jobs")
                     + " unless they say 'onPartition: continue'. Ask another agent with --agent, and look at this one's network."
             )
         }

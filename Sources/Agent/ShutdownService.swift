@@ -1,0 +1,26 @@
+import Jobs
+import LinuxSystem
+import ServiceLifecycle
+
+/// Saves the node's jobs when the agent is stopped because its machine shuts down; a restart leaves them running.
+///
+/// It stops first, since it needs all other services.
+struct ShutdownService: Service {
+    /// What the rest of the agent may take to stop; the unit's `TimeoutStopSec`.
+    private static let stopTime = Duration.seconds(60)
+
+    /// nil when no service manager runs the agent.
+    let notifier: ServiceNotifier?
+    let controller: NodeController
+    let limit: Duration
+
+    func run() async throws {
+        try? await gracefulShutdown()
+        guard let notifier, limit > .zero, await controller.hasContainers, await notifier.isMachineShuttingDown() else {
+            return
+        }
+        try? notifier.send(.needsTime(limit + Self.stopTime))
+        try? notifier.send(.status("takes checkpoints of its jobs before the shutdown"))
+        await controller.stopJobsForShutdown(within: limit)
+    }
+}
