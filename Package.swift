@@ -301,7 +301,7 @@ let package = Package(
             path: "integration",
             exclude: [
                 "Benchmarks", "workloads", "LateTasks", "ThreadSanitizer", "late-tasks", "library", "providers",
-                "sites", "test", "traces",
+                "machines", "sites", "test", "traces",
                 "README.md",
             ]
         ),
@@ -435,10 +435,6 @@ if let names = Context.environment["GODWIT_TARGETS"] {
     }
     package.targets.removeAll { !wanted.contains($0.name) }
     package.products.removeAll { !wanted.contains($0.name) }
-} else if let names = Context.environment["GODWIT_WITHOUT"] {
-    // All but some tests: those that a sanitizer runs need not be built without it as well.
-    let left = names.split(separator: " ").map(String.init)
-    package.targets.removeAll { left.contains($0.name) }
 }
 
 // What protoc generates is not ours to make memory-safe by annotation; it is a target of its own so that all else is.
@@ -452,11 +448,8 @@ let waiting: Set = [
     "Notifications", "Providers", "Scaling", "Secrets", "Tunnels",
 ]
 
-// Tests simulate whole clusters with these, for longer than it takes to optimise them; their assertions stay.
-let simulated: Set = [
-    "ClusterSim", "ClusterState", "Elasticity", "JobRules", "NodeRules", "Overlay", "Placement", "QoS", "Queueing",
-    "Raft", "SWIM",
-]
+// Tests simulate whole clusters with this, for longer than it takes to optimise it; its assertions stay.
+let simulated: Set = ["ClusterSim"]
 
 for target in package.targets where target.type != .system {
     target.swiftSettings =

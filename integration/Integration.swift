@@ -3,7 +3,7 @@ import Glibc
 
 // Runs Godwit for real: agents as processes, runc, CRIU and cgroups, and the faults that they must stand.
 //
-// integration list | run [--all] [--at-once N] [--seed N] [--kills N] [--moves N] [--storm SECONDS]
+// integration list | run [--all | --short] [--at-once N] [--seed N] [--kills N] [--moves N] [--storm SECONDS]
 //                               [--before FOLDER] [--keep] [--programs FOLDER] [SCENARIO ...]
 
 let scenarios: [any Scenario.Type] = [
@@ -20,18 +20,19 @@ let scenarios: [any Scenario.Type] = [
     MigrationUnderFaults.self, KillNine.self, Partitions.self,
     QueueOrder.self, QueueTraces.self, MachinesComeAndGo.self, ProvidersFail.self,
     EverythingAtOnce.self, LeastRights.self, RulesNamesGuests.self, OtherSystemsFiles.self, DayCommands.self,
-    FilesInAndOut.self,
+    FilesInAndOut.self, MachineShutdown.self, LeaseLoss.self,
 ]
 
 let usage = """
     Usage: integration list
-           integration run (--all | SCENARIO ...) [--at-once N] [--seed N] [--kills N]
+           integration run (--all | --short | SCENARIO ...) [--at-once N] [--seed N] [--kills N]
                            [--moves N] [--storm SECONDS] [--before FOLDER] [--keep]
                            [--programs FOLDER]
 
     Runs scenarios against real agents, containers and checkpoints; must run as root.
 
       --all              every scenario
+      --short            a short one for every promise
       --at-once N        how many run at a time; those that measure the machine run alone
                          (default 1)
       --within PID       ends with this process: how several are started, each in its own
@@ -70,7 +71,7 @@ enum Integration {
         guard let verb = words.first else { fail("say what to do") }
         words.removeFirst()
         if verb == "list" {
-            for scenario in scenarios { say("\(scenario.name): \(scenario.promise)\n") }
+            for scenario in scenarios { say("\(scenario.name)\(scenario.isLong ? " (long)" : ""): \(scenario.promise)\n") }
             exit(0)
         }
         if verb == "--help" || verb == "-h" {
@@ -92,6 +93,7 @@ enum Integration {
             let word = words.removeFirst()
             switch word {
             case "--all": wantsAll = true
+            case "--short": chosen += scenarios.filter { !$0.isLong }.map { $0.name }
             case "--at-once":
                 guard let count = Int(value(of: word)), count > 0 else { fail("--at-once needs a number") }
                 width = count
@@ -127,7 +129,7 @@ enum Integration {
                 shared += before.prefix(before.count - words.count)
             }
         }
-        guard wantsAll || !chosen.isEmpty else { fail("name a scenario, or --all") }
+        guard wantsAll || !chosen.isEmpty else { fail("name a scenario, --short or --all") }
         guard geteuid() == 0 else { fail("containers need root") }
 
         if let parent { SideBySide.endWith(parent: parent) }

@@ -132,7 +132,7 @@ actor AgentProcess {
         let enter = namespace.map { ["nsenter", "--net=/run/netns/\($0)", "env"] + environment } ?? []
         let words = enter + [programs + "/godwitd"] + arguments + buildSettings.flatMap { ["--set", $0] }
         let started = try ProcessRunner.spawn(
-            ProgramCommand(words[0], Array(words.dropFirst()), startsSession: true),
+            try ServiceManager.command(words, folder: folder),
             standardOutput: log.rawValue,
             standardError: log.rawValue
         )
@@ -243,6 +243,13 @@ actor AgentProcess {
     nonisolated func processes(of job: String) throws -> [Int32] {
         let slice = try CgroupSlice(in: try CgroupHierarchy.detect(), path: cgroupParent)
         return try slice.names().filter { $0.hasPrefix(job + "-") }.flatMap { try slice.cgroup($0).processes() }
+    }
+
+    /// The processes of a job's containers that are not frozen.
+    nonisolated func runningProcesses(of job: String) throws -> [Int32] {
+        let slice = try CgroupSlice(in: try CgroupHierarchy.detect(), path: cgroupParent)
+        return try slice.names().filter { $0.hasPrefix(job + "-") }.map { try slice.cgroup($0) }
+            .filter { (try? $0.isFrozen()) != true }.flatMap { try $0.processes() }
     }
 
     /// The processes of a job's container, as soon as the program `counter` is among them: its init is there first.

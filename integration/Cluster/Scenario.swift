@@ -14,12 +14,15 @@ protocol Scenario: Sendable {
     static var needsWholeMachine: Bool { get }
     /// Whether its agents must answer within tenths of a second, so that they get a processor before those of others.
     static var isUrgent: Bool { get }
+    /// Whether it is left to `--all`, because a shorter one tries the same promise or it needs the optimised programs.
+    static var isLong: Bool { get }
     func run(_ run: ScenarioRun) async throws
 }
 
 extension Scenario {
     static var needsWholeMachine: Bool { false }
     static var isUrgent: Bool { false }
+    static var isLong: Bool { false }
 }
 
 /// What a run of scenarios is told.

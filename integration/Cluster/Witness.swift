@@ -6,6 +6,8 @@ struct WitnessLife {
     /// Nanoseconds of the clock that the whole machine shares.
     var first: Int64
     var last: Int64
+    /// The longest time between two of its lines, in nanoseconds.
+    var longestPause: Int64 = 0
 }
 
 /// When a job's processes lived: what is left on the disk, whatever the agents believe.
@@ -28,6 +30,7 @@ struct WitnessRecord {
             guard words.count == 2, let time = Int64(words[1]) else { throw Broken("\(file) has the line '\(line)'") }
             let id = String(words[0])
             var life = byID[id] ?? WitnessLife(id: id, first: time, last: time)
+            life.longestPause = max(life.longestPause, time - life.last)
             (life.first, life.last) = (min(life.first, time), max(life.last, time))
             byID[id] = life
         }

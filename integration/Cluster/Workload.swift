@@ -166,8 +166,7 @@ actor Workload {
     /// Cancels what does not end by itself and waits for the end of every job; then holds all that was acknowledged
     /// against what is there.
     ///
-    /// An agent that was shut out for good has nobody to tell that its containers ended, so it keeps what is left of
-    /// them, without a process.
+    /// An agent that was shut out for good never learns what became of its jobs, so it keeps their containers frozen.
     func settle(within limit: Duration = .seconds(120), without shutOut: AgentProcess? = nil) async throws {
         let began = ContinuousClock.now
         for job in acknowledged where !job.ends {
@@ -205,7 +204,8 @@ actor Workload {
             _ = try await run.eventually("the end of all containers of \(agent.name)", within: .seconds(60)) {
                 let names = try agent.containerNames()
                 let isOver =
-                    try agent === shutOut ? names.allSatisfy { try agent.processes(in: $0).isEmpty } : names.isEmpty
+                    try agent === shutOut
+                    ? acknowledged.allSatisfy { try agent.runningProcesses(of: $0.id).isEmpty } : names.isEmpty
                 if isOver { return true }
                 throw NotYet("there are \(names.sorted())")
             }

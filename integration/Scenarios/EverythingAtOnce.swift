@@ -87,7 +87,7 @@ private struct WorstDay {
         try await cluster.stop()
     }
 
-    /// Stops an agent's process for half a minute: its containers end without it, and its jobs run elsewhere.
+    /// Stops an agent's process for half a minute: its containers are frozen without it, and its jobs run elsewhere.
     private func freeze(_ agent: AgentProcess, _ what: String) async throws {
         let others = cluster.others(than: agent)
         let moving = try await cluster.running(asking: agent).filter {
@@ -107,10 +107,10 @@ private struct WorstDay {
         }
         let moved = start.duration(to: .now)
         for job in moving {
-            let processes = try agent.processes(of: job.id)
+            let processes = try agent.runningProcesses(of: job.id)
             try expect(
                 processes.isEmpty,
-                "\(job.name) lives on at \(agent.name), which is frozen: processes \(processes)"
+                "\(job.name) runs on at \(agent.name), which is frozen: processes \(processes)"
             )
         }
         let rest = frozenFor - start.duration(to: .now)

@@ -201,8 +201,8 @@ private struct ClusterStory {
         }
         chapter("their jobs go on elsewhere, after \(began.duration(to: .now).text)")
         for agent in [dead, silent] {
-            let processes = try moving.flatMap { try agent.processes(of: $0) }
-            try expect(processes.isEmpty, "containers of \(agent.name) live on: processes \(processes)")
+            let processes = try moving.flatMap { try agent.runningProcesses(of: $0) }
+            try expect(processes.isEmpty, "containers of \(agent.name) run on: processes \(processes)")
         }
         let rest = .seconds(20) - began.duration(to: .now)
         if rest > .zero { try await Task.sleep(for: rest) }

@@ -11,7 +11,7 @@ struct Partitions: Scenario {
     static let isUrgent = true
     static let promise =
         "whatever lines are cut, the side with a majority acknowledges within seconds, the other acknowledges nothing and says why, "
-        + "containers on the cut side end before others begin, and healed all agents see the same again within 15 s"
+        + "containers on the cut side are frozen before others begin, and healed all agents see the same again within 15 s"
 
     /// Much longer than lines flap, and short enough that a scenario can wait for its end.
     private let rightToRun = Duration.seconds(8)
@@ -190,15 +190,15 @@ private struct PartitionStory {
         }
         let moved = cut.duration(to: .now)
         for agent in cutOff {
-            let processes = try lasting.flatMap { try agent.processes(of: $0.id) }
+            let processes = try lasting.flatMap { try agent.runningProcesses(of: $0.id) }
             try expect(
                 processes.isEmpty,
-                "containers of \(agent.name), which is cut off, live on: processes \(processes)"
+                "containers of \(agent.name), which is cut off, run on: processes \(processes)"
             )
             for job in continuing where job.node == agent.name {
                 try expect(
-                    try !agent.processes(of: job.id).isEmpty,
-                    "\(job.name) ended on \(agent.name), though it says `onPartition: continue`"
+                    try !agent.runningProcesses(of: job.id).isEmpty,
+                    "\(job.name) stopped on \(agent.name), though it says `onPartition: continue`"
                 )
             }
         }
@@ -206,8 +206,8 @@ private struct PartitionStory {
         try await work.finish()
         let lasted = cut.duration(to: .now)
         let healed = try await heal()
-        // What went on there is a second copy now, and has to go.
-        for job in continuing {
+        // What was frozen or went on there is a second copy now, and has to go.
+        for job in lasting + continuing {
             _ = try await run.eventually("the end of the second copy of \(job.name)", within: .seconds(20)) {
                 let copies = try cluster.agents.filter { try !$0.processes(of: job.id).isEmpty }
                 if copies.count == 1 { return true }

@@ -25,14 +25,15 @@ struct RollingUpgrade: Scenario {
             partitionTimeout: .seconds(120),
             network: try await ScenarioNetwork.make(count: 3)
         )
-        let help = try await run.godwit("help job restore", of: old).text
+        let release = try await run.godwit("--version", of: old).text
         let work = try await Workload(run, cluster, pinsJobs: true)
         let story = UpgradeStory(
             run: run,
             cluster: cluster,
             work: work,
             old: old,
-            changesForm: !help.contains(UpgradeStory.newOption)
+            changesForm: release != productVersion,
+            isFirstRelease: release == "0.1.0"
         )
         do {
             try await story.tell()
@@ -57,7 +58,7 @@ private final class OldStops: Sendable {
 
 /// The chapters of ``RollingUpgrade``, in order.
 private struct UpgradeStory {
-    /// What only the newest version of the state knows of `godwit job restore`.
+    /// What 0.1.0 does not know of `godwit job restore`.
     static let newOption = "--from-beginning"
 
     let run: ScenarioRun
@@ -67,6 +68,8 @@ private struct UpgradeStory {
     let old: String
     /// Whether they know only an older version of the state.
     let changesForm: Bool
+    /// Whether they are 0.1.0, which has no signed requests and fewer commands.
+    let isFirstRelease: Bool
     let began = ContinuousClock.now
     let oldStops = OldStops()
 
@@ -108,7 +111,7 @@ private struct UpgradeStory {
         try await expectNewRefused(naming: n1, asking: n3)
         try await replace(n1, by: new)
         try await tryCommands("new", n3, n1)
-        if changesForm { try await closeGates() }
+        if isFirstRelease { try await closeGates() }
         try await resumeVeteran(after: count)
         try await work.finish()
         chapter("all agents are new; \(await work.summary(since: began))")
@@ -138,7 +141,7 @@ private struct UpgradeStory {
         func processes() throws -> Set<Int32> { Set(try lasting.flatMap { try agent.processes(of: $0.id) }) }
         let before = try processes()
         try await agent.end(SIGTERM)
-        if await agent.programs != new { oldStops.add() }
+        if await agent.programs != new, isFirstRelease { oldStops.add() }
         await agent.use(programs: programs, settings: programs == new ? [AgentCluster.votesSoon] : [])
         try await agent.start(within: .seconds(60))
         try await expectAllPresent()
@@ -186,7 +189,7 @@ private struct UpgradeStory {
     }
 
     private func expectNewRefused(naming older: AgentProcess, asking agent: AgentProcess) async throws {
-        guard changesForm else { return }
+        guard isFirstRelease else { return }
         let line = "job restore veteran \(Self.newOption)"
         let before = try await cluster.agreedLeader(of: cluster.agents)
         let answer = try await cluster.godwitInTime(line, asking: agent)

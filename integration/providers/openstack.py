@@ -14,6 +14,7 @@ import pathlib
 import socketserver
 import sys
 import threading
+import typing
 import urllib.parse
 import uuid
 from wsgiref import simple_server
@@ -121,7 +122,7 @@ def start_keystone(server, compute_url):
 
 class StandIns:
     """What Nova asks of Glance (/v2) and Neutron (/v2.0) to make a server."""
-    image = {
+    image: typing.ClassVar = {
         'id': IMAGE, 'name': 'test', 'status': 'active', 'visibility': 'public', 'size': 1, 'min_ram': 0, 'min_disk': 0,
         'container_format': 'bare', 'disk_format': 'raw', 'owner': 'x', 'checksum': 'x', 'protected': False, 'tags': [],
         'created_at': '2020-01-01T00:00:00Z', 'updated_at': '2020-01-01T00:00:00Z'}
@@ -270,7 +271,7 @@ def main():
 
 try:
     main()
-except Exception:
+except Exception:  # noqa: BLE001 - it is printed, and the process must end
     sys.excepthook(*sys.exc_info())
 # Nova's threads would keep the process.
 os._exit(1)
