@@ -71,7 +71,9 @@ enum Integration {
         guard let verb = words.first else { fail("say what to do") }
         words.removeFirst()
         if verb == "list" {
-            for scenario in scenarios { say("\(scenario.name)\(scenario.isLong ? " (long)" : ""): \(scenario.promise)\n") }
+            for scenario in scenarios {
+                say("\(scenario.name)\(scenario.isLong ? " (long)" : ""): \(scenario.promise)\n")
+            }
             exit(0)
         }
         if verb == "--help" || verb == "-h" {

@@ -142,7 +142,11 @@ package struct Doorkeeper: Doorkeeping {
         do {
             if case .handedOn(let verb) = method.effect {
                 try await handOn(act, to: verb, request, method)
-                return try await body()
+                do { return try await body() } catch var failure as RPCFailure {
+                    // Its signature is spent: sent again, it would be refused as carried out, and hide this failure.
+                    failure.wasNotBegun = false
+                    throw failure
+                }
             }
             if act.stamp != nil, method.repeated(request) == nil { try await replica.requireUnspent(act) }
             try await RunningAct.with(act, body)

@@ -64,6 +64,16 @@ struct SignedActsTests {
         }
     }
 
+    @Test func `A request whose signature is spent is not offered for a second sending`() async throws {
+        try await RightsBench.with(["a", "b", "c"]) { rights in
+            rights.bench.network.cut(from: rights.leader.node, to: rights.voters[2].node, true)
+            let signatory = PlainSignatory(identity: ClusterAgent.user)
+            let leave = try Method.nodeLeave.payload(.with { $0.node = "c" }, signedBy: signatory)
+            let failure = try #require(await rights.pass(Method.nodeLeave.facts, leave))
+            #expect(failure.code == .unavailable && !failure.wasNotBegun, "\(failure)")
+        }
+    }
+
     @Test func `A signature counts once, also under the next leader`() async throws {
         try await RightsBench.with(["a", "b", "c"]) { rights in
             let signatory = PlainSignatory(identity: ClusterAgent.user)

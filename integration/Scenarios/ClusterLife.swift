@@ -9,6 +9,7 @@ import TLS
 /// What administrators do with a cluster over its life, all of it on one day and while everybody works.
 struct ClusterLife: Scenario {
     static let name = "ClusterLife"
+    static let isLong = true
     static let promise =
         "certificates renew themselves, gossip's key changes, a site brings its own authority, nodes are lost, leave, are removed and come back, "
         + "a user and a node are shut out: each act does what it says or says why not, status says what is wrong, no job is lost or runs twice"
@@ -352,7 +353,11 @@ private struct Administration {
         let moved = try await expectMoved(Loss(jobs: jobs, time: start), from: agent)
         _ = try await run.eventually("the leaving of \(agent.name)", every: pause) {
             let answer = try await cluster.godwit("node leave \(agent.name)", asking: n(2))
-            if answer.status == 0 { return true }
+            try expect(!answer.text.contains("carried out before"), "a request was sent twice: \(answer.text)")
+            // Connections end with their certificates of a minute, so the answer can be lost.
+            if try answer.status == 0 || agent.logLines().contains(where: { $0.contains(" node.leaving ") }) {
+                return true
+            }
             throw NotYet(answer.text)
         }
         try expect(try await agent.ending(within: .seconds(40)) == 0, "\(agent.name) left and ended badly")

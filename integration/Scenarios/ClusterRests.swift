@@ -7,6 +7,7 @@ import Methods
 /// Three voters and a learner have nothing to do, and lose their leader just then.
 struct ClusterRests: Scenario {
     static let name = "ClusterRests"
+    static let isLong = true
     static let promise =
         "a cluster without work speaks seldom and is healthy all the same; a leader that is killed or hangs meanwhile "
         + "is replaced, and the next job runs"

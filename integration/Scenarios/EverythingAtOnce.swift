@@ -8,6 +8,7 @@ import Methods
 /// The worst day of a cluster, with everybody at work.
 struct EverythingAtOnce: Scenario {
     static let name = "EverythingAtOnce"
+    static let isLong = true
     static let promise =
         "with agents frozen for half a minute, disks full, and then kills, freezes, cuts and full disks all at once, hundreds of acknowledged jobs "
         + "all end as they should and none runs twice at once"

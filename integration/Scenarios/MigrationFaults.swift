@@ -8,6 +8,7 @@ import Methods
 /// Moves go wrong in every way that others can make them: nothing is lost, and nothing runs twice.
 struct MigrationUnderFaults: Scenario {
     static let name = "MigrationUnderFaults"
+    static let isLong = true
     static let promise =
         "moves over a slow line, to a full disk, ten at once, and with agents killed at any moment leave each job running once, with all that it had"
 

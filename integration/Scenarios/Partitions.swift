@@ -8,6 +8,7 @@ import Transport
 /// Lines break, in every way that lines break; whoever still reaches a majority does not notice.
 struct Partitions: Scenario {
     static let name = "Partitions"
+    static let isLong = true
     static let isUrgent = true
     static let promise =
         "whatever lines are cut, the side with a majority acknowledges within seconds, the other acknowledges nothing and says why, "

@@ -8,6 +8,7 @@ import Methods
 /// Two containers behind NAT keep one connection busy while all between them fails.
 struct PathsBetweenSites: NetworkScenario {
     static let name = "PathsBetweenSites"
+    static let isLong = true
     static let promise =
         "packets between sites find another way when a gateway, a relay or one direction of a line falls silent; new keys "
         + "and a drain lose none, and a revoked gateway is shut out"

@@ -8,6 +8,7 @@ import Methods
 /// The line of a site with voters and a job is dead for a minute.
 struct SiteCutOff: SitesScenario {
     static let name = "SiteCutOff"
+    static let isLong = true
     static let promise =
         "the jobs of a site that is cut off go on for the time that was set, then start elsewhere and never run twice; "
         + "both sides say so, and all heals by itself"
@@ -47,6 +48,7 @@ struct SiteCutOff: SitesScenario {
 /// Each of six gateways is killed, and one is revoked, while jobs are submitted in all sites.
 struct GatewaysInTurn: SitesScenario {
     static let name = "GatewaysInTurn"
+    static let isLong = true
     static let promise =
         "either gateway of a site carries all its traffic, behind NAT and through an HTTP proxy too: no job notices "
         + "when one is killed or revoked"
