@@ -448,8 +448,9 @@ let waiting: Set = [
     "Notifications", "Providers", "Scaling", "Secrets", "Tunnels",
 ]
 
-// Tests simulate whole clusters with this, for longer than it takes to optimise it; its assertions stay.
-let simulated: Set = ["ClusterSim"]
+// Tests simulate whole clusters with these, for longer than it takes to optimise them; their assertions stay. Each one
+// more lengthens the quickstart, which shares the tests' build.
+let simulated: Set = ["ClusterSim", "ClusterState", "JobRules", "NodeRules", "QoS", "Raft", "SWIM"]
 
 for target in package.targets where target.type != .system {
     target.swiftSettings =
