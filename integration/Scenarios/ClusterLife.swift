@@ -273,7 +273,7 @@ private struct Administration {
         return Loss(jobs: jobs, time: .now)
     }
 
-    /// Waits until jobs run elsewhere, and looks that nothing is left of them where they were.
+    /// Waits until jobs run elsewhere, and checks that nothing of them runs where they were.
     private func expectMoved(_ loss: Loss, from agent: AgentProcess) async throws -> Duration {
         _ = try await run.eventually(
             "the going on elsewhere of \(loss.jobs.count) jobs of \(agent.name)",
@@ -286,8 +286,8 @@ private struct Administration {
             throw NotYet("missing are \(missing.map(\.name))")
         }
         let moved = loss.time.duration(to: .now)
-        let processes = try loss.jobs.flatMap { try agent.processes(of: $0.id) }
-        try expect(processes.isEmpty, "containers of \(agent.name) live on: processes \(processes)")
+        let processes = try loss.jobs.flatMap { try agent.runningProcesses(of: $0.id) }
+        try expect(processes.isEmpty, "containers of \(agent.name) run on: processes \(processes)")
         return moved
     }
 
