@@ -212,7 +212,7 @@ extension NodeProbe {
 
     // MARK: Storage and devices
 
-    /// Where overlayfs is; nil when the kernel has none. The first mount loads it if it is a module.
+    /// Where overlayfs is; nil when the kernel has none, not even as a module, which the first mount would load.
     func overlayfs() async -> String? {
         let fileSystems = (try? FileSystem.readText(configuration.fileSystemList)) ?? ""
         if fileSystems.split(separator: "\n").contains(where: { $0.hasSuffix("\toverlay") }) { return "in the kernel" }

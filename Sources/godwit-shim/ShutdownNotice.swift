@@ -6,7 +6,7 @@ internal import CPOSIX
 /// An init system sends that signal to every process at once. A container that ends then has not failed or completed by
 /// itself, whatever its exit code.
 struct ShutdownNotice {
-    /// systemd sends SIGKILL 90 s after SIGTERM. After an older signal the machine has evidently stayed up.
+    /// systemd sends SIGKILL 90 s after SIGTERM, so after an older signal the machine has stayed up.
     private static let validMilliseconds: Int64 = 120_000
 
     /// Readable when the signal has come.
