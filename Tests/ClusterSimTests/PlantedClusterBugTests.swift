@@ -160,12 +160,6 @@ struct PlantedClusterBugTests {
             profile: .partitions,
             finding: "two at once"
         ),
-        Planted(
-            description: "thawed by any lease",
-            bugs: .thawsWithAnyLease,
-            profile: .partitions,
-            finding: "two at once"
-        ),
         Planted(description: "lowered at once", bugs: .lowersAtOnce, profile: .sites, finding: "two at once"),
         Planted(description: "long promise kept", bugs: .keepsLongPromise, profile: .sites, finding: "two at once"),
         Planted(description: "votes twice in a term", raft: .votesTwice, profile: .elections, firstSeed: 114),

@@ -58,8 +58,6 @@ package struct ClusterBugs: OptionSet, Sendable {
     package static let handsDecisionsOn = ClusterBugs(rawValue: 1 << 33)
     /// An agent thaws a container that its own, perhaps outdated, state gives it, although it has no lease.
     package static let thawsWithoutLease = ClusterBugs(rawValue: 1 << 38)
-    /// A supervisor thaws its container as soon as the lease is renewed, although the node may have been declared lost.
-    package static let thawsWithAnyLease = ClusterBugs(rawValue: 1 << 39)
     /// A leader counts a pause that a node announced as silence.
     package static let takesPauseForSilence = ClusterBugs(rawValue: 1 << 37)
 

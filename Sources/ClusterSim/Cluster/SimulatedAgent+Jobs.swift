@@ -178,7 +178,6 @@ extension SimulatedAgent {
             let isTooLate = !authority.allows(fence, at: now) && !bugs.contains(.keepsLongPromise)
             if fence < deadline || isTooLate { containers[index].fence = deadline }
             if isTooLate { scheduleFence(containers[index]) }
-            if bugs.contains(.thawsWithAnyLease), now < deadline { thaw(containers[index].number) }
         }
     }
 
