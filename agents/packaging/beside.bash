@@ -193,7 +193,7 @@ write_notices() {
     mkdir -p "$folder"
     realpath --relative-to="$work/tree" "$@" | sed 's|^|./|' >"$work/used"
     for file in "${packages[@]}"; do
-        [[ -n $(dpkg-deb --fsys-tarfile "$file" | tar -t | grep -xFf "$work/used") ]] || continue
+        grep -qxFf "$work/used" <<<"$(dpkg-deb --fsys-tarfile "$file" | tar -t)" || continue
         # shellcheck disable=SC2016 # They are dpkg's variables.
         read -r name source version < <(dpkg-deb --show --showformat '${Package} ${source:Package} ${source:Version}\n' "$file")
         cp "$work/tree/usr/share/doc/$name/copyright" "$folder/$source.copyright" || fail "the package $name has no copyright file"
