@@ -442,7 +442,8 @@ package struct JobKey: Sendable {
             "`stop` or `continue`",
             "`stop`",
             "what happens to its container on a node that hears from no leader for `cluster.partitionTimeout`: `stop` freezes it, so that "
-                + "the job never runs twice, and thaws it if the node is back before the job is started elsewhere; with `continue` it runs on beside the one that is started elsewhere, until the node is back"
+                + "the job never runs twice, and thaws it if the node is back before the job is started elsewhere; "
+                + "with `continue` it runs on beside the one that is started elsewhere, until the node is back"
         ),
     ]
 }
