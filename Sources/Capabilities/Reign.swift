@@ -56,7 +56,12 @@ package actor Reign {
     package func renew(_ node: NodeID, keeping revision: UInt64 = 0, pause: Duration = .zero) async -> LogIndex? {
         let heard = steady()
         await replica.wasAsked(by: node, pause: pause)
-        if let end = await replica.lastIndexOfStalledSoleVoter, await !replica.state.isSettling { return end }
+        if let end = await replica.lastIndexOfStalledSoleVoter, await !replica.state.isSettling {
+            // Nobody else can declare the node lost, and a later term counts its silence from its own beginning.
+            guard !condemned.contains(node) else { return nil }
+            liveness?.heard(from: node, keeping: revision, pause: pause, at: heard)
+            return end
+        }
         guard await replica.isUpToDate(isUnhurried: true), let term = await replica.leadingTerm,
             await !replica.state.isSettling
         else { return nil }

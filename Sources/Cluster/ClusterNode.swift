@@ -113,6 +113,7 @@ package final class ClusterNode: CallRouting, Service {
                 end = [end, await leadersEnd()].compactMap(\.self).min()
                 if let end, await replica.waitUntilReady(for: .milliseconds(500), through: end) {
                     await look()
+                    await register()
                     return
                 }
             }
@@ -202,6 +203,7 @@ package final class ClusterNode: CallRouting, Service {
     package func run() async throws {
         await repeatUntilShutdown(every: fence.configuration.period, unless: replica.calm) {
             let isPausing = await self.look()
+            await self.registerInBackground()
             return await self.replica.state.nodes.isEmpty ? .cluster : isPausing ? .jobs : nil
         }
         inboxEntry.finish()
@@ -223,8 +225,6 @@ package final class ClusterNode: CallRouting, Service {
         }
         guard !status.isAlone || view.withLock(\.isTakingIn) else {
             fence.note(isAlone: true, applied: status.applied)
-            // It may have a record all the same, by which machines come.
-            await register()
             return false
         }
         let revision = await keepToSite()
@@ -246,16 +246,18 @@ package final class ClusterNode: CallRouting, Service {
         let applied = await replica.status.applied
         _ = await keepToSite()
         fence.note(isAlone: false, applied: applied, answer: answer.map { ($0, sent) })
-        if await replica.lastFailure == nil { await register() } else { registerInBackground() }
         return answer != nil && pause > .zero
     }
 
-    /// A node that cannot write its log never sees its registration applied, and the next renewal must not wait for it.
-    private func registerInBackground() {
-        guard !view.withLock({ exchange(&$0.isRegistering, with: true) }) else { return }
+    /// A registration can wait for longer than a lease lasts, if this node or the leader cannot write its log.
+    private func registerInBackground() async {
+        guard await dueRegistration() != nil, !view.withLock({ exchange(&$0.isRegistering, with: true) }) else {
+            return
+        }
         Task(name: "node.register") {
             await register()
-            try? await Task.sleep(for: .seconds(30))
+            // A node that cannot write its log never sees it applied, and would fill the others' logs with repeats.
+            if await replica.lastFailure != nil { try? await Task.sleep(for: .seconds(30)) }
             view.withLock { $0.isRegistering = false }
         }
     }
@@ -329,10 +331,9 @@ package final class ClusterNode: CallRouting, Service {
         if let refusal = try await replica.propose(command).refusal { throw RPCFailure(refusal) }
     }
 
-    /// Says what this node has, when the cluster does not know it so: after a join, a move, or having been taken for
-    /// lost.
-    private func register() async {
-        guard fence.mayRun else { return }
+    /// What this node has, when the cluster does not know it so: after a join, a move, or having been declared lost.
+    private func dueRegistration() async -> NodeRegistration? {
+        guard fence.mayRun else { return nil }
         let state = await replica.state
         let wanted = registration(isReady: true, version: state.version)
         if let record = state.node(facts.node), record.state == .active, record.member == wanted.member,
@@ -341,11 +342,15 @@ package final class ClusterNode: CallRouting, Service {
             record.takesJobs == wanted.takesJobs, record.labels == wanted.labels, record.gpus == wanted.gpus,
             record.network == wanted.network ?? state.network.offer(of: facts.node), record.platform == wanted.platform
         {
-            return
+            return nil
         }
         // A node that left does not come back as the same member: the agent ends.
-        if let record = state.node(facts.node), record.state == .left, record.member == wanted.member { return }
-        guard !state.nodes.isEmpty else { return }
+        if let record = state.node(facts.node), record.state == .left, record.member == wanted.member { return nil }
+        return state.nodes.isEmpty ? nil : wanted
+    }
+
+    private func register() async {
+        guard let wanted = await dueRegistration() else { return }
         do {
             if let refusal = try await replica.propose(.node(.registerNode(wanted))).refusal {
                 logger.error("node.registration.refused", metadata: ["reason": "\(refusal)"])

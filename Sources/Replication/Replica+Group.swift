@@ -16,18 +16,20 @@ extension Replica {
 
     /// Whom to ask for the lease.
     ///
-    /// A member that cannot write its log forgets the leader with each failed write, and so asks the last one.
-    package var leaseGrantor: RaftMemberID? {
-        node.leader ?? (lastFailure == nil ? nil : isSoleVoter ? member : lastLeader)
+    /// A sole voter grants leases even while it cannot lead. A member that cannot write its log forgets the leader with
+    /// each failed write, and so asks the last one.
+    package var leaseGrantor: RaftMemberID? { node.leader ?? soleVoter ?? (lastFailure == nil ? nil : lastLeader) }
+
+    private var soleVoter: RaftMemberID? {
+        let membership = node.membership
+        return membership.voters.count == 1 && !membership.isJoint ? membership.voters.first : nil
     }
 
-    private var isSoleVoter: Bool { node.membership.voters == [member] && !node.membership.isJoint }
-
-    /// The end of the log, if this is the only voter and fails to lead only because it cannot write; else nil.
+    /// The end of the log, if this is the only voter and its last write has failed; else nil.
     ///
-    /// Nobody can declare a node lost then, and its next term will count every node's silence from its own beginning.
+    /// It elects itself again and again then, and loses each term when it cannot write it.
     package var lastIndexOfStalledSoleVoter: LogIndex? {
-        lastFailure != nil && !node.isLeader && isSoleVoter && standstill == nil && !isClosed ? node.lastIndex : nil
+        lastFailure != nil && soleVoter == member && standstill == nil && !isClosed ? node.lastIndex : nil
     }
 
     /// The term that this member leads; nil when it does not lead.

@@ -186,6 +186,8 @@ package actor Replica {
                     history.ended(riding, isWritten: true)
                 } catch {
                     history.ended(riding, isWritten: false)
+                    // A sole voter elects itself again at once, and would spin on a disk that stays full.
+                    if lastFailure != nil { try? await Task.sleep(for: .milliseconds(100)) }
                     await beginAgain(after: error)
                     continue
                 }
