@@ -106,6 +106,27 @@ struct ClusterPromisesTests {
         }
     }
 
+    @Test func aWorkerKeepsItsLeaseWhileTheOnlyVoterCannotWriteItsRegistration() async throws {
+        let store = InMemoryStateStore()
+        try await ClusterBench.with([], fencing: ClusterBench.shortFencing) { bench, _ in
+            let voter = try await bench.agent("a", store: store)
+            let worker = try await bench.agent("b", seeds: ["a"])
+            try await ClusterBench.until { await worker.replica.state.node(worker.node)?.state == .active }
+            var outdated = await worker.assembly.cluster.registration(
+                isReady: true,
+                version: voter.replica.state.version
+            )
+            outdated.labels = [.init(key: "rack", value: "old")]
+            try await voter.replica.propose(.node(.registerNode(outdated)))
+            store.fail(with: Array(repeating: StorageError(.full, "The disk is full."), count: 5000))
+            _ = try? await voter.replica.propose(.node(.registerNode(outdated)))
+            #expect(await voter.replica.lastFailure != nil)
+            let end = bench.clock.now + bench.fencing.partitionTimeout * 2
+            try await ClusterBench.until { bench.clock.now > end || !worker.fence.mayRun || !voter.fence.mayRun }
+            #expect(worker.fence.mayRun && voter.fence.mayRun)
+        }
+    }
+
     @Test func whatIsAskedOfAJobOnASilentNodeSaysWhatItWaitsFor() async throws {
         try await ClusterBench.with(["a", "b", "c"], fencing: ClusterBench.shortFencing) { bench, agents in
             let leader = try await bench.leader(among: agents)
