@@ -18,6 +18,7 @@ extension JobRecord {
         summary.startedUnixSeconds = firstStarted?.seconds ?? 0
         summary.endedUnixSeconds = ended?.seconds ?? 0
         summary.message = message
+        summary.outputWarning = outputWarning ?? ""
         summary.incarnation = incarnation.rawValue
         summary.user = submitter.rawValue
         addTerms(to: &summary, at: now)

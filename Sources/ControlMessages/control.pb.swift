@@ -274,6 +274,18 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
   /// ImageFindRequest -> ImageFindReply
   case imageFind // = 214
 
+  /// KeptOutputRequest -> KeptOutputReply
+  case keptList // = 215
+
+  /// KeptOutputRequest -> stream of KeptOutputPiece
+  case keptFetch // = 216
+
+  /// KeptOutputRequest -> KeptOutputReply
+  case keptRetry // = 217
+
+  /// KeptOutputRequest -> KeptOutputReply
+  case keptDiscard // = 218
+
   /// 100 to 139: what agents ask each other; messages in peer.proto. Users are refused.
   case raft // = 100
 
@@ -351,6 +363,12 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
 
   /// ImageOfferRequest -> ImageOfferReply
   case imageOffer // = 139
+
+  /// KeptOutputOrder -> KeptOutputReply; these two in files.proto
+  case keptOrder // = 133
+
+  /// KeptOutputOrder -> stream of KeptOutputPiece
+  case keptRead // = 134
   case UNRECOGNIZED(Int)
 
   package init() {
@@ -433,6 +451,8 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case 130: self = .certify
     case 131: self = .providerCall
     case 132: self = .outputFetch
+    case 133: self = .keptOrder
+    case 134: self = .keptRead
     case 135: self = .portPass
     case 136: self = .archiveFetch
     case 137: self = .fileFind
@@ -466,6 +486,10 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case 212: self = .secretRemove
     case 213: self = .fileUpload
     case 214: self = .imageFind
+    case 215: self = .keptList
+    case 216: self = .keptFetch
+    case 217: self = .keptRetry
+    case 218: self = .keptDiscard
     default: self = .UNRECOGNIZED(rawValue)
     }
   }
@@ -546,6 +570,8 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case .certify: return 130
     case .providerCall: return 131
     case .outputFetch: return 132
+    case .keptOrder: return 133
+    case .keptRead: return 134
     case .portPass: return 135
     case .archiveFetch: return 136
     case .fileFind: return 137
@@ -579,6 +605,10 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case .secretRemove: return 212
     case .fileUpload: return 213
     case .imageFind: return 214
+    case .keptList: return 215
+    case .keptFetch: return 216
+    case .keptRetry: return 217
+    case .keptDiscard: return 218
     case .UNRECOGNIZED(let i): return i
     }
   }
@@ -666,6 +696,10 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     .secretRemove,
     .fileUpload,
     .imageFind,
+    .keptList,
+    .keptFetch,
+    .keptRetry,
+    .keptDiscard,
     .raft,
     .propose,
     .join,
@@ -692,6 +726,8 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     .fileFind,
     .fileFetch,
     .imageOffer,
+    .keptOrder,
+    .keptRead,
   ]
 
 }
@@ -3240,6 +3276,12 @@ package nonisolated struct WireJobSummary: @unchecked Sendable {
   /// Clears the value of `estimate`. Subsequent reads from it will return its default value.
   package mutating func clearEstimate() {_uniqueStorage()._estimate = nil}
 
+  /// what is missing in its stored output; for a parent, the latest warning of a child
+  package var outputWarning: String {
+    get {_storage._outputWarning}
+    set {_uniqueStorage()._outputWarning = newValue}
+  }
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -4405,7 +4447,7 @@ package nonisolated struct WireJobMigration: Sendable {
 fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireMethod: SwiftProtobuf._ProtoNameProviding {
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0METHOD_UNSPECIFIED\0\u{1}METHOD_STATUS\0\u{1}METHOD_NODE_LIST\0\u{1}METHOD_NODE_SHOW\0\u{1}METHOD_NODE_CORDON\0\u{1}METHOD_NODE_DRAIN\0\u{1}METHOD_NODE_UNDRAIN\0\u{1}METHOD_NODE_REMOVE\0\u{1}METHOD_NODE_LEAVE\0\u{1}METHOD_NODE_LOGS\0\u{2}\u{7}METHOD_JOB_SUBMIT\0\u{1}METHOD_JOB_PLAN\0\u{1}METHOD_JOB_LIST\0\u{1}METHOD_JOB_SHOW\0\u{1}METHOD_JOB_WATCH\0\u{1}METHOD_JOB_EXPLAIN\0\u{1}METHOD_JOB_LOGS\0\u{1}METHOD_JOB_CHECKPOINT\0\u{1}METHOD_JOB_RESTORE\0\u{1}METHOD_JOB_RESIZE\0\u{1}METHOD_JOB_CANCEL\0\u{1}METHOD_JOB_MIGRATE\0\u{2}\u{5}METHOD_CLUSTER_MEMBERS\0\u{1}METHOD_CLUSTER_VOTERS\0\u{1}METHOD_CLUSTER_EVENTS\0\u{1}METHOD_KEYRING_LIST\0\u{1}METHOD_KEYRING_ROTATE\0\u{1}METHOD_CERTIFICATE_REVOKE\0\u{1}METHOD_REVOCATION_LIST\0\u{1}METHOD_AUTHORITY_ADD\0\u{1}METHOD_AUTHORITY_REMOVE\0\u{1}METHOD_AUTHORITY_LIST\0\u{1}METHOD_ACCESS_SHOW\0\u{1}METHOD_ACCESS_GATES\0\u{1}METHOD_ACCESS_PATH\0\u{1}METHOD_ACCESS_ACCOUNT\0\u{1}METHOD_ACCESS_VOTERS\0\u{1}METHOD_ACCESS_SCRIPTS\0\u{1}METHOD_CHECKPOINT_LIST\0\u{1}METHOD_CHECKPOINT_SHOW\0\u{1}METHOD_CHECKPOINT_VERIFY\0\u{1}METHOD_CHECKPOINT_EXPORT\0\u{1}METHOD_CHECKPOINT_IMPORT\0\u{1}METHOD_CHECKPOINT_REMOVE\0\u{2}\u{b}METHOD_ECHO\0\u{2}\u{6}METHOD_SITE_LIST\0\u{1}METHOD_SITE_SHOW\0\u{1}METHOD_SITE_TRACE\0\u{2}\u{3}METHOD_SITE_SET\0\u{2}\u{3}METHOD_PORT_OPEN\0\u{1}METHOD_PORT_CONNECT\0\u{1}METHOD_ACCESS_ADDRESS\0\u{1}METHOD_JOB_EXEC\0\u{2}\u{13}METHOD_RAFT\0\u{1}METHOD_PROPOSE\0\u{1}METHOD_JOIN\0\u{2}\u{2}METHOD_GOSSIP_EXCHANGE\0\u{1}METHOD_PEER_PING\0\u{1}METHOD_FORWARD\0\u{1}METHOD_RENEW\0\u{1}METHOD_COPY_FETCH\0\u{1}METHOD_COPY_CHECK\0\u{1}METHOD_MIGRATION_FETCH\0\u{1}METHOD_MIGRATION_PAGES\0\u{1}METHOD_MIGRATION_FRAMES\0\u{1}METHOD_COPY_OFFER\0\u{1}METHOD_SEALING_KEY\0\u{1}METHOD_JOB_ENVIRONMENT\0\u{1}METHOD_CHECKPOINT_KEY\0\u{1}METHOD_JOB_SECRETS\0\u{2}\u{3}METHOD_TRUST_FETCH\0\u{2}\u{a}METHOD_CERTIFY\0\u{1}METHOD_PROVIDER_CALL\0\u{1}METHOD_OUTPUT_FETCH\0\u{2}\u{3}METHOD_PORT_PASS\0\u{1}METHOD_ARCHIVE_FETCH\0\u{1}METHOD_FILE_FIND\0\u{1}METHOD_FILE_FETCH\0\u{1}METHOD_IMAGE_OFFER\0\u{1}METHOD_NETWORK_SHOW\0\u{1}METHOD_NETWORK_SET\0\u{2}\u{9}METHOD_SITE_ROUTES\0\u{1}METHOD_SITE_LINKS\0\u{1}METHOD_PACKET_TRACE\0\u{2}\u{8}METHOD_SITE_RULE_ADD\0\u{1}METHOD_SITE_RULE_LIST\0\u{1}METHOD_SITE_RULE_REMOVE\0\u{1}METHOD_GUEST_ADD\0\u{1}METHOD_GUEST_LIST\0\u{1}METHOD_GUEST_REMOVE\0\u{2}\u{a}METHOD_SHARES_SHOW\0\u{1}METHOD_ACCOUNT_SET\0\u{1}METHOD_QUEUE_SET\0\u{1}METHOD_QUEUE_RESERVE\0\u{1}METHOD_NODE_LABEL\0\u{1}METHOD_JOB_STEER\0\u{2}\u{a}METHOD_JOB_RESTART\0\u{1}METHOD_JOB_GRAPH\0\u{2}\u{9}METHOD_SCALE_SHOW\0\u{1}METHOD_SCALE_SET\0\u{1}METHOD_SCALE_ACT\0\u{1}METHOD_ENROL\0\u{2}\u{7}METHOD_SECRET_SET\0\u{1}METHOD_SECRET_LIST\0\u{1}METHOD_SECRET_REMOVE\0\u{1}METHOD_FILE_UPLOAD\0\u{1}METHOD_IMAGE_FIND\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0METHOD_UNSPECIFIED\0\u{1}METHOD_STATUS\0\u{1}METHOD_NODE_LIST\0\u{1}METHOD_NODE_SHOW\0\u{1}METHOD_NODE_CORDON\0\u{1}METHOD_NODE_DRAIN\0\u{1}METHOD_NODE_UNDRAIN\0\u{1}METHOD_NODE_REMOVE\0\u{1}METHOD_NODE_LEAVE\0\u{1}METHOD_NODE_LOGS\0\u{2}\u{7}METHOD_JOB_SUBMIT\0\u{1}METHOD_JOB_PLAN\0\u{1}METHOD_JOB_LIST\0\u{1}METHOD_JOB_SHOW\0\u{1}METHOD_JOB_WATCH\0\u{1}METHOD_JOB_EXPLAIN\0\u{1}METHOD_JOB_LOGS\0\u{1}METHOD_JOB_CHECKPOINT\0\u{1}METHOD_JOB_RESTORE\0\u{1}METHOD_JOB_RESIZE\0\u{1}METHOD_JOB_CANCEL\0\u{1}METHOD_JOB_MIGRATE\0\u{2}\u{5}METHOD_CLUSTER_MEMBERS\0\u{1}METHOD_CLUSTER_VOTERS\0\u{1}METHOD_CLUSTER_EVENTS\0\u{1}METHOD_KEYRING_LIST\0\u{1}METHOD_KEYRING_ROTATE\0\u{1}METHOD_CERTIFICATE_REVOKE\0\u{1}METHOD_REVOCATION_LIST\0\u{1}METHOD_AUTHORITY_ADD\0\u{1}METHOD_AUTHORITY_REMOVE\0\u{1}METHOD_AUTHORITY_LIST\0\u{1}METHOD_ACCESS_SHOW\0\u{1}METHOD_ACCESS_GATES\0\u{1}METHOD_ACCESS_PATH\0\u{1}METHOD_ACCESS_ACCOUNT\0\u{1}METHOD_ACCESS_VOTERS\0\u{1}METHOD_ACCESS_SCRIPTS\0\u{1}METHOD_CHECKPOINT_LIST\0\u{1}METHOD_CHECKPOINT_SHOW\0\u{1}METHOD_CHECKPOINT_VERIFY\0\u{1}METHOD_CHECKPOINT_EXPORT\0\u{1}METHOD_CHECKPOINT_IMPORT\0\u{1}METHOD_CHECKPOINT_REMOVE\0\u{2}\u{b}METHOD_ECHO\0\u{2}\u{6}METHOD_SITE_LIST\0\u{1}METHOD_SITE_SHOW\0\u{1}METHOD_SITE_TRACE\0\u{2}\u{3}METHOD_SITE_SET\0\u{2}\u{3}METHOD_PORT_OPEN\0\u{1}METHOD_PORT_CONNECT\0\u{1}METHOD_ACCESS_ADDRESS\0\u{1}METHOD_JOB_EXEC\0\u{2}\u{13}METHOD_RAFT\0\u{1}METHOD_PROPOSE\0\u{1}METHOD_JOIN\0\u{2}\u{2}METHOD_GOSSIP_EXCHANGE\0\u{1}METHOD_PEER_PING\0\u{1}METHOD_FORWARD\0\u{1}METHOD_RENEW\0\u{1}METHOD_COPY_FETCH\0\u{1}METHOD_COPY_CHECK\0\u{1}METHOD_MIGRATION_FETCH\0\u{1}METHOD_MIGRATION_PAGES\0\u{1}METHOD_MIGRATION_FRAMES\0\u{1}METHOD_COPY_OFFER\0\u{1}METHOD_SEALING_KEY\0\u{1}METHOD_JOB_ENVIRONMENT\0\u{1}METHOD_CHECKPOINT_KEY\0\u{1}METHOD_JOB_SECRETS\0\u{2}\u{3}METHOD_TRUST_FETCH\0\u{2}\u{a}METHOD_CERTIFY\0\u{1}METHOD_PROVIDER_CALL\0\u{1}METHOD_OUTPUT_FETCH\0\u{1}METHOD_KEPT_ORDER\0\u{1}METHOD_KEPT_READ\0\u{1}METHOD_PORT_PASS\0\u{1}METHOD_ARCHIVE_FETCH\0\u{1}METHOD_FILE_FIND\0\u{1}METHOD_FILE_FETCH\0\u{1}METHOD_IMAGE_OFFER\0\u{1}METHOD_NETWORK_SHOW\0\u{1}METHOD_NETWORK_SET\0\u{2}\u{9}METHOD_SITE_ROUTES\0\u{1}METHOD_SITE_LINKS\0\u{1}METHOD_PACKET_TRACE\0\u{2}\u{8}METHOD_SITE_RULE_ADD\0\u{1}METHOD_SITE_RULE_LIST\0\u{1}METHOD_SITE_RULE_REMOVE\0\u{1}METHOD_GUEST_ADD\0\u{1}METHOD_GUEST_LIST\0\u{1}METHOD_GUEST_REMOVE\0\u{2}\u{a}METHOD_SHARES_SHOW\0\u{1}METHOD_ACCOUNT_SET\0\u{1}METHOD_QUEUE_SET\0\u{1}METHOD_QUEUE_RESERVE\0\u{1}METHOD_NODE_LABEL\0\u{1}METHOD_JOB_STEER\0\u{2}\u{a}METHOD_JOB_RESTART\0\u{1}METHOD_JOB_GRAPH\0\u{2}\u{9}METHOD_SCALE_SHOW\0\u{1}METHOD_SCALE_SET\0\u{1}METHOD_SCALE_ACT\0\u{1}METHOD_ENROL\0\u{2}\u{7}METHOD_SECRET_SET\0\u{1}METHOD_SECRET_LIST\0\u{1}METHOD_SECRET_REMOVE\0\u{1}METHOD_FILE_UPLOAD\0\u{1}METHOD_IMAGE_FIND\0\u{1}METHOD_KEPT_LIST\0\u{1}METHOD_KEPT_FETCH\0\u{1}METHOD_KEPT_RETRY\0\u{1}METHOD_KEPT_DISCARD\0")
 }
 
 nonisolated extension WireFailure: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
@@ -8574,7 +8616,7 @@ nonisolated extension WireAdmission.Verdict: SwiftProtobuf._ProtoNameProviding {
 
 nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobSummary"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}kind\0\u{1}state\0\u{1}node\0\u{1}policy\0\u{3}submitted_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{3}predicted_end_unix_seconds\0\u{3}slack_seconds\0\u{1}progress\0\u{3}consumed_cpu_seconds\0\u{3}desired_cpu_seconds\0\u{3}allocation_vcpus\0\u{3}usage_vcpus\0\u{3}memory_bytes\0\u{1}condition\0\u{1}message\0\u{1}incarnation\0\u{1}user\0\u{3}completed_iterations\0\u{3}total_iterations\0\u{3}checkpoint_count\0\u{1}retries\0\u{1}address\0\u{3}waits_for\0\u{2}\u{c}estimate\0\u{2}\u{a}account\0\u{1}queue\0\u{1}reservation\0\u{1}priority\0\u{3}longest_run_seconds\0\u{3}run_seconds\0\u{1}halt\0\u{2}\u{e}counts\0\u{3}parent_id\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}kind\0\u{1}state\0\u{1}node\0\u{1}policy\0\u{3}submitted_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{3}predicted_end_unix_seconds\0\u{3}slack_seconds\0\u{1}progress\0\u{3}consumed_cpu_seconds\0\u{3}desired_cpu_seconds\0\u{3}allocation_vcpus\0\u{3}usage_vcpus\0\u{3}memory_bytes\0\u{1}condition\0\u{1}message\0\u{1}incarnation\0\u{1}user\0\u{3}completed_iterations\0\u{3}total_iterations\0\u{3}checkpoint_count\0\u{1}retries\0\u{1}address\0\u{3}waits_for\0\u{2}\u{c}estimate\0\u{2}\u{a}account\0\u{1}queue\0\u{1}reservation\0\u{1}priority\0\u{3}longest_run_seconds\0\u{3}run_seconds\0\u{1}halt\0\u{2}\u{e}counts\0\u{3}parent_id\0\u{4}\u{13}output_warning\0")
 
   fileprivate class _StorageClass {
     var _id: String = String()
@@ -8615,6 +8657,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
     var _address: String = String()
     var _waitsFor: String = String()
     var _estimate: WireEstimate? = nil
+    var _outputWarning: String = String()
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -8663,6 +8706,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
       _address = source._address
       _waitsFor = source._waitsFor
       _estimate = source._estimate
+      _outputWarning = source._outputWarning
     }
   }
 
@@ -8719,6 +8763,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
         case 56: try { try decoder.decodeSingularStringField(value: &_storage._halt) }()
         case 70: try { try decoder.decodeSingularMessageField(value: &_storage._counts) }()
         case 71: try { try decoder.decodeSingularStringField(value: &_storage._parentID) }()
+        case 90: try { try decoder.decodeSingularStringField(value: &_storage._outputWarning) }()
         default: break
         }
       }
@@ -8845,6 +8890,9 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
       if !_storage._parentID.isEmpty {
         try visitor.visitSingularStringField(value: _storage._parentID, fieldNumber: 71)
       }
+      if !_storage._outputWarning.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._outputWarning, fieldNumber: 90)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -8892,6 +8940,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
         if _storage._address != rhs_storage._address {return false}
         if _storage._waitsFor != rhs_storage._waitsFor {return false}
         if _storage._estimate != rhs_storage._estimate {return false}
+        if _storage._outputWarning != rhs_storage._outputWarning {return false}
         return true
       }
       if !storagesAreEqual {return false}

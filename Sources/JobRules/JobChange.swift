@@ -215,6 +215,8 @@ extension JobChange {
         let base = record.iterationBase
         record.ledger.settle()
         let keptOutput = record.keptOutput.take()
+        // The next container stores its output again.
+        defer { if !record.state.isFinal { record.outputWarning = nil } }
         record.lastExit = exit
         record.openCheckpoint = nil
         if case .checkpoint = record.request { record.request = nil }
@@ -420,6 +422,7 @@ extension JobChange {
 
 extension JobChange {
     mutating func finish(_ state: JobState, _ message: String) {
+        let message = message + (record.outputWarning.map { " Warning: \($0)" } ?? "")
         record.ended = time
         record.allocation = .zero
         record.pinnedAllocation = nil

@@ -79,6 +79,12 @@ package enum JobCommand: CapabilityCommand {
     }
 
     package var safeVersion: Int {
+        // Version 9 accepted a pattern as a plain path, and stored nothing for it.
+        if case .submit(let submission) = self, let output = submission.specification.files.output,
+            output.requiredPaths != nil || output.paths.contains(where: JobOutput.isPattern)
+        {
+            return max(10, requiredVersion)
+        }
         guard case .submit(let submission) = self, submission.specification.checkpoint.spaceLimit != nil else {
             return requiredVersion
         }

@@ -117,6 +117,8 @@ package struct JobRecord: Sendable, Codable, Equatable {
     var settledNotifications: [JobNotification]?
     /// Why the output of the present container was not stored, and where it is.
     var keptOutput: String?
+    /// What is missing in its stored output; for a parent, the latest warning of a child.
+    @Rare package internal(set) var outputWarning: String?
 
     package init(_ submission: Submission) {
         id = submission.id

@@ -39,9 +39,12 @@ extension SecretUse {
 
 extension JobOutput {
     fileprivate var document: DocumentNode {
-        .mapping([
-            ("to", .text(destination.description)),
-            ("paths", paths.isEmpty ? nil : .list(paths.map(DocumentNode.text))),
+        let entries = paths.map { path -> DocumentNode in
+            requiredPaths?.contains(path) == true
+                ? .mapping([("path", .text(path)), ("required", .flag(true))]) : .text(path)
+        }
+        return .mapping([
+            ("to", .text(destination.description)), ("paths", entries.isEmpty ? nil : .list(entries)),
             ("login", login.map(DocumentNode.text)),
         ])
     }

@@ -211,12 +211,19 @@ package struct JobOutput: Sendable, Codable, Equatable {
     package static let streamNames = (output: "stdout", errors: "stderr")
 
     package var destination: Destination
-    /// Absolute paths in the container, each stored under its last name.
+    /// Absolute paths in the container, each stored under its last name, or shell patterns of such paths.
     package var paths: [String] = []
+    /// Those of ``paths`` whose absence fails the job; nil rather than empty.
+    package var requiredPaths: [String]?
     /// The secret that lets a node store it.
     package var login: String?
 
     package init(_ destination: Destination) { self.destination = destination }
+
+    /// Whether a path, or one name of it, has a wildcard.
+    package static func isPattern(_ path: some StringProtocol) -> Bool {
+        path.utf8.contains(where: "*?[".utf8.contains)
+    }
 }
 
 extension JobSpecification {

@@ -74,10 +74,18 @@ extension JobKey {
         JobKey(
             .files,
             "output.paths",
-            "absolute paths in the container",
+            "a list of paths, or of the keys below",
             "none",
-            "files and folders that the job has written, stored too, each under its last name"
+            "files and folders that the job has written, stored too, each under its last name; a missing one gives a warning"
         ),
+        JobKey(
+            .files,
+            "output.paths[].path",
+            "absolute path in the container",
+            "",
+            "may have the wildcards `*`, `?`, `[a-z]` and `**`; a match is stored under its path from the first wildcard on"
+        ),
+        JobKey(.files, "output.paths[].required", "`true` or `false`", "`false`", "the job fails if it is missing"),
         JobKey(.files, "output.login", "a secret", "", "the key for storage"),
         JobKey(
             .files,

@@ -166,9 +166,12 @@ extension JobSpecificationParser {
             if let login { reader.report(login.place, "output.login", "a folder needs none; remove it") }
         }
         output.login = login.flatMap { secretName($0, "output.login") }
-        output.paths = entries(paths, "output.paths") { $0.ownPath($1, $2, mounts) } ?? []
+        let listed = entries(paths, "output.paths") { $0.outputPath($1, $2, mounts) } ?? []
+        output.paths = listed.map(\.path)
+        if listed.contains(where: \.isRequired) { output.requiredPaths = listed.filter(\.isRequired).map(\.path) }
         var names: Set = [JobOutput.streamNames.output[...], JobOutput.streamNames.errors[...]]
-        for case let name? in output.paths.map({ $0.split(separator: "/").last }) where !names.insert(name).inserted {
+        let plain = output.paths.filter { !JobOutput.isPattern($0) }
+        for case let name? in plain.map({ $0.split(separator: "/").last }) where !names.insert(name).inserted {
             reader.report(
                 paths?.place ?? node.place,
                 "output.paths",
@@ -176,6 +179,21 @@ extension JobSpecificationParser {
             )
         }
         return output
+    }
+
+    private mutating func outputPath(
+        _ node: DocumentNode,
+        _ path: String,
+        _ mounts: [String]
+    ) -> (path: String, isRequired: Bool)? {
+        guard case .mapping = node.content else { return ownPath(node, path, mounts).map { ($0, false) } }
+        guard let mapping = reader.mapping(node, path: path) else { return nil }
+        let isRequired = mapping["required"].flatMap { reader.flag($0, path: "\(path).required") } ?? false
+        guard let place = mapping["path"] else {
+            reader.report(node.place, "\(path).path", "name the path, as in {path: /results/model.pt, required: true}")
+            return nil
+        }
+        return ownPath(place, "\(path).path", mounts).map { ($0, isRequired) }
     }
 
     /// A path among the container's own files: nothing is mounted over it.

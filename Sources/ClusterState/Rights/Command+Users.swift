@@ -20,6 +20,7 @@ extension Command {
         case .flow(.submitTogether(let first, _)): .onJob(first.id, "Submitted")
         case .flow(.restartTasks(let job, _, _, _, _)): .onJob(job, "Restarted tasks of")
         case .flow(.takeTurn), .flow(.settleNotification), .flow(.keepOutput): nil
+        case .flow(.warnOfOutput): nil
         case .job(.requestCancel(let job, _, _, _)): .onJob(job, "Cancelled")
         case .checkpoint(.requestCheckpoint(let job, let stops, _, _)):
             .onJob(job, stops ? "Asked to checkpoint and stop" : "Asked to checkpoint")

@@ -163,6 +163,7 @@ extension JobRecord {
         (child.state, child.firstStarted, child.ended, child.message) = (
             .queued, nil, nil, "Waits for its first start."
         )
+        child.outputWarning = nil
         child.specification.name += "[\(index)]"
         (child.specification.schedule, child.specification.after, child.specification.ifNever) = (nil, nil, nil)
         child.sealedEnvironment?.job = sealedEnvironment?.job ?? id

@@ -11,21 +11,34 @@ package enum FlowCommand: CapabilityCommand {
     case takeTurn(job: JobID, due: Timestamp, next: Timestamp?, time: Timestamp)
     /// The end of a job was told, or that is given up.
     case settleNotification(JobNotification, isSent: Bool, sentence: String, time: Timestamp)
-    /// The output of a container that has ended could not be stored, so that end is no success.
+    /// The output of a container that has ended could not be stored or lacks a required path, so the job fails.
     case keepOutput(job: JobID, incarnation: Incarnation, sentence: String, time: Timestamp)
+    /// The output of a container that has ended is incomplete; the job's end carries the warning.
+    case warnOfOutput(job: JobID, incarnation: Incarnation, sentence: String, time: Timestamp)
 
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case submitTogether, restartTasks, takeTurn, settleNotification, keepOutput
+        case warnOfOutput
     }
 
-    package var requiredVersion: Int { 9 }
+    package var requiredVersion: Int {
+        switch self {
+        case .warnOfOutput: 10
+        default: 9
+        }
+    }
+
+    package var safeVersion: Int {
+        guard case .submitTogether(let first, let others) = self else { return requiredVersion }
+        return ([first] + others).reduce(requiredVersion) { max($0, JobCommand.submit($1).safeVersion) }
+    }
 
     package var time: Timestamp? {
         switch self {
         case .submitTogether(let first, _): first.time
         case .restartTasks(_, _, _, _, let time), .takeTurn(_, _, _, let time), .settleNotification(_, _, _, let time),
-            .keepOutput(_, _, _, let time):
+            .keepOutput(_, _, _, let time), .warnOfOutput(_, _, _, let time):
             time
         }
     }
@@ -63,13 +76,18 @@ extension JobTable {
             return try change(notification.job, at: time, in: cluster) { (change) throws(Refusal) in
                 try change.settle(notification, isSent: isSent, sentence)
             }
-        case .keepOutput(let job, let incarnation, let sentence, let time):
+        case .keepOutput(let job, let incarnation, let sentence, let time),
+            .warnOfOutput(let job, let incarnation, let sentence, let time):
             return try change(job, at: time, in: cluster) { (change) throws(Refusal) in
                 try change.require(incarnation)
                 guard change.record.state.mayHaveContainer else {
                     throw Refusal(.stale, "Job \(job) has no container.")
                 }
-                change.record.keptOutput = sentence
+                if case .keepOutput = command {
+                    change.record.keptOutput = sentence
+                } else {
+                    change.record.outputWarning = sentence
+                }
                 change.decide(.warned, sentence)
             }
         }

@@ -108,6 +108,9 @@ extension JobTable {
 extension JobRecord {
     fileprivate mutating func follow(_ child: JobRecord) {
         firstStarted = firstStarted ?? child.firstStarted
+        if child.state.isFinal, let warning = child.outputWarning {
+            outputWarning = child.isParent ? warning : "\(child.specification.name): \(warning)"
+        }
         if tasks != nil, let position = child.index.flatMap({ try? self.position(ofTask: $0) }) {
             // The record of an earlier round still changes when its checkpoints go.
             if identity(ofTaskAt: position)?.id == child.id { flow?.tasks?[position].follow(child) }
