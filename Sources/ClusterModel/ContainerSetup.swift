@@ -4,6 +4,8 @@ package struct ContainerSetup: Sendable, Codable, Equatable {
     package static let standardGrace = Duration.seconds(10)
     /// Bounded, because a drain waits for it.
     package static let graces = Duration.zero ... .seconds(3600)
+    /// The longest grace after a time limit; bounded, because that limit may be an administrator's.
+    package static let longestOvertime = Duration.seconds(300)
 
     /// Letters, digits and `-_.`, at most 63.
     package var hostname: String?
@@ -19,6 +21,14 @@ package struct ContainerSetup: Sendable, Codable, Equatable {
     package var stopSignal: Int32?
     /// How long after that signal it is killed.
     package var stopGrace: Duration?
+    /// Whether every process gets the stop signal and the grace; nil rather than false, as are the next two.
+    package var stopsAllProcesses: Bool?
+    /// Whether the time limit stops the job with signal and grace instead of killing it.
+    package var stopsAtTimeLimit: Bool?
+    /// Whether it runs only where `resources.cpus` are free for it.
+    package var requiresCPUs: Bool?
+    /// Where the program writes its messages, if not to the job's log.
+    package var logFile: String?
     /// Sorted names of ``LinuxCapability/all``; they win over the dropped ones.
     package var addedCapabilities: [String]?
     /// Likewise, or `ALL`.
@@ -153,6 +163,25 @@ extension JobSpecification {
 
     /// Whether it changes anything there, which agents before version 9 would overlook.
     package var hasContainerSetup: Bool { givenContainer != nil }
+
+    /// Whether it has a key of the container that agents before version 10 would overlook.
+    package var hasBatchKeys: Bool {
+        guard let setup = givenContainer else { return false }
+        return (setup.stopsAllProcesses ?? setup.stopsAtTimeLimit ?? setup.requiresCPUs) != nil || setup.logFile != nil
+    }
+
+    /// The vCPUs that its node must have; nil when any node will do.
+    package var requiredCPUs: VCPUCount? { givenContainer?.requiresCPUs == true ? resources.cpus : nil }
+
+    /// How long it may take to end after its time limit; nil when the limit kills it.
+    package var overtime: Duration? {
+        container.stopsAtTimeLimit == true ? min(stopGrace, ContainerSetup.longestOvertime) : nil
+    }
+
+    /// The file with the messages of the job, or of the task with this index.
+    package func logFile(ofTask index: Int?) -> String? {
+        container.logFile?.replacing("$GODWIT_TASK_INDEX", with: index.map { "\($0)" } ?? "*")
+    }
 
     /// What its container calls itself.
     package var hostname: String { container.hostname ?? nameAsLabel }

@@ -42,5 +42,26 @@ extension JobKey {
             "`10s`",
             "how long after that it is killed, unless `job cancel --grace` says otherwise; a reservation waits `10s` at most"
         ),
+        JobKey(
+            .program,
+            "stop.allProcesses",
+            "`true` or `false`",
+            "`false`",
+            "every process gets the signal and may use the grace, also when the program itself has ended"
+        ),
+        JobKey(
+            .program,
+            "stop.atTimeLimit",
+            "`true` or `false`",
+            "`false`",
+            "the time limit sends the signal, and the kill follows after the grace, `5min` at most; the job fails whatever its exit code"
+        ),
+        JobKey(
+            .program,
+            "logFile",
+            "absolute path",
+            "none",
+            "the file to which the program sends its own output; a failure names it, with `$GODWIT_TASK_INDEX` filled in"
+        ),
     ]
 }

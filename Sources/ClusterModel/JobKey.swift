@@ -233,6 +233,13 @@ package struct JobKey: Sendable {
         ),
         JobKey(
             .resources,
+            "resources.requireCpus",
+            "`true` or `false`",
+            "`false`",
+            "the job runs only on a node with that many vCPUs, and without a deadline it waits until they are free"
+        ),
+        JobKey(
+            .resources,
             "resources.cpuLimit",
             "vCPUs, 0.01 to 4096",
             "none",

@@ -65,6 +65,7 @@ extension JobSpecification.Resources {
     fileprivate func document(_ container: ContainerSetup) -> DocumentNode {
         .mapping([
             ("cpus", .number(cpus.rawValue)),
+            ("requireCpus", container.requiresCPUs.map(DocumentNode.flag)),
             ("cpuLimit", cpuLimit.map { .number($0.rawValue) }),
             ("memory", memory.map { .plain($0.documentText) }),
             ("sharedMemory", container.sharedMemory.map { .plain($0.documentText) }),
@@ -82,10 +83,15 @@ extension ContainerSetup {
             pairs.contains { $0.1 != nil } ? .mapping(pairs) : nil
         }
         let signal = stopSignal.map { DocumentNode.text(SignalName.text($0)) }
+        let stop = [
+            ("signal", signal), ("grace", stopGrace.map(DocumentNode.duration)),
+            ("allProcesses", stopsAllProcesses.map(DocumentNode.flag)),
+            ("atTimeLimit", stopsAtTimeLimit.map(DocumentNode.flag)),
+        ]
         return [
             ("hostname", hostname.map(DocumentNode.text)), ("attended", isAttended.map(DocumentNode.flag)),
             ("capabilities", mapping([("add", list(addedCapabilities)), ("drop", list(droppedCapabilities))])),
-            ("stop", mapping([("signal", signal), ("grace", stopGrace.map(DocumentNode.duration))])),
+            ("stop", mapping(stop)), ("logFile", logFile.map(DocumentNode.text)),
             ("ulimits", mapping((ulimits ?? []).map { ($0.name.rawValue, .text($0.text)) })),
         ]
     }

@@ -21,12 +21,24 @@ extension JobSpecificationParser {
             setup.stopGrace = mapping["grace"].flatMap {
                 reader.duration($0, path: "stop.grace", in: ContainerSetup.graces)
             }
+            setup.stopsAllProcesses = trueOrNil(mapping["allProcesses"], "stop.allProcesses")
+            setup.stopsAtTimeLimit = trueOrNil(mapping["atTimeLimit"], "stop.atTimeLimit")
+        }
+        if let node = root["logFile"], let text = reader.text(node, path: "logFile") {
+            setup.logFile = text
+            if !text.hasPrefix("/") || text.utf8.count > 4096 || text.unicodeScalars.contains(where: \.isControl) {
+                reader.report(node.place, "logFile", "write an absolute path without control characters")
+            }
         }
         if let node = root["ulimits"] {
             let limits = pairs(node, "ulimits", example: "ulimits: {nofile: 4096}").compactMap { ulimit($0, $1) }
             setup.ulimits = limits.isEmpty ? nil : limits.sorted { $0.name.rawValue < $1.name.rawValue }
         }
         return setup
+    }
+
+    mutating func trueOrNil(_ node: DocumentNode?, _ path: String) -> Bool? {
+        node.flatMap { reader.flag($0, path: path) } == true ? true : nil
     }
 
     private mutating func ulimit(_ key: DocumentKey, _ node: DocumentNode) -> Ulimit? {

@@ -434,6 +434,7 @@ extension JobSpecificationParser {
         guard let mapping = reader.mapping(node, path: "resources") else { return result }
         let vcpus = VCPUCount(0.01)...VCPUCount(4096)
         if let node = mapping["cpus"] { result.cpus = reader.vcpus(node, path: "resources.cpus", in: vcpus) ?? 1 }
+        container.requiresCPUs = trueOrNil(mapping["requireCpus"], "resources.requireCpus")
         if let node = mapping["cpuLimit"] {
             result.cpuLimit = reader.vcpus(node, path: "resources.cpuLimit", in: vcpus)
         }

@@ -63,6 +63,9 @@ struct BundleBuilder {
                     in: ContainerFiles(root: root, mounts: mounts, user: user)
                 )
             } : arguments
+        if request.setup.stopsAllProcesses == true {
+            words = InitProcess.stoppingAll(words, with: request.setup.stopSignal ?? request.image.stopSignal ?? 15)
+        }
         if request.setup.isAttended == true {
             guard hasInit else {
                 throw ContainerError(

@@ -53,7 +53,8 @@ extension ContainerRuntime {
             let record = ContainerFolder.Record(
                 image: request.image,
                 cgroupPath: cgroup.path,
-                stopSignal: request.stopSignal ?? request.image.stopSignal,
+                stopSignal: InitProcess.stopSignal(of: specification.process.args) ?? request.stopSignal
+                    ?? request.image.stopSignal,
                 network: request.network
             )
             let maskOptions = try explaining("preparing the restore") { () throws(SystemError) in

@@ -102,7 +102,8 @@ package final class ContainerRuntime: Sendable {
             let record = ContainerFolder.Record(
                 image: request.image,
                 cgroupPath: cgroup.path,
-                stopSignal: request.setup.stopSignal ?? request.image.stopSignal,
+                stopSignal: InitProcess.stopSignal(of: specification.process.args) ?? request.setup.stopSignal
+                    ?? request.image.stopSignal,
                 devices: request.devices.isEmpty ? nil : request.devices.map { String($0.number) },
                 network: request.network
             )

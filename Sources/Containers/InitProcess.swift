@@ -12,6 +12,8 @@ enum InitProcess {
     static let attending = [path, "--attended"]
     /// The signals that say so; the second has the exit code as its value.
     static let (attachedSignal, endedSignal): (Int32, Int32) = (40, 41)
+    /// Makes an init that was started with this option and a signal's number send that signal to every process.
+    private static let stopAll: (option: String, signal: Int32) = ("--stop-all=", 42)
     /// Programs that are made to be the first process themselves; some refuse to be another one.
     private static let ownInits: Set = [
         "catatonit", "docker-init", "dumb-init", "init", "my_init", "openrc-init", "runit", "runit-init", "runsvdir",
@@ -38,6 +40,16 @@ enum InitProcess {
         guard let found = candidates.first(where: { files.isExecutable(place($0)) }) else { return arguments }
         if let interpreter = files.missingInterpreter(of: place(found)) { throw isMissing(interpreter, of: found) }
         return files.isProgram(place(found)) ? [path, found] + arguments : arguments
+    }
+
+    /// The same arguments for a job whose stop reaches all its processes; unchanged when no init runs.
+    static func stoppingAll(_ arguments: [String], with signal: Int32) -> [String] {
+        arguments.first == path ? [path, stopAll.option + "\(signal)"] + arguments.dropFirst() : arguments
+    }
+
+    /// The signal that stops a first process with these arguments; nil when it is the job's own stop signal.
+    static func stopSignal(of arguments: [String]) -> Int32? {
+        arguments.count > 1 && arguments[0] == path && arguments[1].hasPrefix(stopAll.option) ? stopAll.signal : nil
     }
 
     private static func isMissing(_ interpreter: String, of script: String) -> ContainerError {

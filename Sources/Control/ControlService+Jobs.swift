@@ -105,6 +105,7 @@ extension ControlService {
         reply.id = id.rawValue
         reply.name = specification.name
         reply.admission = admission.wire
+        reply.sizeWarning = controller.sizeWarning(specification, await replica.state) ?? ""
         if let record = await replica.state.job(id) {
             reply.node = (record.assignedNode ?? record.node)?.rawValue ?? ""
             // What keeps it from running stands first in what was said of it.
@@ -143,6 +144,7 @@ extension ControlService {
             (admission.verdict, admission.reason) = (.infeasible, lack)
         }
         reply.admission = admission.wire
+        reply.sizeWarning = controller.sizeWarning(specification, await replica.state) ?? ""
         return reply
     }
 

@@ -2893,6 +2893,9 @@ package nonisolated struct WireJobSubmitReply: Sendable {
   /// Clears the value of `estimate`. Subsequent reads from it will return its default value.
   package mutating func clearEstimate() {self._estimate = nil}
 
+  /// one sentence when every node that may run it has fewer vCPUs than it asks for
+  package var sizeWarning: String = String()
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -2948,6 +2951,8 @@ package nonisolated struct WireJobPlanReply: Sendable {
   package var hasEstimate: Bool {self._estimate != nil}
   /// Clears the value of `estimate`. Subsequent reads from it will return its default value.
   package mutating func clearEstimate() {self._estimate = nil}
+
+  package var sizeWarning: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -8365,7 +8370,7 @@ nonisolated extension WireJobSubmitRequest: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension WireJobSubmitReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobSubmitReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}admission\0\u{1}node\0\u{3}waits_for\0\u{1}missing\0\u{2}\u{e}estimate\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}admission\0\u{1}node\0\u{3}waits_for\0\u{1}missing\0\u{2}\u{e}estimate\0\u{4}\u{a}size_warning\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -8380,6 +8385,7 @@ nonisolated extension WireJobSubmitReply: SwiftProtobuf.Message, SwiftProtobuf._
       case 5: try { try decoder.decodeSingularStringField(value: &self.waitsFor) }()
       case 6: try { try decoder.decodeSingularStringField(value: &self.missing) }()
       case 20: try { try decoder.decodeSingularMessageField(value: &self._estimate) }()
+      case 30: try { try decoder.decodeSingularStringField(value: &self.sizeWarning) }()
       default: break
       }
     }
@@ -8411,6 +8417,9 @@ nonisolated extension WireJobSubmitReply: SwiftProtobuf.Message, SwiftProtobuf._
     try { if let v = self._estimate {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 20)
     } }()
+    if !self.sizeWarning.isEmpty {
+      try visitor.visitSingularStringField(value: self.sizeWarning, fieldNumber: 30)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -8422,6 +8431,7 @@ nonisolated extension WireJobSubmitReply: SwiftProtobuf.Message, SwiftProtobuf._
     if lhs.waitsFor != rhs.waitsFor {return false}
     if lhs.missing != rhs.missing {return false}
     if lhs._estimate != rhs._estimate {return false}
+    if lhs.sizeWarning != rhs.sizeWarning {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -8463,7 +8473,7 @@ nonisolated extension WireJobPlanRequest: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension WireJobPlanReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobPlanReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}admission\0\u{1}node\0\u{2}\u{11}estimate\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}admission\0\u{1}node\0\u{2}\u{11}estimate\0\u{4}\u{a}size_warning\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -8475,6 +8485,7 @@ nonisolated extension WireJobPlanReply: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 2: try { try decoder.decodeSingularMessageField(value: &self._admission) }()
       case 3: try { try decoder.decodeSingularStringField(value: &self.node) }()
       case 20: try { try decoder.decodeSingularMessageField(value: &self._estimate) }()
+      case 30: try { try decoder.decodeSingularStringField(value: &self.sizeWarning) }()
       default: break
       }
     }
@@ -8497,6 +8508,9 @@ nonisolated extension WireJobPlanReply: SwiftProtobuf.Message, SwiftProtobuf._Me
     try { if let v = self._estimate {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 20)
     } }()
+    if !self.sizeWarning.isEmpty {
+      try visitor.visitSingularStringField(value: self.sizeWarning, fieldNumber: 30)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -8505,6 +8519,7 @@ nonisolated extension WireJobPlanReply: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs._admission != rhs._admission {return false}
     if lhs.node != rhs.node {return false}
     if lhs._estimate != rhs._estimate {return false}
+    if lhs.sizeWarning != rhs.sizeWarning {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

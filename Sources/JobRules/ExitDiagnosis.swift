@@ -18,14 +18,21 @@ package struct ExitDiagnosis: Sendable, Equatable {
 
     /// Explains an exit of a job's container.
     package init(_ exit: ContainerExit, of record: JobRecord) {
-        self.init(exit, specification: record.specification, memoryLimit: record.memoryLimit)
+        self.init(exit, specification: record.specification, memoryLimit: record.memoryLimit, task: record.index)
     }
 
     /// Explains an exit.
-    package init(_ exit: ContainerExit, specification: JobSpecification, memoryLimit: ByteCount?) {
+    package init(_ exit: ContainerExit, specification: JobSpecification, memoryLimit: ByteCount?, task: Int? = nil) {
         let program = specification.command.first.map { "'\($0)'" } ?? "The image's command"
-        let logs = "see `godwit job logs \(specification.name)`"
+        let file = specification.logFile(ofTask: task)
+        let ownLog = "see `godwit job logs \(specification.name)`"
+        let logs = file.map { "see \($0)" } ?? ownLog
         switch exit {
+        case .exited(125) where file != nil:
+            sentence = "It ended with exit code 125; \(logs). If that file could not be opened, \(ownLog)."
+        case .exited(let code) where file != nil:
+            // The command is a launcher, whose name would say nothing.
+            sentence = "It ended with exit code \(code); its own messages say why, \(logs)."
         case .exited(let code):
             sentence = "\(program) ended with exit code \(code)\(Self.meaning(ofExitCode: code, logs))."
         case .signalled(let number, true):

@@ -239,7 +239,9 @@ extension JobChange {
             record.request = nil
             moved(by: user, cause: cause)
         case .checkpoint, nil:
-            if exit.isSuccess, let keptOutput {
+            if let sentence = stoppedAtTimeLimit() {
+                finish(.failed, sentence)
+            } else if exit.isSuccess, let keptOutput {
                 // No retry: the work is done, and those that wait for it would not find its result.
                 finish(.failed, "Its program succeeded. \(keptOutput)")
             } else if exit.isSuccess {

@@ -15,6 +15,18 @@ extension NodeController {
         return "Waits for a node: \(node) \(obstacle.text).\(hint)"
     }
 
+    /// Says so when every node that may run a job has fewer vCPUs than it asks for, and it would run all the same.
+    package nonisolated func sizeWarning(_ job: JobSpecification, _ state: ClusterState) -> String? {
+        let usable = state.nodes.filter {
+            $0.state.isLive && Obstacle.constraint(of: job, on: $0) == nil && !Obstacle.isRefused(job, by: $0)
+        }
+        let largest = state.nodes.isEmpty ? settings.capacity : usable.map(\.vcpus).max()
+        // A job that names no number has 1, which says nothing about its needs.
+        guard let largest, job.requiredCPUs == nil, job.resources.cpus > max(largest, 1) else { return nil }
+        return "\(job.name) asks for \(job.resources.cpus) vCPUs, but the largest node that may run it has \(largest); "
+            + "it runs with fewer, unless it has `resources.requireCpus: true`"
+    }
+
     private nonisolated func misfit(_ job: JobSpecification, _ shares: ShareTable) -> Obstacle? {
         let labels = shares.labels(of: node) + settings.labels
         if let queue = job.terms.queue, shares.queue(queue)?.isServed(by: labels) != true { return .queue(queue) }
@@ -25,7 +37,7 @@ extension NodeController {
             site: settings.site,
             role: settings.role,
             labels: labels
-        )
+        ) ?? Obstacle.size(of: job, among: settings.capacity)
     }
 
     /// The smallest first, so that larger ones stay for who needs them.

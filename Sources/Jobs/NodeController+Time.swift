@@ -17,7 +17,7 @@ extension NodeController {
         // What was due before this container took over was told to the one before.
         let moved = record.migration?.handover?.frozen ?? record.lastMove.map { $0.at - $0.stoodStill } ?? began
         if let grace = warning?.grace, end - grace < max(began, moved) { warning = nil }
-        setAlarm(ContainerAlarm(end: end, warning: warning), of: status.key)
+        setAlarm(ContainerAlarm(end: end, warning: warning, overtime: record.specification.overtime), of: status.key)
     }
 
     private func setAlarm(_ alarm: ContainerAlarm?, of key: ContainerKey) {
@@ -35,7 +35,7 @@ extension NodeController {
     /// Kills what its shim has not: that may be gone, of an older release, or held up by a disk.
     func endOverdue() {
         for (job, status) in containers where status.exit == nil && operations[job] == nil {
-            if let alarm = status.alarm, now() >= alarm.end { end(status.key, grace: .zero) }
+            if let alarm = status.alarm, now() >= alarm.kill { end(status.key, grace: .zero) }
         }
     }
 

@@ -28,6 +28,8 @@ package enum Obstacle: Sendable, Equatable {
     case vcpus
     /// The vCPUs that are held for the job are more than the node has.
     case pinned(total: VCPUCount, wanted: VCPUCount)
+    /// The job requires more vCPUs than the node has.
+    case tooSmall(total: VCPUCount, wanted: VCPUCount)
     case memory(free: ByteCount, total: ByteCount, wanted: ByteCount)
     case disk(free: ByteCount, total: ByteCount, wanted: ByteCount)
     case devices(free: Int, total: Int, wanted: Int)
@@ -45,7 +47,7 @@ package enum Obstacle: Sendable, Equatable {
         case .memory(_, let total, let wanted), .disk(_, let total, let wanted): wanted <= total
         case .devices(_, let total, let wanted): wanted <= total
         case .cordoned, .draining, .site, .role, .name, .label, .takesNoJobs, .checkpoint, .platform, .vcpus, .pinned,
-            .bridge, .subnet, .queue, .gpuKind, .capability:
+            .bridge, .subnet, .queue, .gpuKind, .capability, .tooSmall:
             false
         }
     }
@@ -75,6 +77,7 @@ package enum Obstacle: Sendable, Equatable {
         case .platform(let obstacle): obstacle.text
         case .vcpus: "has no vCPUs for jobs"
         case .pinned(let total, let wanted): "has \(total) vCPUs, \(wanted) are to be held for the job"
+        case .tooSmall(let total, let wanted): "has \(total) vCPUs, the job requires \(wanted)"
         case .memory(let free, _, let wanted): "has \(free) of memory free, \(wanted) asked"
         case .disk(let free, _, let wanted): "has \(free) of its disk free, \(wanted) asked"
         case .devices(let free, _, let wanted): "has \(free) GPUs free, \(wanted) asked"
@@ -104,7 +107,7 @@ package enum Obstacle: Sendable, Equatable {
         case .checkpoint: "without its checkpoint"
         case .platform(let obstacle): obstacle.summary
         case .vcpus: "without vCPUs for jobs"
-        case .pinned(_, let wanted): "without \(wanted) vCPUs"
+        case .pinned(_, let wanted), .tooSmall(_, let wanted): "without \(wanted) vCPUs"
         case .memory(_, _, let wanted): "without \(wanted) of free memory"
         case .disk(_, _, let wanted): "without \(wanted) free on their disk"
         case .devices(_, _, let wanted): "without \(wanted) free GPUs"
@@ -118,7 +121,7 @@ package enum Obstacle: Sendable, Equatable {
     func isLike(_ other: Obstacle) -> Bool {
         switch (self, other) {
         case (.absent, .absent), (.memory, .memory), (.disk, .disk), (.devices, .devices), (.pinned, .pinned),
-            (.checkpoint, .checkpoint), (.subnet, .subnet), (.addresses, .addresses):
+            (.checkpoint, .checkpoint), (.subnet, .subnet), (.addresses, .addresses), (.tooSmall, .tooSmall):
             true
         case (.platform(let one), .platform(let other)): one.isLike(other)
         case (.label(let key, _, _), .label(let otherKey, _, _)): key == otherKey
@@ -172,7 +175,12 @@ package enum Obstacle: Sendable, Equatable {
             site: record.site,
             role: record.role,
             labels: record.allLabels
-        )
+        ) ?? size(of: specification, among: record.vcpus)
+    }
+
+    /// Says so when a node with these vCPUs is smaller than the job requires.
+    package static func size(of specification: JobSpecification, among vcpus: VCPUCount) -> Obstacle? {
+        specification.requiredCPUs.flatMap { $0 > vcpus ? .tooSmall(total: vcpus, wanted: $0) : nil }
     }
 
     /// What keeps a job that has an address of its own from a node.

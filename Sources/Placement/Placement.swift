@@ -74,11 +74,12 @@ extension Placement {
         let isLate = job.deadline != nil && job.pinned == nil && job.demand == nil
         let asked = allowed ?? Array(nodes.indices)
         let packs = job.spread != .sites && asked.contains { nodes[$0].means.machineRank != nil }
+        let hasSmall = asked.contains { nodes[$0].means.vcpus < job.width }
         for index in asked where canTake(job, index, of: nodes) {
             possible.append(index)
             guard !isLate, nodes[index].means.keepsDeadlineSurely(of: job) else { continue }
             keepingCount += 1
-            let ranked = Ranked(job, index, of: nodes, sites: sites, packs: packs)
+            let ranked = Ranked(job, index, of: nodes, sites: sites, packs: packs, hasSmall: hasSmall)
             if best.map({ ranked.isBetter(than: $0) }) ?? true { best = ranked }
         }
         guard !possible.isEmpty else { return nil }
@@ -91,7 +92,8 @@ extension Placement {
             )
         }
         // No node keeps it surely. Where the schedule can be tight it is asked exactly, in the order of preference.
-        let ranked = possible.map { Ranked(job, $0, of: nodes, sites: sites, packs: packs) }.sorted {
+        let ranked = possible.map { Ranked(job, $0, of: nodes, sites: sites, packs: packs, hasSmall: hasSmall) }.sorted
+        {
             $0.isBetter(than: $1)
         }
         if !isLate {
@@ -142,10 +144,19 @@ private struct Ranked {
     private let distance: Double
     /// Where machines come and go: nodes that stay, then machines in their order, as long as they have room.
     private let turn: Int
+    /// Where some nodes are smaller than the job: whether this one is large enough, and has room.
+    private let isLargeEnough: Bool
     /// Smaller is better; compared from the first.
     private let keys: (Double, Double, Double)
 
-    init(_ job: PlacementCandidate, _ index: Int, of nodes: [NodeView], sites: [SiteID: Int], packs: Bool) {
+    init(
+        _ job: PlacementCandidate,
+        _ index: Int,
+        of nodes: [NodeView],
+        sites: [SiteID: Int],
+        packs: Bool,
+        hasSmall: Bool
+    ) {
         self.index = index
         let means = nodes[index].means
         load = means.load(for: job)
@@ -156,6 +167,7 @@ private struct Ranked {
         let (wanted, capacity) = (job.isBestEffort ? job.width : job.rate, max(0.01, means.vcpus))
         let hasRoom = load + min(wanted, capacity) / capacity <= 1 + 1e-9
         turn = !packs ? 0 : hasRoom || job.holdsCPU ? means.machineRank ?? -1 : .max
+        isLargeEnough = hasSmall && means.vcpus >= job.width && hasRoom
         switch job.spread {
         case .nodes: keys = (alike, load, 0)
         case .sites: keys = (sites.isEmpty ? 0 : Double(sites[nodes[index].record.site] ?? 0), alike, load)
@@ -168,6 +180,7 @@ private struct Ranked {
     func isBetter(than other: Ranked) -> Bool {
         if distance != other.distance { return distance < other.distance }
         if turn != other.turn { return turn < other.turn }
+        if isLargeEnough != other.isLargeEnough { return isLargeEnough }
         if keys != other.keys { return keys < other.keys }
         return (tie, UInt64(index)) < (other.tie, UInt64(other.index))
     }
@@ -196,6 +209,10 @@ extension Placement {
             why = "where it will be least late: none of \(count) nodes can keep its deadline"
         } else if record.machineRank != nil, job.spread != .sites {
             why = "since nodes that stay are filled first, and then one machine after the other"
+        } else if node.means.vcpus >= job.width,
+            nodes.indices.contains(where: { nodes[$0].means.vcpus < job.width && canTake(job, $0, of: nodes) })
+        {
+            why = "which has the \(job.specification.resources.cpus) vCPUs that it asks for, unlike some other nodes"
         } else {
             let what = job.deadline == nil || job.pinned != nil ? "can run it" : "keep its deadline"
             switch job.spread {

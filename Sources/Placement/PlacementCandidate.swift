@@ -108,6 +108,7 @@ package struct PlacementCandidate: Sendable {
             && specification.constraints == JobSpecification.Constraints()
             && specification.terms.queue == nil && specification.resources.gpuKind == nil
             && specification.container.addedCapabilities == nil && specification.container.disk == nil
+            && specification.requiredCPUs == nil
     }
 
     /// The same job after a time in which it does not run; nil when its deadline passes meanwhile.

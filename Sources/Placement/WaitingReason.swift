@@ -166,7 +166,7 @@ extension Obstacle {
                 wanted: Double(wanted),
                 text: count
             )
-        case .pinned(let total, let wanted):
+        case .pinned(let total, let wanted), .tooSmall(let total, let wanted):
             Placement.Shortage(
                 what: "vCPUs",
                 free: total.rawValue,

@@ -1,5 +1,6 @@
 /* godwit-init PATH PROGRAM ARGUMENT...: the first process of a container. It runs PATH with the arguments that follow, hands signals on to it, and
    reaps what others leave behind. With --attended for PATH it starts nothing: the agent starts the program beside it, on a user's terminal.
+   With --stop-all=N before PATH, signal 42 makes it send signal N to every process, and then stay until all of them have ended.
 
    The kernel keeps every signal without a handler from the first process of a PID namespace, and gives it all orphans. A program that does not expect
    that cannot be asked to end, calls abort() in vain, and fills the container with zombies.
@@ -45,7 +46,7 @@ __asm__(".globl _start\n_start: mov x29, #0\n mov x0, sp\n bl begin\n");
 #error "godwit-init needs its system calls and its entry for this processor"
 #endif
 
-enum { SIG_SETMASK = 2, SIGCHLD = 17, WNOHANG = 1, PR_SET_NAME = 15, ENOENT = 2 };
+enum { SIG_SETMASK = 2, SIGCHLD = 17, SIGCONT = 18, WNOHANG = 1, PR_SET_NAME = 15, ENOENT = 2 };
 
 static void say(const char *text) {
     long length = 0;
@@ -85,6 +86,14 @@ static void attend(unsigned long *all) {
     }
 }
 
+enum { STOP_ALL = 42 };
+
+/* What follows `start` in `word`; 0 when it does not begin so. */
+static const char *after(const char *start, const char *word) {
+    while (*start && *start == *word) start++, word++;
+    return *start ? 0 : word;
+}
+
 __attribute__((used, noreturn)) void begin(long *stack) {
     long count = stack[0];
     char **arguments = (char **)(stack + 1);
@@ -95,9 +104,13 @@ __attribute__((used, noreturn)) void begin(long *stack) {
     }
     unsigned long all = ~0ul, before = 0;
     call(SIGPROCMASK, SIG_SETMASK, (long)&all, (long)&before, sizeof all);
-    const char *word = arguments[1], *flag = "--attended";
-    while (*word && *word == *flag) word++, flag++;
-    if (*word == *flag) attend(&all);
+    const char *rest = after("--attended", arguments[1]);
+    if (rest && !*rest) attend(&all);
+    long stopSignal = 0;
+    if (count > 3 && (rest = after("--stop-all=", arguments[1]))) {
+        while (*rest) stopSignal = stopSignal * 10 + (*rest++ - '0');
+        arguments++;
+    }
     long program = call(CLONE, SIGCHLD, 0, 0, 0);
     if (program == 0) {
         /* A group of its own: what it sends to its group must not come back through this process. */
@@ -112,12 +125,22 @@ __attribute__((used, noreturn)) void begin(long *stack) {
         say("godwit-init: no process can be started\n");
         call(EXIT_GROUP, 126, 0, 0, 0);
     }
-    for (;;) {
+    for (int isStopping = 0, result = -1;;) {
         long signal = call(SIGTIMEDWAIT, (long)&all, 0, 0, sizeof all);
-        if (signal > 0 && signal != SIGCHLD) call(KILL, program, signal, 0, 0);
+        if (stopSignal && signal == STOP_ALL) {
+            isStopping = 1;
+            /* A stopped process would not act on the signal. */
+            call(KILL, -1, SIGCONT, 0, 0);
+            call(KILL, -1, stopSignal, 0, 0);
+        } else if (signal > 0 && signal != SIGCHLD && result < 0) {
+            call(KILL, program, signal, 0, 0);
+        }
         /* One SIGCHLD may stand for many, and the wait may have been cut short by a checkpoint. */
         int status = 0;
-        for (long ended; (ended = call(WAIT4, -1, (long)&status, WNOHANG, 0)) > 0;)
-            if (ended == program) end(status);
+        long ended;
+        while ((ended = call(WAIT4, -1, (long)&status, WNOHANG, 0)) > 0)
+            if (ended == program && result < 0) result = status;
+        /* The end of this process kills all others, so a stop waits until no child is left. */
+        if (result >= 0 && (!isStopping || ended < 0)) end(result);
     }
 }

@@ -3,13 +3,35 @@ internal import CPOSIX
 
 /// Warns and kills the container at the moments that the agent has named, whether or not the agent still runs.
 ///
-/// They come as lines `END WARNING SIGNAL` through the named pipe `alarm`, so an idle shim looks at nothing and a full
-/// disk is no obstacle. They are nanoseconds of the wall clock, by which the job's record judges the end; 0 is never.
+/// They come as lines `END WARNING SIGNAL [STOP SIGNAL]` through the named pipe `alarm`, so an idle shim looks at
+/// nothing and a full disk is no obstacle. They are nanoseconds of the wall clock, by which the job's record judges the
+/// end; 0 is never.
 struct Alarm {
+    /// A signal before the kill.
+    private struct Notice {
+        var time: Int64 = 0
+        var signal: Int32 = 0
+        var wasSent = false
+
+        var pendingTime: Int64 { wasSent || time == 0 ? .max : time }
+
+        mutating func set(_ time: Int64, _ signal: Int64) {
+            (self.time, self.signal) = (time, Int32(clamping: signal))
+            // An agent that restarts names the same moment again; a job that gets more time is told anew.
+            if time > wallClockNanoseconds() { wasSent = false }
+        }
+
+        mutating func take(at now: Int64) -> Int32? {
+            guard now >= pendingTime else { return nil }
+            wasSent = true
+            return signal
+        }
+    }
+
     /// Readable when there is a new line.
     let event: Int32
-    private var (end, warning, signal): (Int64, Int64, Int32) = (0, 0, 0)
-    private var hasWarned = false
+    private var end: Int64 = 0
+    private var (warning, stop) = (Notice(), Notice())
 
     init() {
         _ = unsafe mkfifo("alarm", 0o600)
@@ -20,7 +42,7 @@ struct Alarm {
     /// Milliseconds until the next look, or -1; at most a second, because the clock can be set.
     var timeout: Int32 {
         guard end > 0 else { return -1 }
-        let next = hasWarned || warning == 0 ? end : warning
+        let next = min(end, warning.pendingTime, stop.pendingTime)
         return Int32(min(1000, max(0, (next - wallClockNanoseconds()) / 1_000_000 + 1)))
     }
 
@@ -29,10 +51,10 @@ struct Alarm {
         // All that a pipe holds, so that no line is cut.
         guard let line = readPipe(event)?.split(separator: UInt8(ascii: "\n")).last else { return }
         let numbers = line.split(separator: UInt8(ascii: " ")).compactMap { Int64(String(decoding: $0, as: UTF8.self)) }
-        guard numbers.count == 3 else { return }
-        (end, warning, signal) = (numbers[0], numbers[1], Int32(clamping: numbers[2]))
-        // An agent that restarts names the same moment again; a job that gets more time is warned anew.
-        if warning > wallClockNanoseconds() { hasWarned = false }
+        guard numbers.count == 3 || numbers.count == 5 else { return }
+        end = numbers[0]
+        warning.set(numbers[1], numbers[2])
+        if numbers.count == 5 { stop.set(numbers[3], numbers[4]) } else { stop.time = 0 }
     }
 
     /// The signal that is due now; each comes once.
@@ -43,8 +65,6 @@ struct Alarm {
             end = 0
             return SIGKILL
         }
-        guard !hasWarned, warning > 0, now >= warning else { return nil }
-        hasWarned = true
-        return signal
+        return warning.take(at: now) ?? stop.take(at: now)
     }
 }

@@ -44,7 +44,7 @@ extension JobRecord {
         specification.terms.longestRun.map { max(.zero, $0 - runTime(at: time)) }
     }
 
-    /// When it is killed; nil without a longest run, and while it does not run.
+    /// When its time is over; nil without a longest run, and while it does not run.
     package var latestEnd: Timestamp? {
         guard let limit = specification.terms.longestRun, let clock, let since = clock.since else { return nil }
         return since + (limit - clock.spent)
@@ -80,6 +80,17 @@ extension JobChange {
         guard record.state == .queued else { return nil }
         guard let resumption = record.resumption else { return record.completedIterations == 0 ? .zero : nil }
         return record.checkpoint(resumption.generation)?.runTime
+    }
+
+    /// The sentence for a job that was told to stop at its time limit; its exit code does not count then.
+    func stoppedAtTimeLimit() -> String? {
+        let job = record.specification
+        guard job.overtime != nil, let limit = job.terms.longestRun, record.runTime(at: time) >= limit else {
+            return nil
+        }
+        let output = job.logFile(ofTask: record.index).map { " Its output is in \($0)." } ?? ""
+        return "It ran out of time, and was stopped at its time limit of \(limit.text). Submit it with a longer one."
+            + output
     }
 
     /// The sentence for a container that ended because the job's time is over, or nearly; nil when it did not.

@@ -19,6 +19,7 @@ struct Roster: Sendable {
         var gpus: Int
         var capabilities: [String]?
         var disk: ByteCount?
+        var requiredCPUs: VCPUCount?
         var pinned: VCPUCount?
         var network: [String?]?
         /// Where a checkpoint can go is a matter of its own for each.
@@ -126,6 +127,7 @@ struct Roster: Sendable {
             gpus: resources.gpuKind == nil ? min(1, resources.gpus) : resources.gpus,
             capabilities: record.specification.container.addedCapabilities,
             disk: record.specification.container.disk,
+            requiredCPUs: record.specification.requiredCPUs,
             pinned: waits ? record.heldAllocation : nil,
             network: waits ? record.specification.network.map { [$0.text, record.address?.description] } : nil,
             checkpoint: entry.map { ["\(record.id) \($0.generation)"] + $0.holders.map(\.rawValue) }

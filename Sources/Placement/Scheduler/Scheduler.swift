@@ -248,9 +248,12 @@ package struct Scheduler: Sendable {
 }
 
 extension JobRecord {
-    /// Whether it waits for vCPUs of its own: tasks do, and jobs with any terms and no deadline.
+    /// Whether it waits for vCPUs of its own: tasks do, and jobs without a deadline that have any terms or
+    /// require their CPUs.
     var holdsCPU: Bool {
-        isTask || specification.array != nil || specification.objective == nil && specification.terms != JobTerms()
+        isTask || specification.array != nil
+            || specification.objective == nil
+                && (specification.terms != JobTerms() || specification.requiredCPUs != nil)
     }
 }
 

@@ -117,6 +117,13 @@ struct DocumentArgument: ParsableArguments {
     }
 }
 
+extension Surroundings {
+    /// Prints an agent's warning, if there is one.
+    fileprivate func warn(_ warning: String) {
+        if !warning.isEmpty { diagnostics.write("godwit: warning: \(oneLine(warning))\n") }
+    }
+}
+
 extension CommandFailure {
     /// The same with its problems shown in their places in the document; `outcome` says what became of that.
     func located(
@@ -271,6 +278,7 @@ struct Submission {
             return try await submit(request, in: surroundings)
         }
         if reply.id.isEmpty { throw refusal(reply) }
+        surroundings.warn(reply.sizeWarning)
         return reply
     }
 
@@ -348,6 +356,7 @@ struct JobPlan: GodwitCommand {
             let question = request
             return try await options.withConnection(in: surroundings) { try await $0.call(.jobPlan, question) }
         }
+        surroundings.warn(reply.sizeWarning)
         try options.print(reply, in: surroundings) {
             $0.admissionLines(name: reply.name, reply.admission, node: reply.node, estimate: reply.estimate)
         }
