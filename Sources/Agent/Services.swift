@@ -70,6 +70,8 @@ struct MaintenanceService: Service {
                 let outcome = try await replica.propose(.job(.prune(time: now())))
                 for job in outcome.acceptance?.pruned ?? [] { await forget(job) }
             }
+            await replica.replaceOversizedSnapshot()
+            try await releaseImages()
             try await expire()
             if sweeps { try await sweep() }
             try await store.maintain(now: now())
@@ -85,6 +87,15 @@ struct MaintenanceService: Service {
         var pruned = state
         _ = pruned.apply(.job(.prune(time: now())))
         return pruned != state
+    }
+
+    /// Lets the image cache remove the images of ended jobs.
+    private func releaseImages() async throws {
+        let (holders, state) = (host.jobsWithImages(), await replica.state)
+        let absent = holders.filter { state.job($0) == nil }
+        // A job that neither state nor archive has may be one that this replica has yet to hear of.
+        let archived = absent.isEmpty ? [] : Set(absent).subtracting(try await store.archive.unknown(among: absent))
+        await host.releaseImages(of: holders.filter { state.job($0)?.state.isFinal ?? archived.contains($0) })
     }
 
     /// Forgets archived jobs, few in one write: the log waits for each.

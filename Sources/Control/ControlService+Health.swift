@@ -171,6 +171,7 @@ extension ControlService {
             lines.append("State cannot be written: \(failure)")
         }
         if let problem = await replica.standstill { lines.append(problem) }
+        if let problem = await replica.snapshotProblem { lines.append(problem) }
         lines += await reported()
         lines += node.capabilities.filter { !$0.isPresent && $0.isRequired }.map { "\($0.cost) \($0.remedy)" }
         let standings = await controller.allStandings

@@ -46,48 +46,47 @@ package final class FileService: Service {
     /// Has a voter keep all uploads that live jobs need, and every node its store within bounds.
     package func run() async throws {
         await cancelWhenGracefulShutdown { [self] in
-            var (nextCollection, pauses) = (
-                ContinuousClock.now + .seconds(60), [FileStore.Entry: ContinuousClock.Instant]()
-            )
+            var (nextCollection, watch) = (ContinuousClock.now + .seconds(60), UploadWatch())
             while (try? await replica.calm.wait(.seconds(2), minding: .jobs)) != nil {
-                let isDue = nextCollection <= .now
-                guard await replica.state.count(of: .needingFiles) > 0 || isDue else { continue }
-                let needed = await neededFiles()
-                pauses = pauses.filter { $0.value > .now }
-                for (entry, upload) in needed where pauses[entry] == nil && !Task.isCancelled {
-                    pauses[entry] = .now + .seconds(60)
-                    do {
-                        _ = try await self.copy(
-                            upload.digest,
-                            of: upload.job,
-                            Progress(),
-                            tries: Persistence(pauses: [])
-                        )
-                    } catch {
-                        logger.warning("file.copy.failed", metadata: ["job": "\(upload.job.id)", "error": "\(error)"])
-                    }
-                }
+                let (state, isDue) = (await replica.state, nextCollection <= .now)
+                let votes = await replica.votes(node) || state.nodes.isEmpty
+                // Starting over also finds a file that was deleted from the store.
+                if isDue || !votes { watch = UploadWatch() }
+                if votes { watch.retry(await copyUploads(of: watch.jobsToCheck(in: state, now: .now)), now: .now) }
                 guard isDue else { continue }
-                await onThread { [store, now] in store.collect(keeping: Set(needed.keys), now: now()) }
+                await onThread { [store, now] in
+                    // Also on a worker: whoever has a file may have the only copy.
+                    let needed = state.jobs(in: .needingFiles).flatMap { job in
+                        job.specification.files.digests.map { store.entry($0, of: job.submitter) }
+                    }
+                    store.collect(keeping: Set(needed), now: now())
+                }
                 nextCollection = .now + .seconds(600)
             }
         }
     }
 
-    private func neededFiles() async -> [FileStore.Entry: (digest: String, job: JobRecord)] {
-        let state = await replica.state
-        let votes = await replica.votes(node) || state.nodes.isEmpty
-        var needed: [FileStore.Entry: (digest: String, job: JobRecord)] = [:]
-        for job in state.jobs(in: .needingFiles) {
-            for digest in job.specification.files.digests {
+    /// Fetches the uploads of these jobs that this node lacks; returns the jobs for which that failed.
+    private func copyUploads(of jobs: [JobRecord]) async -> [JobID] {
+        var (isHere, failed) = ([FileStore.Entry: Bool](), [JobID]())
+        for job in jobs where !Task.isCancelled {
+            for digest in job.specification.files.uploads {
                 let entry = store.entry(digest, of: job.submitter)
-                // Whoever has one may have the only copy.
-                if needed[entry] == nil, entry.hasContent || votes && job.specification.files.uploads.contains(digest) {
-                    needed[entry] = (digest, job)
+                if isHere[entry] == nil {
+                    do {
+                        if !entry.hasContent {
+                            _ = try await copy(digest, of: job, Progress(), tries: Persistence(pauses: []))
+                        }
+                        isHere[entry] = true
+                    } catch {
+                        isHere[entry] = false
+                        logger.warning("file.copy.failed", metadata: ["job": "\(job.id)", "error": "\(error)"])
+                    }
                 }
+                if isHere[entry] == false { failed.append(job.id) }
             }
         }
-        return needed
+        return failed
     }
 
     func record(_ job: JobID) async throws -> JobRecord {

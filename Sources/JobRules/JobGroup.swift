@@ -20,6 +20,8 @@ package enum JobGroup: Sendable, Comparable {
     case on(NodeID)
     /// Those with checkpoints, ended or not.
     case checkpointed
+    /// Those of them with a checkpoint that a node holds, is to copy, or has declined to copy.
+    case checkpointOn(NodeID)
     /// Live ones that have an address of their own, or name one.
     case addressed
     /// Live ones that name files by their digests, without tasks and turns.
@@ -55,10 +57,18 @@ extension JobRecord {
     /// A job whose checkpoint files are still on a disk is kept, so that nobody forgets to delete them.
     var mayLeaveState: Bool { ended != nil && catalog.isEmpty && owedNotifications.isEmpty }
 
-    /// The groups that it belongs to; they follow from the record alone.
+    /// Whether it is in ``JobGroup/needingFiles``.
+    package var needsFiles: Bool {
+        !state.isFinal && specification.hasFiles && index == nil && !specification.files.digests.isEmpty
+    }
+
+    /// The groups that it belongs to, except those of ``DependencyIndex``; they follow from the record alone.
     var groups: [JobGroup] {
         var groups: [JobGroup] = [.all]
-        if !catalog.isEmpty { groups.append(.checkpointed) }
+        if !catalog.isEmpty {
+            let nodes = catalog.flatMap { $0.holders + $0.wantedCopies + ($0.copies?.declined ?? []) }
+            groups += [.checkpointed] + Set(nodes).sorted().map(JobGroup.checkpointOn)
+        }
         if sealedEnvironment != nil || !specification.environment.isEmpty {
             groups.append(.environment(key: sealedEnvironment?.key ?? 0))
         }
@@ -69,7 +79,7 @@ extension JobRecord {
         groups += flowGroups
         if onlyWaits, !isGated, specification.objective != nil { groups.append(.waitingDeadline) }
         if tasks != nil, hasPromise { groups.append(.promisedArray) }
-        if specification.hasFiles, index == nil, !specification.files.digests.isEmpty { groups.append(.needingFiles) }
+        if needsFiles { groups.append(.needingFiles) }
         if !onlyWaits, state == .queued, assignment == nil { groups.append(.interrupted) }
         if address != nil || specification.network?.address != nil { groups.append(.addressed) }
         for case let node? in [node, assignedNode, migration?.source, migration?.destination]

@@ -38,7 +38,7 @@ extension JobTable {
     /// Refuses a departure that would take containers, or work that is nowhere else, with it.
     package func requireHarmless(_ departure: NodeDeparture, in cluster: JobSurroundings) throws(Refusal) {
         let node = departure.node
-        let left = activeJobs.filter {
+        let left = jobs(in: .on(node)).filter {
             ($0.state.mayHaveContainer && $0.node == node)
                 || ($0.migration?.isSourceLost == false && $0.occupiedNodes.contains(node))
         }
@@ -49,7 +49,7 @@ extension JobTable {
                     + "is dead, wait until it is declared lost."
             )
         }
-        let needing = activeJobs.filter {
+        let needing = jobs(in: .checkpointOn(node)).filter {
             JobChange($0, at: departure.time, in: cluster).needsFiles(of: node)
         }
         guard needing.isEmpty || departure.abandonsCheckpoints else {
@@ -69,10 +69,7 @@ extension JobTable {
         into acceptance: inout Acceptance
     ) {
         goOn(without: node, cause: "Node \(node) left the cluster.", at: time, in: cluster, into: &acceptance)
-        for job in jobs(in: .checkpointed)
-        where job.catalog.contains(where: {
-            $0.holders.contains(node) || $0.wantedCopies.contains(node) || $0.copies?.declined.contains(node) == true
-        }) {
+        for job in jobs(in: .checkpointOn(node)) {
             var change = JobChange(job, at: time, in: cluster)
             change.forgetFiles(of: node)
             take(change, into: &acceptance)
@@ -89,7 +86,7 @@ extension JobTable {
         into acceptance: inout Acceptance
     ) {
         goOn(without: node, cause: cause, at: time, in: cluster, into: &acceptance)
-        for job in jobs(in: .checkpointed)
+        for job in jobs(in: .checkpointOn(node))
         where job.catalog.contains(where: { $0.state == .retiring && $0.holders.contains(node) }) {
             var change = JobChange(job, at: time, in: cluster)
             change.forgetRetiringFiles(of: node)
@@ -107,7 +104,8 @@ extension JobTable {
         in cluster: JobSurroundings,
         into acceptance: inout Acceptance
     ) throws(Refusal) {
-        for job in activeJobs {
+        // Earlier releases store every active job here, which starts the run time of one from before version 9.
+        for job in jobs(in: cluster.boundsCommands ? .on(node) : .active) {
             var change = JobChange(job, at: time, in: cluster)
             if job.state == .queued, job.assignedNode == node {
                 try change.unassign(because: "Waits for another node, because \(user) drains \(node).")
@@ -179,7 +177,7 @@ extension JobTable {
         in cluster: JobSurroundings,
         into acceptance: inout Acceptance
     ) {
-        for job in activeJobs
+        for job in jobs(in: .on(node))
         where job.node == node && (job.request?.isMovingAway == true || job.migration?.source == node) {
             var change = JobChange(job, at: time, in: cluster)
             change.stay()
@@ -195,7 +193,8 @@ extension JobTable {
         in cluster: JobSurroundings,
         into acceptance: inout Acceptance
     ) {
-        for job in activeJobs {
+        let others = jobs(in: .checkpointOn(node)).filter { !$0.state.isFinal && !$0.groups.contains(.on(node)) }
+        for job in (Array(jobs(in: .on(node))) + others).sorted(by: { $0.mark < $1.mark }) {
             var change = JobChange(job, at: time, in: cluster)
             guard change.depends(on: node) else { continue }
             change.nodeGone(node, cause: cause)

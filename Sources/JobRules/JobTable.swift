@@ -12,6 +12,8 @@ package struct JobSurroundings: Sendable {
     package let keepsWaitingRestores: Bool
     /// Whether every node has an archive.
     let archivesJobs: Bool
+    /// Whether every node counts inline files towards the state's size, and visits only the jobs a command concerns.
+    let boundsCommands: Bool
 
     /// Of a cluster with these nodes, all of which know this version of the state.
     package init(nodes: NodeTable, version: Int) {
@@ -19,6 +21,7 @@ package struct JobSurroundings: Sendable {
         countsUsage = version >= 9
         keepsWaitingRestores = nodes.all.isEmpty || version >= 7
         archivesJobs = version >= 9
+        boundsCommands = version >= 10
     }
 }
 
@@ -134,7 +137,7 @@ extension JobTable {
 }
 
 extension JobTable {
-    /// Bytes that commands and environments of all records may take together.
+    /// Bytes that commands, environments and inline files of all records may take together.
     static var textLimit: Int { 256 << 20 }
 
     /// Whether no further record should be made.
@@ -221,11 +224,13 @@ extension JobTable {
         }
         if let network = submission.specification.network { try requireFree(network) }
         // Half of the largest snapshot that a member takes.
-        guard !cluster.archivesJobs || records.textByteCount < Self.textLimit else {
+        let byteCount = records.textByteCount + (cluster.boundsCommands ? records.listByteCount : 0)
+        guard !cluster.archivesJobs || byteCount < Self.textLimit else {
             throw Refusal(
                 .exhausted,
-                "The commands and environments of all jobs take 256 MiB, and the cluster holds no more. Wait for jobs "
-                    + "to end, or lower limits.endedJobs; put what is long into files."
+                "The commands, environments and inline files of all jobs take 256 MiB, which is the cluster's limit. "
+                    + "Wait for jobs to end, or lower limits.endedJobs. Files given with `from` instead of `text` are "
+                    + "stored outside this limit."
             )
         }
         guard liveJobCount < limits.liveJobs else {

@@ -5,8 +5,9 @@ struct RecordTable: Sendable, Equatable {
     /// A record is large; the indexes share it, and one that has not changed is known by its reference.
     fileprivate final class Box: Sendable {
         let record: JobRecord
+        let listByteCount: Int
 
-        init(_ record: JobRecord) { self.record = record }
+        init(_ record: JobRecord) { (self.record, listByteCount) = (record, record.listByteCount) }
     }
 
     /// Of the jobs of one name the live one comes first, then the newest.
@@ -26,12 +27,15 @@ struct RecordTable: Sendable, Equatable {
 
     private var boxes = SortedMap<String, Box>()
     private var groups = SortedMap<JobGroup, SortedMap<JobMark, Box>>()
+    private var dependents = DependencyIndex()
     private var names = SortedMap<NameKey, JobID>()
     private var submissions = SortedMap<String, JobID>()
     private(set) var stateCounts: [JobState: Int] = [:]
 
     /// See ``JobRecord/textByteCount``.
     private(set) var textByteCount = 0
+    /// See ``JobRecord/listByteCount``.
+    private(set) var listByteCount = 0
 
     var count: Int { boxes.count }
 
@@ -42,9 +46,11 @@ struct RecordTable: Sendable, Equatable {
             var old: Box?
             boxes.update(id.rawValue) { (old, $0) = ($0, box) }
             regroup(from: old, to: box)
+            dependents.replace(old?.record, by: newValue)
             names.move(id, from: old.map { NameKey($0.record) }, to: newValue.map(NameKey.init))
             submissions.move(id, from: old?.record.submissionKey, to: newValue?.submissionKey)
             textByteCount += (newValue?.textByteCount ?? 0) - (old?.record.textByteCount ?? 0)
+            listByteCount += (box?.listByteCount ?? 0) - (old?.listByteCount ?? 0)
             if let old { stateCounts[old.record.state, default: 0] -= 1 }
             if let newValue { stateCounts[newValue.state, default: 0] += 1 }
         }
@@ -66,10 +72,17 @@ struct RecordTable: Sendable, Equatable {
         }
     }
 
-    func count(of group: JobGroup) -> Int { groups[group]?.count ?? 0 }
+    func count(of group: JobGroup) -> Int {
+        if case .after(let name) = group { return dependents[name].count }
+        return groups[group]?.count ?? 0
+    }
 
     func jobs(in group: JobGroup, after mark: JobMark? = nil) -> JobSequence {
-        JobSequence(entries: (groups[group] ?? SortedMap()).entries { key in mark.map { key > $0 } ?? true })
+        var members = groups[group] ?? SortedMap()
+        if case .after(let name) = group {
+            for (mark, _) in dependents[name] { members[mark] = boxes[mark.id.rawValue] }
+        }
+        return JobSequence(entries: members.entries { key in mark.map { key > $0 } ?? true })
     }
 
     /// The keys of the groups ``JobGroup/environment(key:)`` that have jobs.
@@ -118,6 +131,22 @@ extension JobRecord {
         for word in specification.command + specification.arguments { count += word.utf8.count + 3 }
         for variable in specification.environment { count += variable.name.utf8.count + variable.value.utf8.count }
         for label in specification.labels { count += label.value.utf8.count }
+        return count
+    }
+
+    /// Bytes of its inline files and other long lists, which count towards the state's size from version 10.
+    fileprivate var listByteCount: Int {
+        // A dependency is stored twice, with an ID, an owner and two names.
+        var count = 200 * (specification.after?.count ?? 0)
+        for mount in specification.mounts { count += mount.source.utf8.count + mount.target.utf8.count }
+        for input in specification.files.inputs ?? [] {
+            count += input.target.utf8.count
+            switch input.source {
+            case .text(let text), .url(let text), .upload(let text): count += text.utf8.count
+            case .storage(let place): count += place.key.utf8.count
+            case .folder: break
+            }
+        }
         return count
     }
 

@@ -193,6 +193,10 @@ package protocol ContainerHost: CheckpointHost, MigrationHost, NetworkHost {
     func remove(_ key: ContainerKey) async throws
     /// Deletes what is left of a job that is forgotten: its logs.
     func forget(_ job: JobID) async throws
+    /// Jobs that keep an image in the cache.
+    func jobsWithImages() -> [JobID]
+    /// Lets go of the images of jobs that have ended, and shrinks the cache to its limit.
+    func releaseImages(of jobs: [JobID]) async
     /// Jobs of which output is kept, whether anybody knows them or not.
     func archivedJobs() async throws -> [JobID]
 

@@ -45,7 +45,7 @@ final class JobImages: Sendable {
             .write(Array(image.text.utf8), path: path)
     }
 
-    /// Lets go of the image of a job that is forgotten.
+    /// Lets go of the image of a job that has ended.
     func forget(_ job: JobID) throws(SystemError) {
         images.withLock { $0[job] = nil }
         try FileSystem.removeAll("\(folder)/\(job)")

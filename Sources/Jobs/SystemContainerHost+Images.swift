@@ -1,4 +1,4 @@
-import ClusterModel
+package import ClusterModel
 import Containers
 import Logging
 
@@ -39,6 +39,18 @@ extension SystemContainerHost {
         do { try jobImages.note(image, of: job, isStored: isStored) } catch {
             logger.warning("image.note.failed", metadata: ["job": "\(job)", "error": "\(error)"])
         }
+    }
+
+    package func jobsWithImages() -> [JobID] { Array(jobImages.jobs) }
+
+    package func releaseImages(of jobs: [JobID]) async {
+        // On a node that was cut off, the container of an ended job may still run.
+        for job in Set(jobs).subtracting(jobsWithContainers) {
+            do { try jobImages.forget(job) } catch {
+                logger.warning("image.release.failed", metadata: ["job": "\(job)", "error": "\(error)"])
+            }
+        }
+        await collectImages()
     }
 
     /// Removes images that no job can need any more, when all together are too large.

@@ -327,6 +327,8 @@ package final class SystemContainerHost: ContainerHost, LogSource {
 
     // MARK: Counters and limits
 
+    var jobsWithContainers: [JobID] { open.withLock { $0.keys.map(\.job) } }
+
     private func remember(_ key: ContainerKey) throws {
         let cgroup = try runtime.cgroup(of: id(key))
         // A container that has ended already has no cgroup to read; its exit tells the rest.

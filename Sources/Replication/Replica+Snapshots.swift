@@ -34,7 +34,22 @@ extension Replica {
         await snapshotting?.value
     }
 
-    /// The same for an agent that stops, unless that would take seconds.
+    /// Says so when the newest snapshot is larger than other members accept.
+    package var snapshotProblem: String? {
+        guard pace.byteCount.last > raft.snapshotByteLimit else { return nil }
+        let (size, limit) = (
+            ByteCount.bytes(Int64(pace.byteCount.last)), ByteCount.bytes(Int64(raft.snapshotByteLimit))
+        )
+        return "The snapshot of the cluster's state takes \(size), and nodes accept at most \(limit): a new or lagging "
+            + "node cannot catch up. Cancel waiting jobs, or lower limits.endedJobs."
+    }
+
+    /// Replaces a snapshot that is too large once jobs have left the state; the next regular one may be far off.
+    package func replaceOversizedSnapshot() async {
+        if snapshotProblem != nil, state.jobCount < snapshotJobCount { await saveSnapshot() }
+    }
+
+    /// Saves a snapshot for an agent that stops, unless that would take seconds.
     package func saveLastSnapshot() async {
         if state.jobCount <= 10_000 { await saveSnapshot() } else { try? await history.write() }
     }
@@ -71,6 +86,10 @@ extension Replica {
             try await store.save(ReplicaDisk.stored(snapshot), keeping: keepsNothing ? 0 : ReplicaDisk.keptEntries)
             _ = node.compact(to: snapshot, keeping: keepsNothing ? 0 : ReplicaDisk.keptBytes)
             pace.noteSaved(snapshot)
+            snapshotJobCount = state.jobCount
+            if let problem = snapshotProblem {
+                logger.error("state.snapshot.oversized", metadata: ["reason": "\(problem)"])
+            }
             if forgetsThrough == forgotten { forgetsThrough = nil }
         } catch {
             guard !isClosed else { return }

@@ -45,6 +45,8 @@ package actor Replica {
     var applied: LogIndex
     var pace: SnapshotPace
     var wantsSnapshot = false
+    /// Jobs in the last snapshot that this process wrote.
+    var snapshotJobCount = Int.max
     /// Writes a snapshot while the log goes on.
     var snapshotting: Task<Void, Never>?
     /// Up to where the log is to go without a rest for members that lag; nil when that is done.

@@ -8,7 +8,7 @@ struct SnapshotPace {
     /// The last entry that the newest snapshot holds; later than that after a failure.
     private(set) var index: LogIndex
     /// Bytes of the newest snapshot, and of the entries that were applied since.
-    private var byteCount: (last: Int, since: Int)
+    private(set) var byteCount: (last: Int, since: Int)
 
     private static let longestLog = 8 << 20
 

@@ -302,6 +302,13 @@ final class SimulatedContainerHost: ContainerHost {
         }
     }
 
+    /// The jobs that hold an image; tests add them.
+    let imageHolders = Mutex<Set<JobID>>([])
+
+    func jobsWithImages() -> [JobID] { imageHolders.withLock { $0.sorted() } }
+
+    func releaseImages(of jobs: [JobID]) async { imageHolders.withLock { $0.subtract(jobs) } }
+
     func archivedJobs() async throws -> [JobID] { state.withLock { $0.archived.sorted() } }
 
     /// Puts output there of a job, known or not.

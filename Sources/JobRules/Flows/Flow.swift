@@ -150,8 +150,7 @@ extension JobRecord {
             if isThrottled { groups.append(.throttled(by: parent)) }
             if !isThrottled, onlyWaits { groups.append(.next(of: parent)) }
         }
-        let unmet = (flow.awaited ?? []).filter { !$0.isMet }
-        return groups + Set(unmet.map(\.name) + unmet.map(\.reference)).sorted().map(JobGroup.after)
+        return groups
     }
 
     /// A copy of a parent, so that it has the same owner, account, terms and sealed environment.

@@ -102,7 +102,7 @@ extension JobChange {
         if record.isGated { throw Refusal(.stale, "Job \(record.id) is not to be begun. \(record.message)") }
     }
 
-    fileprivate mutating func judgeDependencies() {
+    mutating func judgeDependencies() {
         guard let awaited = record.flow?.awaited else { return }
         var what = "All that it waited for has happened."
         if let broken = awaited.first(where: \.isBroken), let end = broken.end {

@@ -8,14 +8,16 @@ extension JobTable {
     /// Each step compares records, and does nothing a second time.
     package mutating func settle(_ acceptance: inout Acceptance, at time: Timestamp, in cluster: JobSurroundings) {
         let count = acceptance.changed.count
-        var (position, isTied) = (0, false)
+        var (position, isTied, pending) = (0, false, PendingDependents())
         // The list grows meanwhile: a chain of any length needs no stack.
-        while position < acceptance.changed.count {
+        while position < acceptance.changed.count || updateNext(of: &pending, at: time, in: cluster, into: &acceptance)
+        {
+            guard position < acceptance.changed.count else { continue }
             defer { position += 1 }
             guard let job = records[acceptance.changed[position]] else { continue }
             isTied = isTied || job.flow != nil
-            if job.state.isFinal { tellDependents(of: job, at: time, in: cluster, into: &acceptance) }
-            if job.parent != nil { report(job, at: time, in: cluster, into: &acceptance) }
+            if job.state.isFinal { noteEnd(of: job, for: &pending, at: time, in: cluster, into: &acceptance) }
+            if job.parent != nil { report(job, &pending, at: time, in: cluster, into: &acceptance) }
             if job.isParent { tend(job.id, at: time, in: cluster, into: &acceptance) }
         }
         if isTied || acceptance.changed.count > count { acceptance.changed = Set(acceptance.changed).sorted() }
@@ -24,6 +26,7 @@ extension JobTable {
     /// Tells a parent how its child stands.
     private mutating func report(
         _ child: JobRecord,
+        _ pending: inout PendingDependents,
         at time: Timestamp,
         in cluster: JobSurroundings,
         into acceptance: inout Acceptance
@@ -45,7 +48,8 @@ extension JobTable {
         change.record.follow(child)
         take(change, into: &acceptance)
         if child.isTask, child.state.isFinal {
-            tellDependents(of: change.record, task: child.specification.name, at: time, in: cluster, into: &acceptance)
+            let task = child.specification.name
+            noteEnd(of: change.record, task: task, for: &pending, at: time, in: cluster, into: &acceptance)
         }
         tend(parent.id, at: time, in: cluster, into: &acceptance)
     }

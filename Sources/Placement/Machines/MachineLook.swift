@@ -187,7 +187,7 @@ struct MachineLook {
             return hinder("its jobs have moved or ended, such as '\(job.specification.name)'")
         }
         if sight.voters.contains(record.name) { return hinder("it does not vote any more") }
-        if let job = state.activeJobs.first(where: { needsCheckpoint($0, on: record.name) }) {
+        if let job = state.jobs(in: .checkpointOn(record.name)).first(where: { needsCheckpoint($0, on: record.name) }) {
             return hinder("a node that stays has a copy of the checkpoint of '\(job.specification.name)'")
         }
         if state.node(record.name)?.labels.contains(NodeRecord.keptOutputLabel) == true {
@@ -203,7 +203,9 @@ struct MachineLook {
 
     /// Other machines that are draining do not count: they may go in the same look.
     private func needsCheckpoint(_ job: JobRecord, on node: NodeID) -> Bool {
-        guard job.state == .suspended || job.resumption != nil, let newest = job.newestGoodCheckpoint else {
+        guard !job.state.isFinal, job.state == .suspended || job.resumption != nil,
+            let newest = job.newestGoodCheckpoint
+        else {
             return false
         }
         return newest.holders.contains(node)
