@@ -119,28 +119,37 @@ enum Program {
         return rest.firstIndex(of: "'").map { String(rest[..<$0]) }
     }
 
-    /// Moves options that stand before the first command word behind the last one.
+    /// Moves global options that stand before or between the words of a command right behind them.
     ///
     /// ArgumentParser gives a command only the options that follow its name; people also write
-    /// `godwit -o json job list`.
+    /// `godwit -o json job list`. They cannot go to the end, which in `run` and `job exec` is the container's.
     static func hoistingGlobalOptions(_ arguments: [String]) -> [String] {
-        guard arguments.first?.hasPrefix("-") == true else { return arguments }
+        guard arguments.prefix(3).contains(where: { $0.hasPrefix("-") }) else { return arguments }
         let valued = ["--agent", "--identity", "--timeout", "--color", "--output", "-o"]
-        var hoisted: [String] = []
-        var rest = arguments[...]
-        while let first = rest.first, first.hasPrefix("-") {
-            let name = first.firstIndex(of: "=").map { String(first[..<$0]) } ?? first
-            guard valued.contains(name) || first == "--raw" else { break }
-            hoisted.append(first)
-            rest = rest.dropFirst()
-            if valued.contains(first), let value = rest.first {
-                hoisted.append(value)
-                rest = rest.dropFirst()
+        var (words, hoisted, rest) = ([String](), [String](), arguments[...])
+        var command: (any ParsableCommand.Type)?
+        while let first = rest.first, command?.configuration.subcommands.isEmpty != true {
+            if valued.contains(String(first.prefix { $0 != "=" })) || first == "--raw" {
+                let count = valued.contains(first) ? 2 : 1
+                hoisted += rest.prefix(count)
+                rest = rest.dropFirst(count)
+            } else if let next = subcommand(first, of: command) {
+                words.append(rest.removeFirst())
+                command = next
+            } else {
+                // No command, or an argument of a group's default one: the word stays first for whoever explains it.
+                let end = rest.firstIndex(of: "--") ?? rest.endIndex
+                return words + rest[..<end] + hoisted + rest[end...]
             }
         }
-        guard !hoisted.isEmpty else { return arguments }
-        // The last words of `run` are its container's.
-        let end = rest.first == "run" ? rest.startIndex + 1 : rest.firstIndex(of: "--") ?? rest.endIndex
-        return Array(rest[..<end]) + hoisted + Array(rest[end...])
+        return words + hoisted + rest
+    }
+
+    /// Of the root when `group` is nil.
+    private static func subcommand(_ word: String, of group: (any ParsableCommand.Type)?) -> (any ParsableCommand.Type)? {
+        guard let group else { return Godwit.commands.first { $0.key == word }?.value }
+        return group.configuration.subcommands.first {
+            $0.configuration.commandName == word || $0.configuration.aliases.contains(word)
+        }
     }
 }
