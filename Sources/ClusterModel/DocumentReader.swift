@@ -5,6 +5,8 @@
 package struct DocumentReader {
     /// What was found wrong so far, in the order of the document's schema.
     package private(set) var problems: [DocumentProblem] = []
+    /// So many problems get a search for what was meant, which is slow.
+    static let adviceLimit = 100
     private let keys: [String]
     private let otherWords: [String: String]
     private let companion: @Sendable (_ key: String, _ value: String) -> String?
@@ -44,8 +46,11 @@ package struct DocumentReader {
         for (key, value) in pairs {
             let full = path.isEmpty ? key.text : "\(path).\(key.text)"
             guard known.contains(key.text) else {
-                let neighbours = pairs.map(\.key.text)
-                report(key.place, full, refusal(of: key.text, value, under: path, known, neighbours))
+                let message =
+                    problems.count < Self.adviceLimit
+                    ? refusal(of: key.text, value, under: path, known, pairs.map(\.key.text))
+                    : "unknown key '\(key.text)'"
+                report(key.place, full, message)
                 continue
             }
             guard mapping.values[key.text] == nil else {

@@ -127,6 +127,9 @@ extension ControlService {
         let maySubmit = (try? call.require(.submit)) != nil
         let account = maySubmit ? try await admit(specification, call) : nil
         let moment = now()
+        var trial = submission(of: specification, by: user(call))
+        (trial.flow, trial.account) = (nil, account)
+        let remark = try await dryRun([trial], mayBeSubmitted: maySubmit)
         let forecast = await forecast(for: specification, by: user(call), at: moment, isThorough: true)
         var admission = forecast.admission
         if let start = forecast.prospect.start, !start.reason.isEmpty { admission.reason += " " + start.reason }
@@ -143,6 +146,7 @@ extension ControlService {
         if maySubmit, account == nil, let lack = await lack(specification, on: forecast.node) {
             (admission.verdict, admission.reason) = (.infeasible, lack)
         }
+        admission.reason += remark
         reply.admission = admission.wire
         reply.sizeWarning = controller.sizeWarning(specification, await replica.state) ?? ""
         return reply
@@ -164,9 +168,11 @@ extension ControlService {
     func work(_ document: WireDocument) throws -> Work {
         do {
             var work = try documents.work([UInt8](document.content), baseFolder: document.workingDirectory)
-            guard !document.enclosures.isEmpty else { return work }
-            let enclosed = try document.enclosed()
-            for index in work.jobs.indices { work.jobs[index].enclose { enclosed[$0]?[$1] } }
+            if !document.enclosures.isEmpty {
+                let enclosed = try document.enclosed()
+                for index in work.jobs.indices { work.jobs[index].enclose { enclosed[$0]?[$1] } }
+            }
+            try work.jobs.forEach(Self.requireStartable)
             return work
         } catch let error as DocumentProblems {
             let count = error.problems.count

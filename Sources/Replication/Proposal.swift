@@ -6,7 +6,8 @@ import Storage
 /// A command on its way through the log, marked so that its proposer knows it again on whichever member applies it.
 ///
 /// Layout: version 1, proposer and number as 8 bytes each, most significant first, then the command as `StateCoding`
-/// has it.
+/// has it. A command that is too long for an entry has version 2 and is compressed as `PackedParts` does; that takes
+/// version 10 of the state.
 struct LoggedCommand {
     /// Whose number it is.
     var proposer: RaftMemberID
@@ -14,7 +15,9 @@ struct LoggedCommand {
     var number: UInt64
     var command: Command
 
-    private static let version: UInt8 = 1
+    /// Bytes of a command before it is compressed; every member decodes it while other entries wait.
+    static let commandByteLimit = 4 << 20
+    private static let (version, packedVersion): (UInt8, UInt8) = (1, 2)
     private static let headerBytes = 17
 
     init(proposer: RaftMemberID, number: UInt64, command: Command) {
@@ -22,7 +25,7 @@ struct LoggedCommand {
     }
 
     init(decoding bytes: [UInt8]) throws {
-        guard bytes.count > Self.headerBytes, bytes[0] == Self.version else {
+        guard bytes.count > Self.headerBytes, [Self.version, Self.packedVersion].contains(bytes[0]) else {
             throw StorageError(
                 .tooNew,
                 "The replicated log holds a command of a format that this version of godwitd does not know: upgrade this agent."
@@ -30,15 +33,32 @@ struct LoggedCommand {
         }
         proposer = RaftMemberID(rawValue: Self.number(in: bytes[1..<9]))
         number = Self.number(in: bytes[9..<17])
-        command = try StateCoding.decode(Command.self, from: Array(bytes[Self.headerBytes...]))
+        let body = Array(bytes[Self.headerBytes...])
+        guard bytes[0] == Self.packedVersion else {
+            command = try StateCoding.decode(Command.self, from: body)
+            return
+        }
+        guard Self.number(in: body.dropFirst().prefix(4)) <= Self.commandByteLimit, var parts = PackedParts(reading: body),
+            let unpacked = try parts.next(Command.self)
+        else { throw StorageError(.damaged, "The replicated log holds a compressed command that is damaged.") }
+        command = unpacked
     }
 
-    func encoded() throws -> [UInt8] {
-        var bytes = [Self.version]
+    /// Compressed where `mayPack` and the command is longer than an entry; the result may still be too long.
+    ///
+    /// `spare` bytes are kept free for what is added to the command later.
+    func encoded(mayPack: Bool = false, spare: Int = 0) throws -> [UInt8] {
+        var (bytes, body) = ([Self.version], try StateCoding.encode(command))
+        let isLong = Self.headerBytes + body.count + spare > RaftConfiguration.absoluteProposalByteLimit
+        if mayPack, isLong, body.count + spare <= Self.commandByteLimit {
+            var parts = PackedParts()
+            try parts.append(command)
+            (bytes, body) = ([Self.packedVersion], parts.bytes)
+        }
         for value in [proposer.rawValue, number] {
             for shift in stride(from: UInt64(56), through: 0, by: -8) { bytes.append(UInt8(value >> shift & 0xff)) }
         }
-        return bytes + (try StateCoding.encode(command))
+        return bytes + body
     }
 
     private static func number(in bytes: ArraySlice<UInt8>) -> UInt64 { bytes.reduce(0) { $0 << 8 | UInt64($1) } }

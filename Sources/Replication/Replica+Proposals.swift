@@ -54,14 +54,25 @@ extension Replica {
         defer { metrics.commit.record(duration: began.duration(to: clock())) }
         let numbers = proposals.takeNumbers(commands.count)
         let encoded = try zip(numbers, commands).map { number, command in
-            let command = RunningAct.current?.attributed(command) ?? command
-            return try LoggedCommand(proposer: member, number: number, command: command).encoded()
-        }
-        if let longest = encoded.map(\.count).max(), longest > raft.proposalByteLimit {
-            let error = ProposalError.tooLong(count: longest, limit: raft.proposalByteLimit)
-            throw ReplicationError(isUnknown: false, description: "The change was not made: \(error).")
+            try entry(of: RunningAct.current?.attributed(command) ?? command, number: number)
         }
         return try await hand(over: encoded, numbers: numbers, began: began, in: term)
+    }
+
+    /// Throws the `Refusal` that a proposal would get for its length, also with a user's signature added.
+    package func requireRoom(for command: Command) throws { _ = try entry(of: command, number: 0, spare: 16 << 10) }
+
+    private func entry(of command: Command, number: UInt64, spare: Int = 0) throws -> [UInt8] {
+        let mayPack = state.objection(toVersion: 10) == nil
+        let logged = LoggedCommand(proposer: member, number: number, command: command)
+        let bytes = try logged.encoded(mayPack: mayPack, spare: spare)
+        guard bytes.count + spare > raft.proposalByteLimit else { return bytes }
+        let limit = mayPack ? "4 MiB, and 1 MiB when compressed" : "1 MiB until all nodes are upgraded"
+        throw Refusal(
+            .invalid,
+            "The request is too large for one entry of the cluster's log, which holds \(limit). Put long scripts and "
+                + "texts into files that `files` names with `from`, make jobs that are alike an array, or split the workflow."
+        )
     }
 
     /// Brings proposals into the leader's log, as often as they are certainly not in it, and waits until they are

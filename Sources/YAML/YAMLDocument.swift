@@ -12,8 +12,8 @@ package enum YAMLDocument {
     package static let depthLimit = 32
     /// Scalars, lists and mappings of a document, with what aliases repeat.
     package static let partLimit = 100_000
-    /// Uses of `*name`; with these bounds no repetition of repetitions can grow beyond what is read in milliseconds.
-    package static let aliasLimit = 32
+    /// Bytes by which aliases may make the texts of a document longer.
+    package static let repeatedByteLimit = 4 << 20
 
     /// Reads the only document of a text; an empty text is an empty scalar.
     ///

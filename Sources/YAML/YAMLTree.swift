@@ -4,13 +4,14 @@ import ClusterModel
 struct YAMLTree {
     private static let schema = "tag:yaml.org,2002:"
 
-    private var events: ArraySlice<YAMLEvent>
-    private var (partCount, aliasCount) = (0, 0)
+    /// The next one is the last.
+    private var events: [YAMLEvent]
+    private var (partCount, repeatedBytes) = (0, 0)
     /// The events of what has an anchor, with those that its own aliases stand for.
     private var anchors: [String: Range<Int>] = [:]
     private var taken: [YAMLEvent] = []
 
-    init(_ events: [YAMLEvent]) { self.events = events[...] }
+    init(_ events: [YAMLEvent]) { self.events = events.reversed() }
 
     /// The next part; an empty scalar when there is none.
     mutating func node(depth: Int = 1, path: String = "") throws(DocumentProblems) -> DocumentNode {
@@ -61,7 +62,9 @@ struct YAMLTree {
                 throw DocumentProblems(key.place, path: path, "a key must be a text, not a list or a mapping")
             }
             if let anchor = key.anchor { anchors[anchor] = taken.count - 1..<taken.count }
-            let full = path.isEmpty ? text : "\(path).\(text)"
+            // Every part below the key copies its path.
+            let name = String(text.unicodeScalars.prefix(256))
+            let full = path.isEmpty ? name : "\(path).\(name)"
             guard text != "<<" || !isPlain else {
                 throw DocumentProblems(key.place, path: full, "merge keys (<<) are not supported; write the keys out")
             }
@@ -79,7 +82,7 @@ struct YAMLTree {
 
     /// Never an alias: the events that it stands for come in its place.
     private mutating func next(_ path: String) throws(DocumentProblems) -> YAMLEvent? {
-        guard let event = events.popFirst() else { return nil }
+        guard let event = events.popLast() else { return nil }
         guard case .alias(let name) = event.kind else {
             taken.append(event)
             return event
@@ -91,20 +94,20 @@ struct YAMLTree {
                 "*\(name) has no &\(name) before it; put a text that begins with * into quotes"
             )
         }
-        aliasCount += 1
-        guard aliasCount <= YAMLDocument.aliasLimit else {
+        for case .scalar(let text, _) in taken[range].lazy.map(\.kind) { repeatedBytes += text.utf8.count }
+        guard repeatedBytes <= YAMLDocument.repeatedByteLimit else {
             throw DocumentProblems(
                 event.place,
-                "the document uses more than the \(YAMLDocument.aliasLimit) aliases (*name) that are followed; write the values out"
+                "the aliases (*name) repeat more than 4 MiB of text; put what is long into a file, and name that"
             )
         }
-        events = (taken[range].map { YAMLEvent(kind: $0.kind, place: $0.place, tag: $0.tag) } + events)[...]
+        events += taken[range].reversed().map { YAMLEvent(kind: $0.kind, place: $0.place, tag: $0.tag) }
         return try next(path)
     }
 
     /// Whether a sequence or mapping ends here.
     private mutating func takeEnd() throws(DocumentProblems) -> Bool {
-        guard events.first?.kind ?? .end == .end else { return false }
+        guard events.last?.kind ?? .end == .end else { return false }
         _ = try next("")
         return true
     }

@@ -207,7 +207,9 @@ struct YAMLBoundTests {
     /// Following them would take hours.
     @Test(.timeLimit(.minutes(5))) func bombsOfAliasesAreRefusedAtOnce() {
         #expect(problem(bomb(levels: 9, width: 9))?.message.contains("aliases") == true)
-        // Just below the count of aliases, the count of parts holds.
+        let long = "a: &a \(String(repeating: "x", count: 500_000))\nb: [\(String(repeating: "*a,", count: 9))]\n"
+        #expect(problem(long)?.message.contains("repeat more than 4 MiB") == true)
+        #expect(problem("a: &a [x]\nb: [\(String(repeating: "*a,", count: 2000))]\n") == nil)
         #expect(problem(bomb(levels: 10, width: 3))?.message.contains("more than 100000 parts") == true)
         // In a key the parser itself would follow them.
         let keyed = bomb(levels: 9, width: 3) + "? *l9\n: 1\n"

@@ -5,7 +5,7 @@ package struct Workflow: Sendable, Equatable {
     /// Each is named `WORKFLOW.JOB`, also in `after`, and stands behind all that it waits for.
     package private(set) var jobs: [JobSpecification] = []
 
-    /// So many fit into one entry of the log.
+    /// They are submitted in one entry of the log.
     package static let jobLimit = 500
 
     /// Reads a document as ``JobSpecificationParser`` does; nil when it is not that of a workflow.
@@ -26,7 +26,8 @@ package struct Workflow: Sendable, Equatable {
             reader.report(document.place, "jobs", "list 1 to \(Self.jobLimit) jobs; for many alike take an array")
         }
         var positions: [String: Int] = [:]
-        for (position, node) in nodes.prefix(Self.jobLimit).enumerated() {
+        for (position, node) in nodes.prefix(Self.jobLimit).enumerated()
+        where reader.problems.count < DocumentReader.adviceLimit {
             let path = "jobs[\(position)]"
             do {
                 let job = try JobSpecificationParser.parse(node, folder: folder, now: now)

@@ -77,7 +77,9 @@ extension ControlService {
     func plan(_ work: Work, _ call: RPCCall) async throws -> WireJobPlanReply {
         let maySubmit = (try? call.require(.submit)) != nil
         let all = try await submissions(of: work, call, admits: maySubmit)
+        let remark = try await dryRun(all, mayBeSubmitted: maySubmit)
         var admission = all[0].admission
+        admission?.reason += remark
         if let reason = await obstacle(to: all, searches: maySubmit) {
             admission = AdmissionSummary(verdict: .infeasible, reason: reason)
         }
