@@ -19,7 +19,9 @@ package enum SealingCommand: CapabilityCommand {
     /// The version of the state that brought these.
     package static let version = 8
 
-    package var requiredVersion: Int { Self.version }
+    package var requiredVersion: Int {
+        if case .sealEnvironment(_, let environment) = self, environment.hasParts { 10 } else { Self.version }
+    }
 
     package var time: Timestamp? { if case .addSealedKey(_, _, _, let time) = self { time } else { nil } }
 }
@@ -57,6 +59,9 @@ struct SealingRecords: Sendable, Codable, Equatable {
 extension ClusterState {
     /// Whether new secrets are sealed for the voters; it stays so.
     package var sealsSecrets: Bool { keys.areSealed }
+
+    /// Whether the private parts of new jobs are encrypted too.
+    package var sealsParts: Bool { sealsSecrets && objection(toVersion: 10) == nil }
 
     /// The checkpoint key with a number; nil when there is none any more.
     package func checkpointKey(_ number: UInt64) -> CheckpointKey? { keys.all.first { $0.number == number } }

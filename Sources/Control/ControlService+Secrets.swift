@@ -9,7 +9,7 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-// Who sees the values of a job's environment.
+// Who sees the values of a job's environment, and its private parts.
 extension ControlService {
     /// What stands in the place of a value for who may not see it, and when no voter can be asked.
     static let (hiddenValue, sealedValue) = ("(hidden)", "(sealed)")
@@ -33,14 +33,15 @@ extension ControlService {
         guard Self.showsSecrets(of: record, to: caller) else {
             return record.specification.withoutValues(Self.hiddenValue)
         }
-        return (try? await unsealed(record)) ?? record.specification.withoutValues(Self.sealedValue)
+        return (try? await unsealed(record))
+            ?? record.specification.withoutValues(Self.sealedValue, andParts: record.hasSealedParts)
     }
 
     /// Refuses a repeated submission with other values, which the state cannot tell when they are sealed.
     func requireSameValues(_ specification: JobSpecification, as job: JobID) async throws {
-        guard let record = await replica.state.job(job),
-            try await unsealed(record).environment != specification.environment
-        else { return }
+        guard let record = await replica.state.job(job) else { return }
+        let known = try await unsealed(record)
+        if known.environment == specification.environment, known.privateParts == specification.privateParts { return }
         throw Refusal(
             .conflict,
             "The idempotency key '\(record.idempotencyKey ?? "")' was used for job '\(specification.name)' with another "
@@ -53,9 +54,9 @@ extension ControlService {
         var route = Route(.jobShow, show)
         route.review = { bytes, request in
             let state = await replica.state
-            guard !state.sealsSecrets else { return bytes }
+            guard !state.sealsParts else { return bytes }
             var reply = try WireJobShowReply(serializedBytes: bytes.readableBytesSpan)
-            guard reply.specificationJson.contains(#""env""#),
+            guard [#""env""#, #""files""#, #""notify""#].contains(where: { reply.specificationJson.contains($0) }),
                 !Self.showsSecrets(of: state.job(JobID(rawValue: reply.job.id)), to: request.peer)
             else { return bytes }
             let told =

@@ -54,14 +54,16 @@ extension FileService: JobSupplier {
         }
         let variables = Dictionary(environment.map { ($0.name, $0.value) }) { $1 }
         var files: [ContainerFile] = []
-        for input in job.specification.files.inputs ?? [] { files.append(try await file(input, of: job, variables)) }
+        for input in try await inputs(of: job, where: { _ in true }) {
+            files.append(try await file(input, of: job, variables))
+        }
         return (files + hidden, environment)
     }
 
     package func sharedFiles(of id: JobID) async throws -> [ContainerFile] {
         let job = try await record(id)
         var files: [ContainerFile] = []
-        for input in job.specification.files.inputs ?? [] where input.isFixed {
+        for input in try await inputs(of: job, where: \.isFixed) {
             files.append(try await file(input, of: job, [:]))
         }
         return files
@@ -95,6 +97,16 @@ extension FileService: JobSupplier {
             }
         }
         return all.filter { $0.status.kind == .symbolicLink }.map { String($0.path.dropFirst()) }
+    }
+
+    /// With their texts and queries; the leader is asked for those only when this node lacks the content.
+    private func inputs(of job: JobRecord, where isWanted: (InputFile) -> Bool) async throws -> [InputFile] {
+        let stored = (job.specification.files.inputs ?? []).filter(isWanted)
+        let lacksSome = stored.contains { input in
+            input.privatePart != nil && input.digest.map { store.entry($0, of: job.submitter).hasContent } != true
+        }
+        guard job.hasSealedParts, lacksSome else { return stored }
+        return (try await secrets.specification(of: job).files.inputs ?? []).filter(isWanted)
     }
 
     private func secret(_ name: String, of job: JobRecord) async throws -> [UInt8] {

@@ -57,6 +57,7 @@ package enum JobCommand: CapabilityCommand {
         switch self {
         case .exited(_, _, .shutdown, _, _, _): 10
         case .submit(let submission) where submission.specification.hasBatchKeys: 10
+        case .submit(let submission) where submission.needsPrivacy: 10
         case .submit(let submission) where submission.needsFlows: 9
         case .submit(let submission) where submission.specification.hasTerms: 9
         case .submit(let submission) where submission.specification.hasContainerSetup: 9

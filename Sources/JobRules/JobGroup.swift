@@ -40,6 +40,8 @@ package enum JobGroup: Sendable, Comparable {
     case begunParents
     /// Those with an environment that is sealed under this key; 0: that is not sealed.
     case environment(key: UInt64)
+    /// Those with private parts that are not encrypted, as agents before version 10 stored them.
+    case plainParts
     /// Ended ones whose end is still to be told.
     case owingNotifications
     /// Ended ones that nothing keeps in the state; these alone are in the order of their ends.
@@ -72,6 +74,7 @@ extension JobRecord {
         if sealedEnvironment != nil || !specification.environment.isEmpty {
             groups.append(.environment(key: sealedEnvironment?.key ?? 0))
         }
+        if !hasSealedParts, !specification.privateParts.isEmpty { groups.append(.plainParts) }
         if !owedNotifications.isEmpty { groups.append(.owingNotifications) }
         if mayLeaveState { groups.append(isTask ? .leavingTasks : .leaving) }
         guard !state.isFinal else { return groups + [.ended] }

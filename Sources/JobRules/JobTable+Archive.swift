@@ -28,7 +28,7 @@ extension JobTable {
         records[id] = nil
         // A change of keys does not reach the archives, so no secret goes there, not even a sealed one.
         (record.specification, record.sealedEnvironment) = (
-            record.specification.withoutValues(JobRecord.lostValue), nil
+            record.specification.withoutValues(JobRecord.lostValue, andParts: record.hasSealedParts), nil
         )
         lastArchived += 1
         acceptance.archived.append(ArchivedRecord(number: lastArchived, record: record))
@@ -54,4 +54,7 @@ extension JobRecord {
 
     /// Whether it is from the archive and had an environment, so that it cannot be run again.
     package var hasLostEnvironment: Bool { specification.environment.first?.value == Self.lostValue }
+
+    /// The same of its private parts.
+    package var hasLostParts: Bool { specification.privateParts.first == Self.lostValue }
 }

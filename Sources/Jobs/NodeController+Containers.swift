@@ -39,7 +39,7 @@ extension NodeController {
             let making = Task(name: "container.start") {
                 var plan = plan
                 plan.array = record.isTask ? record.parent : nil
-                plan.specification.environment = try await unsealed(record).environment + (record.flow?.variables ?? [])
+                try plan.specification.start(with: await unsealed(record).environment + (record.flow?.variables ?? []))
                 try await host.start(plan)
             }
             await offerGivingUp(of: key.job) { _ in making.cancel() }

@@ -37,9 +37,13 @@ package struct Courier: Sendable {
     /// Whether administrators allow any notification.
     var isInUse: Bool { rules != NotifyRules() }
 
-    /// Tries once, for at most 20 s.
-    package func deliver(_ notification: JobNotification, of job: JobRecord) async -> Outcome {
-        guard let notify = job.specification.notify else { return .refused("the job asks for none") }
+    /// Tries once, for at most 20 s; `decrypted` takes the place of what the record has.
+    package func deliver(
+        _ notification: JobNotification,
+        of job: JobRecord,
+        to decrypted: JobSpecification.Notify? = nil
+    ) async -> Outcome {
+        guard let notify = decrypted ?? job.specification.notify else { return .refused("the job asks for none") }
         // Another agent may have led when it was submitted.
         if let refusal = rules.refusal(of: notify, by: notification.way) { return .refused(refusal) }
         let key = "\(job.id).\(notification.end.rawValue)"
@@ -59,7 +63,7 @@ package struct Courier: Sendable {
             name: job.specification.name,
             user: job.submitter.rawValue,
             state: job.state.rawValue,
-            text: "\(headline(of: job)). \(job.message)",
+            text: NotificationText.forChat("\(headline(of: job)). \(job.message)"),
             metDeadline: job.metDeadline,
             submittedUnixSeconds: job.submitted.seconds,
             endedUnixSeconds: job.ended?.seconds ?? 0
@@ -90,7 +94,7 @@ package struct Courier: Sendable {
             Content-Type: text/plain; charset=utf-8
             Content-Transfer-Encoding: 8bit
 
-            \(job.message)
+            \(NotificationText.line(job.message))
 
             Submitted by \(job.submitter) at \(job.submitted.secondsText), ended at \(job.ended?.secondsText ?? "").
             See `godwit job explain \(job.id)` and `godwit job logs \(job.id)`.

@@ -1,6 +1,6 @@
 package import Capabilities
 package import ClusterModel
-import ClusterState
+package import ClusterState
 package import Replication
 import ServiceLifecycle
 
@@ -29,6 +29,7 @@ package actor NotificationService: Service {
     private let replica: Replica
     private let courier: Courier
     private let pauses: [Duration]
+    private let unsealed: @Sendable (JobRecord) async throws -> JobSpecification
     private let now: @Sendable () -> Timestamp
     private var stages: [JobNotification: Stage] = [:]
     /// The owners of those that are on their way.
@@ -39,8 +40,10 @@ package actor NotificationService: Service {
         replica: Replica,
         courier: Courier,
         pauses: [Duration] = [2, 10, 60, 300, 900, 3600].map { .seconds($0) },
+        unsealed: @escaping @Sendable (JobRecord) async throws -> JobSpecification = { $0.specification },
         now: @escaping @Sendable () -> Timestamp
     ) {
+        self.unsealed = unsealed
         (self.replica, self.courier, self.pauses, self.now) = (replica, courier, pauses, now)
     }
 
@@ -83,10 +86,17 @@ package actor NotificationService: Service {
         return due
     }
 
+    private func deliver(_ notification: JobNotification, of job: JobRecord) async -> Courier.Outcome {
+        guard notification.way == .url, job.hasSealedParts else { return await courier.deliver(notification, of: job) }
+        do { return await courier.deliver(notification, of: job, to: try await unsealed(job).notify) } catch {
+            return .failed("its URL cannot be decrypted: \(error)")
+        }
+    }
+
     private func send(_ notification: JobNotification, of job: JobRecord, after tries: Int) async {
         let isStale = now() - notification.end > Self.patience
         let outcome =
-            isStale ? .refused("it has waited for \(Self.patience.text)") : await courier.deliver(notification, of: job)
+            isStale ? .refused("it has waited for \(Self.patience.text)") : await deliver(notification, of: job)
         senders[notification] = nil
         guard outcome == .sent || !Task.isCancelled else { return }
         let what = notification.way == .url ? "The call about its end" : "The mail about its end"

@@ -38,7 +38,8 @@ struct LoggedCommand {
             command = try StateCoding.decode(Command.self, from: body)
             return
         }
-        guard Self.number(in: body.dropFirst().prefix(4)) <= Self.commandByteLimit, var parts = PackedParts(reading: body),
+        guard Self.number(in: body.dropFirst().prefix(4)) <= Self.commandByteLimit,
+            var parts = PackedParts(reading: body),
             let unpacked = try parts.next(Command.self)
         else { throw StorageError(.damaged, "The replicated log holds a compressed command that is damaged.") }
         command = unpacked

@@ -25,10 +25,10 @@ struct OpenKey: Sendable {
     }
 
     /// Seals values so that they open only as those of this job.
-    func seal(_ values: [String], of job: JobID) throws -> SealedEnvironment {
+    func seal(_ values: [String], of job: JobID, hasParts: Bool = false) throws -> SealedEnvironment {
         let text = Array(values.map { Array($0.utf8) }.joined(separator: [Self.separator]))
         let box = try SealedMessage.seal(text, under: secret.bytes, purpose: "godwit environment \(job)")
-        return SealedEnvironment(key: number, box: box.base64)
+        return SealedEnvironment(key: number, box: box.base64, hasParts: hasParts)
     }
 
     func values(in sealed: SealedEnvironment, of job: JobID) -> [String]? {

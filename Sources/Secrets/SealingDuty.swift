@@ -82,25 +82,30 @@ struct SealingPlan: Sendable {
         }
     }
 
-    /// Seals the next environments that are plain, or sealed under an older key.
+    /// Seals the next environments and private parts that are plain, or sealed under an older key.
     func environments(_ state: ClusterState) throws -> [SealingCommand] {
         guard let newest = state.checkpointKeys.last else { return [] }
-        let jobs = state.jobs(notSealedUnder: newest.number)
+        var jobs = state.jobs(notSealedUnder: newest.number)
+        if state.sealsParts {
+            let known = Set(jobs.map(\.id))
+            jobs += state.jobs(in: .plainParts).prefix(1000).filter { !known.contains($0.id) }
+        }
         guard !jobs.isEmpty, let key = keys.open(newest) else { return [] }
         var commands: [SealingCommand] = []
         var byteCount = 0
         for job in jobs where byteCount < Self.byteLimit && commands.count < Self.jobsAtOnce {
-            guard !Self.isTooLong(job.specification), let values = keys.values(of: job, in: state) else { continue }
-            let sealed = try key.seal(values, of: job.id)
+            guard let values = keys.values(of: job, in: state), !Self.isTooLong(values) else { continue }
+            var parts = state.sealsParts && !job.hasSealedParts ? job.specification.privateParts : []
+            if Self.isTooLong(values + parts) { parts = [] }
+            guard !parts.isEmpty || !values.isEmpty && job.sealedEnvironment?.key != key.number else { continue }
+            let sealed = try key.seal(values + parts, of: job.id, hasParts: job.hasSealedParts || !parts.isEmpty)
             byteCount += sealed.box.utf8.count
             commands.append(.sealEnvironment(job: job.id, environment: sealed))
         }
         return commands
     }
 
-    static func isTooLong(_ specification: JobSpecification) -> Bool {
-        specification.environment.reduce(0) { $0 + $1.value.utf8.count + 1 } > byteLimit
-    }
+    static func isTooLong(_ values: [String]) -> Bool { values.reduce(0) { $0 + $1.utf8.count + 1 } > byteLimit }
 }
 
 extension OwnKeys {

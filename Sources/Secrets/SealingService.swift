@@ -82,7 +82,7 @@ actor SealingService: Service {
             if await keeper.voters(opening: key).isEmpty { closed.append(key) }
         }
         let long = state.jobs(notSealedUnder: newest.number).first {
-            !$0.state.isFinal && SealingPlan.isTooLong($0.specification)
+            !$0.state.isFinal && SealingPlan.isTooLong($0.specification.environment.map(\.value))
         }.map { "The environment of \($0.specification.name) is too long to be sealed; give it a file instead." }
         return [failure?.text, keeper.keys.lack(of: closed, in: state), long].compactMap(\.self)
     }

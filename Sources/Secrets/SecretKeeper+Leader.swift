@@ -30,7 +30,10 @@ extension SecretKeeper {
 
     func answer(_ request: WireJobEnvironmentRequest, of caller: NodeID) async throws -> WireJobEnvironmentReply {
         let state = try await leadersState()
-        guard let record = state.job(JobID(rawValue: request.job)), record.runs(on: caller) else {
+        // The destination of a migration fetches the job's files itself.
+        guard let record = state.job(JobID(rawValue: request.job)),
+            record.runs(on: caller) || record.hasSealedParts && record.needsSupplies(on: caller)
+        else {
             throw Self.refusal(of: caller)
         }
         guard let values = keys.values(of: record, in: state) else {

@@ -38,25 +38,29 @@ package struct SecretKeeper: Sendable {
 
     /// The submission as it may enter the log.
     package func sealed(_ submission: Submission) async throws -> Submission {
-        guard !submission.specification.environment.isEmpty else { return submission }
-        guard !SealingPlan.isTooLong(submission.specification) else {
+        var (values, parts) = (submission.specification.environment.map(\.value), submission.specification.privateParts)
+        guard !values.isEmpty || !parts.isEmpty else { return submission }
+        let state = await replica.state
+        if !state.sealsParts { parts = [] }
+        values += parts
+        guard !SealingPlan.isTooLong(values) else {
             throw RPCFailure(
                 .invalid,
-                "the values in env take more than \(ByteCount.bytes(Int64(SealingPlan.byteLimit))); mount a file instead"
+                "the values in env and the texts in files take more than \(ByteCount.bytes(Int64(SealingPlan.byteLimit))); "
+                    + "put what is long into a file, and name that in `files` with `from`"
             )
         }
-        let state = await replica.state
-        guard state.sealsSecrets else { return submission }
+        guard state.sealsSecrets, !values.isEmpty else { return submission }
         guard let key = keys.open(state.checkpointKeys.last) else {
             throw RPCFailure(.unavailable, "node \(node) has no key to seal with yet; try again", wasNotBegun: true)
         }
         var sealed = submission
-        sealed.sealedEnvironment = try key.seal(submission.specification.environment.map(\.value), of: submission.id)
-        sealed.specification = submission.specification.withoutValues()
+        sealed.sealedEnvironment = try key.seal(values, of: submission.id, hasParts: !parts.isEmpty)
+        sealed.specification = submission.specification.withoutValues(andParts: !parts.isEmpty)
         return sealed
     }
 
-    /// A job's specification with the values of its environment.
+    /// A job's specification with the values of its environment and its private parts.
     package func specification(
         of record: JobRecord,
         within patience: Duration = patience
@@ -68,10 +72,12 @@ package struct SecretKeeper: Sendable {
             return try await link.call(.jobEnvironment, request, on: leader(opening: sealed.key), timeout: limit).values
         }
         var specification = record.specification
-        guard values.count == specification.environment.count else {
+        let count = specification.environment.count
+        guard values.count == count + (sealed.hasParts ? specification.privateParts.count : 0) else {
             throw RPCFailure(.internal, "the sealed values do not fit the job's variables; submit it anew")
         }
-        for index in values.indices { specification.environment[index].value = values[index] }
+        for index in 0..<count { specification.environment[index].value = values[index] }
+        if sealed.hasParts { specification.privateParts = Array(values[count...]) }
         return specification
     }
 

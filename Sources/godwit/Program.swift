@@ -146,7 +146,8 @@ enum Program {
     }
 
     /// Of the root when `group` is nil.
-    private static func subcommand(_ word: String, of group: (any ParsableCommand.Type)?) -> (any ParsableCommand.Type)? {
+    private static func subcommand(_ word: String, of group: (any ParsableCommand.Type)?) -> (any ParsableCommand.Type)?
+    {
         guard let group else { return Godwit.commands.first { $0.key == word }?.value }
         return group.configuration.subcommands.first {
             $0.configuration.commandName == word || $0.configuration.aliases.contains(word)

@@ -75,6 +75,7 @@ struct Assembly: Sendable {
                 NotificationService(
                     replica: base.replica,
                     courier: Courier(settings.notify, sendmail: settings.sendmail),
+                    unsealed: { [secrets = parts.secrets] in try await secrets.specification(of: $0) },
                     now: base.now
                 )
             ),

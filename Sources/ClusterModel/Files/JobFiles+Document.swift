@@ -3,6 +3,7 @@ extension JobFiles {
         [
             ("files", inputs.map { .list($0.map(\.document)) }),
             ("envFile", environmentFiles.map { .list($0.map(DocumentNode.text)) }),
+            ("expandCommand", expandsCommand.map(DocumentNode.flag)),
             ("secrets", secrets.map { .list($0.map(\.document)) }), ("output", output?.document),
             ("pull", pull.map { .text($0.rawValue) }), ("registryLogin", registryLogin.map(DocumentNode.text)),
         ]

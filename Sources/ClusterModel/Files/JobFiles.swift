@@ -25,6 +25,8 @@ package struct JobFiles: Sendable, Codable, Equatable {
     package var imageDigest: String?
     /// Files of the submitting machine with variables; they are part of the environment once they were enclosed.
     package var environmentFiles: [String]?
+    /// Whether the command and the arguments are templates; nil rather than false; version 10.
+    package var expandsCommand: Bool?
 
     /// Those of a job that has none.
     package init() {}

@@ -43,6 +43,13 @@ extension JobKey {
         ),
         JobKey(
             .files,
+            "expandCommand",
+            "`true` or `false`",
+            "`false`",
+            "replaces `${NAME}` in `command` and `arguments` by the variable of `env` at the start, so that other users do not see it"
+        ),
+        JobKey(
+            .files,
             "secrets",
             "a list of names, or of the keys below",
             "none",

@@ -7,6 +7,9 @@ extension JobSpecificationParser {
         files.inputs = entries(root["files"], "files") { $0.input($1, $2, mounts) }
         files.secrets = entries(root["secrets"], "secrets") { $0.secret($1, $2, mounts) }
         files.environmentFiles = entries(root["envFile"], "envFile") { $0.nodePath($1, $2) }
+        if let node = root["expandCommand"], reader.flag(node, path: "expandCommand") == true {
+            files.expandsCommand = true
+        }
         files.output = root["output"].flatMap { output($0, mounts) }
         files.pull = root["pull"].flatMap { reader.choice($0, path: "pull") }.flatMap { $0 == .newer ? nil : $0 }
         files.registryLogin = root["registryLogin"].flatMap { secretName($0, "registryLogin") }

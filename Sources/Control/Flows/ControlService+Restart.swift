@@ -83,9 +83,17 @@ extension ControlService {
         var job = record.specification
         let name = job.name.prefix { $0 != "[" }
         if let given = restart.given.first(where: { $0.name == name }) {
+            let known = record.hasLostParts ? nil : record.hasSealedParts ? try? await unsealed(record) : job
+            guard job.takePrivateParts(of: known ?? given) else {
+                throw RPCFailure(
+                    .conflict,
+                    "'\(name)' was not restarted: the job file has other `files` or `notify`; submit it as a new job"
+                )
+            }
             job.environment = given.environment
-        } else if record.hasLostEnvironment || !restart.given.isEmpty {
-            let why = restart.given.isEmpty ? "the archive keeps no values of `env`" : "the file has no such job"
+        } else if record.hasLostEnvironment || record.hasLostParts || !restart.given.isEmpty {
+            let lost = "the archive keeps no values of `env`, texts of files or tokens in URLs"
+            let why = restart.given.isEmpty ? lost : "the file has no such job"
             throw RPCFailure(.conflict, "'\(name)' was not restarted: \(why); give its job file with --env-from")
         } else {
             job = try await unsealed(record)

@@ -17,7 +17,10 @@ struct ScheduleDuty: LeaderDuty {
     static func turns(of schedule: JobSpecification.Schedule, at now: Timestamp) throws -> (Turns, String) {
         let rules = schedule.zone.flatMap(zone)
         if let name = schedule.zone, rules == nil {
-            let remedy = FileSystem.exists(folder) ? "Write one such as Europe/Berlin" : "Install tzdata there"
+            let remedy =
+                FileSystem.exists(folder)
+                ? "Write one such as Europe/Berlin; for an old name such as US/Eastern, install tzdata-legacy there"
+                : "Install tzdata there"
             throw Refusal(.invalid, "schedule.zone: the leader has no time zone '\(name)' in \(folder). \(remedy).")
         }
         let recurrence = try Recurrence(text: schedule.when)

@@ -41,6 +41,7 @@ package enum CheckpointCommand: CapabilityCommand {
     package var requiredVersion: Int {
         switch self {
         case .importCheckpoint(let imported) where imported.submission?.specification.hasBatchKeys == true: 10
+        case .importCheckpoint(let imported) where imported.submission?.needsPrivacy == true: 10
         case .importCheckpoint(let imported) where imported.submission?.needsFlows == true: 9
         case .importCheckpoint(let imported) where imported.submission?.specification.hasTerms == true: 9
         case .importCheckpoint(let imported) where imported.submission?.specification.hasContainerSetup == true: 9

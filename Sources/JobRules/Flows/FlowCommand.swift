@@ -25,6 +25,7 @@ package enum FlowCommand: CapabilityCommand {
     package var requiredVersion: Int {
         switch self {
         case .warnOfOutput: 10
+        case .submitTogether(let first, let others) where ([first] + others).contains(where: \.needsPrivacy): 10
         default: 9
         }
     }

@@ -147,6 +147,9 @@ struct JobEdit: GodwitCommand {
                 "the value of \(lost.name) is not known here; write it in, and submit the file"
             )
         }
+        if let lost = new?.privateParts.first(where: ["(sealed)", "(not kept)"].contains) {
+            throw CommandFailure(.failure, "a text or URL is not known here; replace '\(lost)', and submit the file")
+        }
         guard job.hasEnded || new?.name ?? old.name == old.name else {
             throw CommandFailure(.failure, "a job keeps its name; submit the file for another one")
         }

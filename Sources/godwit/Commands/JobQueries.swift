@@ -24,8 +24,8 @@ struct JobShow: GodwitCommand {
         commandName: "show",
         abstract: "Show one job: progress, resources, checkpoints, latest decisions.",
         discussion: """
-            JSON: JobShowReply; its field specificationJson holds the job as the agent understood it. The values of env \
-            are "(hidden)" for all but administrators and the job's owner with the right submit.
+            JSON: JobShowReply; its field specificationJson holds the job as the agent understood it. The values of env, \
+            the texts of files and the tokens in URLs are "(hidden)" for all but administrators and the job's owner with the right submit.
             """
     )
 

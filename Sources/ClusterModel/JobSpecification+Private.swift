@@ -1,0 +1,75 @@
+// What only a job's owner, administrators and the node that runs it may read.
+extension JobSpecification {
+    /// What is as private as the values of the environment: inline file texts, the queries of files' URLs, and what
+    /// follows the host in the webhook's URL.
+    ///
+    /// Setting them keeps their number and order, so they can be taken out and put back.
+    package var privateParts: [String] {
+        get {
+            (files.inputs ?? []).compactMap(\.privatePart)
+                + [notify?.url.flatMap(Self.webhookParts)?.hidden].compactMap(\.self)
+        }
+        set {
+            var rest = newValue[...]
+            for (index, input) in (files.inputs ?? []).enumerated() where input.privatePart != nil {
+                files.inputs?[index].privatePart = rest.popFirst()
+            }
+            if let url = notify?.url.flatMap(Self.webhookParts) { notify?.url = url.visible + (rest.first ?? "") }
+        }
+    }
+
+    /// Chat services put their tokens into the path.
+    private static func webhookParts(_ url: String) -> (visible: String, hidden: String)? {
+        url.firstRange(of: "://").flatMap { url[$0.upperBound...].firstIndex(where: "/?".contains) }.map(url.cut)
+    }
+
+    /// Takes the private parts of a job file that has the same files; false, and no change, when it has others.
+    package mutating func takePrivateParts(of other: JobSpecification) -> Bool {
+        func targets(_ job: JobSpecification) -> [String] {
+            (job.files.inputs ?? []).filter { $0.privatePart != nil }.map(\.target)
+        }
+        guard targets(self) == targets(other), privateParts.count == other.privateParts.count else { return false }
+        privateParts = other.privateParts
+        return true
+    }
+
+    /// Takes the environment that the container gets, and fills it into the command if the job asks for that.
+    package mutating func start(with variables: [EnvironmentVariable]) throws(UnsetVariable) {
+        environment = variables
+        guard files.expandsCommand == true else { return }
+        let values = Dictionary(variables.map { ($0.name, $0.value) }) { $1 }
+        var byteCount = 0
+        func filled(_ word: String) throws(UnsetVariable) -> String {
+            let bytes = try InputFile.filled(Array(word.utf8), with: values)
+            byteCount += bytes.count
+            guard byteCount <= 16 << 20 else { throw UnsetVariable(name: nil) }
+            return String(decoding: bytes, as: UTF8.self)
+        }
+        (command, arguments) = (try command.map(filled), try arguments.map(filled))
+    }
+}
+
+extension InputFile {
+    /// Its text, or the query of its URL; setting it changes nothing of a file that has neither.
+    package var privatePart: String? {
+        get {
+            switch source {
+            case .text(let text): text
+            case .url(let url): url.firstIndex(of: "?").map(url.cut)?.hidden
+            case .upload, .storage, .folder: nil
+            }
+        }
+        set {
+            if case .text = source { source = .text(newValue ?? "") }
+            if case .url(let url) = source, let mark = url.firstIndex(of: "?") {
+                source = .url(url.cut(after: mark).visible + (newValue ?? ""))
+            }
+        }
+    }
+}
+
+extension String {
+    fileprivate func cut(after mark: Index) -> (visible: String, hidden: String) {
+        (String(self[...mark]), String(self[mark...].dropFirst()))
+    }
+}
