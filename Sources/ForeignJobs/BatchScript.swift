@@ -8,6 +8,16 @@ final class BatchScript {
     /// The words of one line of directives.
     typealias Directive = (line: Int, words: [String])
 
+    /// The name of a file for a standard stream.
+    struct StreamFile {
+        /// As a word of shell.
+        var word: String
+        /// As an absolute path, with `$GODWIT_TASK_INDEX` for the index and `*` for what else is known only later.
+        var shown: String
+        /// Whether all tasks of an array have the same.
+        var isFixed: Bool
+    }
+
     /// Linux takes no argument longer than 128 KiB.
     private static let byteLimit = 120 << 10
 
@@ -19,8 +29,10 @@ final class BatchScript {
     var preparations: [String] = []
     /// Programs that the script finds beside those of the image.
     var programs: [(name: String, text: String)] = []
-    /// Redirections of shell, such as `2>&1`.
-    var redirections: [String] = []
+    /// Lines of shell that point the standard streams to their files.
+    private var redirections: [String] = []
+    /// The absolute paths of those files, as far as they are known before the start.
+    private var streamPaths: [String] = []
     /// The variables that the preparations set.
     var lateVariables: Set<String> = []
     /// For a script that does not name one.
@@ -47,12 +59,25 @@ final class BatchScript {
             } else if first != mark {
                 draft.remark(number, line, .unknown, "only lines that begin with \(mark) and a space are read")
             } else if let words = splitWords(String(line.dropFirst(mark.count)), isDirective: true) {
+                if words.contains(where: { $0.unicodeScalars.contains("\u{FFFD}") }) {
+                    let place = DocumentPlace(line: number, column: 1)
+                    draft.refuse(place, mark, "an option is not UTF-8; save this line as UTF-8")
+                }
                 found.append((number, words))
             } else {
                 draft.refuse(DocumentPlace(line: number, column: 1), mark, "the quotes are not closed; close them")
             }
         }
         return found
+    }
+
+    /// Options of the command line, as directives without a line.
+    func directives(given texts: [String], to flag: String) -> [Directive] {
+        texts.compactMap { text in
+            let words = splitWords(text, isDirective: false)
+            if words == nil { draft.refuse(.nowhere, flag, "the quotes are not closed; close them") }
+            return words.map { (0, $0) }
+        }
     }
 
     // MARK: Folders
@@ -65,6 +90,38 @@ final class BatchScript {
     /// Mounts the folder of a file, as far as its name is known before the start.
     func see(folderOf start: String) {
         see(absolute(start.parts(between: "/").dropLast().map { $0 + "/" }.joined(), from: folder))
+    }
+
+    // MARK: Streams
+
+    /// Points the standard streams to files.
+    ///
+    /// A file is emptied once and then appended to, so that several writers do not overwrite each other's lines.
+    func redirect(output: StreamFile, errors: StreamFile, input: StreamFile? = nil, appends: Bool = false) {
+        let isJoined = errors.word == output.word
+        for file in isJoined ? [output] : [output, errors] {
+            streamPaths.append(file.shown)
+            let parent = absolute("..", from: file.shown)
+            if !parent.contains(where: "*$".contains), !draft.submitter.files.isFolder(parent) {
+                draft.remark(0, parent, nil, "the job fails unless this folder for its output is made before it starts")
+            }
+            guard !appends else { continue }
+            if !draft.has("array") || !file.isFixed {
+                redirections.append(": >" + file.word)
+            } else if let stamp = draft.submitter.files.stamp(file.shown) {
+                // Only what was there at the submission goes; a later task keeps the lines of earlier ones.
+                redirections.append("[ \"$(stat -Lc %Y.%s -- \(file.word))\" != \(stamp) ] || : >\(file.word)")
+            }
+        }
+        if let input { streamPaths.append(input.shown) }
+        let streams = [input.map { "<" + $0.word }, ">>" + output.word, isJoined ? "2>&1" : "2>>" + errors.word]
+        redirections.append("exec " + streams.compactMap(\.self).joined(separator: " "))
+        let kept = [errors, output].first { $0.shown != "/dev/null" }
+        if let path = kept?.shown, !path.unicodeScalars.contains(where: \.isControl) {
+            draft.set("logFile", .text(path))
+        }
+        let places = output.shown + (isJoined ? "" : " and its errors to " + errors.shown)
+        draft.remark(0, "", nil, "the output goes to \(places), not to 'godwit job logs'")
     }
 
     // MARK: Variables
@@ -89,22 +146,17 @@ final class BatchScript {
 
     // MARK: The start
 
-    /// Makes the script the job's command; with `exportsAll` the submitter's variables that it names go along.
+    /// Makes the script the job's command; with `exportsAll` the submitter's environment goes along.
     func launch(exportsAll: Bool) {
         let submitter = draft.submitter
         if !submitter.userName.isEmpty { set("USER LOGNAME", to: submitter.userName) }
         if let home = submitter.environment("HOME") { set("HOME", to: home) }
         if draft.variable("TMPDIR") == nil { set("TMPDIR", to: "/tmp") }
-        ScriptSurvey(script: self, exportsAll: exportsAll).remark()
-        var lines = lines
-        if lines.count > 1, ["sh", "bash"].contains(shell),
-            lines[0].fields.contains(where: { ["-l", "--login"].contains($0) })
-        {
-            // The profile of a login shell sets PATH anew. In the same line, so that the lines keep their numbers.
-            lines[1] = "PATH=${0%/*}:$PATH; " + lines[1]
-        }
-        var text = (lines[0].hasPrefix("#!") ? "" : "#!\(interpreter)\n") + lines.joined(separator: "\n")
-        if !text.hasSuffix("\n") { text += "\n" }
+        if exportsAll { inheritEnvironment() }
+        let survey = ScriptSurvey(script: self)
+        followLinks(in: streamPaths.map { (0, $0) } + [(0, folder)] + survey.namedPaths)
+        survey.remark()
+        let (text, format) = argument(of: content)
         if text.utf8.count > Self.byteLimit {
             draft.refuse(.nowhere, "", "the script is larger than 120 KiB; move a part into a file that it calls")
         }
@@ -112,10 +164,12 @@ final class BatchScript {
             draft.refuse(.nowhere, "", "the script would need all of / of the node; let it work in another folder")
         }
         let files = [("script", text)] + programs
-        var launcher = ["set -e"] + preparations + ["godwit_files=$(mktemp -d)"]
-        launcher += zip(1..., files).map { "printf %s \"$\($0)\" >\"$godwit_files/\($1.0)\"" }
+        // 125 tells a failure to start from one of the script.
+        var launcher = ["set -e", "trap 'exit 125' EXIT"] + preparations + ["godwit_files=$(mktemp -d)"]
+        launcher += zip(1..., files).map { "printf \($0 == 1 ? format : "%s") \"$\($0)\" >\"$godwit_files/\($1.0)\"" }
         launcher += ["shift \(files.count)", "chmod +x \"$godwit_files\"/*", "export PATH=\"$godwit_files:$PATH\""]
-        launcher.append("exec \"$godwit_files/script\" \"$@\" " + redirections.joined(separator: " "))
+        launcher += ["umask 0" + String(submitter.umask, radix: 8)] + redirections
+        launcher += ["trap - EXIT", "exec \"$godwit_files/script\" \"$@\""]
         draft.command = ["/bin/sh", "-c", launcher.joined(separator: "\n") + "\n", "godwit"]
         draft.arguments = files.map(\.1) + submitter.arguments
         draft.reasons["command"] = "starts the script with the variables and output files that it expects"
@@ -126,11 +180,48 @@ final class BatchScript {
         if !draft.runsOnNodeFiles { draft.set("user", .text(submitter.user), because: "the submitter") }
     }
 
-    /// Limits the run; a script that sets a trap hears of the end before it comes, as it would there.
-    func limitRun(to seconds: Int, at place: DocumentPlace) {
-        draft.set("longestRun.time", .seconds(seconds, at: place))
-        guard lines.contains(where: { $0.fields.first == "trap" }) else { return }
-        draft.set("longestRun.signal", .bare("TERM"))
-        draft.remark(place.line, "", nil, "TERM comes up to 30 s before the time is over, not after it")
+    /// The bytes of the script that runs.
+    private var content: [UInt8] {
+        let newline = UInt8(ascii: "\n")
+        var bytes = draft.submitter.bytes
+        // Its own scheduler would refuse a script that Windows saved, so there is no behaviour to keep.
+        if (bytes.first ?? 0xFF) >= 0x80 || bytes.contains(0)
+            || bytes.prefix(while: { $0 != newline }).contains(UInt8(ascii: "\r"))
+        {
+            bytes = Array(lines.joined(separator: "\n").utf8)
+        }
+        if ["sh", "bash"].contains(shell), lines[0].fields.contains(where: { ["-l", "--login"].contains($0) }),
+            let end = bytes.firstIndex(of: newline)
+        {
+            // The profile of a login shell sets PATH anew. In the same line, so that the lines keep their numbers.
+            bytes.insert(contentsOf: "PATH=${0%/*}:$PATH; ".utf8, at: end + 1)
+        }
+        return (lines[0].hasPrefix("#!") ? [] : Array("#!\(interpreter)\n".utf8)) + bytes
+    }
+
+    /// Bytes as a text, and the format of `printf` that gives them back.
+    private func argument(of bytes: [UInt8]) -> (text: String, format: String) {
+        if let text = String(validating: bytes, as: UTF8.self), text.unicodeScalars.allSatisfy(Self.isPlain) {
+            return (text, "%s")
+        }
+        let escaped = bytes.map { byte in
+            let (scalar, digits) = (Unicode.Scalar(byte), String(byte, radix: 8))
+            let isKept = byte < 0x80 && scalar != "\\" && Self.isPlain(scalar)
+            return isKept ? String(scalar) : "\\" + String(repeating: "0", count: 4 - digits.count) + digits
+        }
+        return (escaped.joined(), "%b")
+    }
+
+    private static func isPlain(_ scalar: Unicode.Scalar) -> Bool {
+        scalar == "\n" || scalar == "\t" || !scalar.isControl
+    }
+
+    /// Ends the job as batch systems do: at a cancellation and at the time limit every process gets TERM, and KILL
+    /// after the grace.
+    func stopAllProcesses(grace seconds: Int) {
+        draft.set("stop.signal", .bare("TERM"))
+        draft.set("stop.grace", .seconds(seconds))
+        draft.set("stop.allProcesses", .bare("true"))
+        draft.set("stop.atTimeLimit", .bare("true"))
     }
 }

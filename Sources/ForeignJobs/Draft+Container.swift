@@ -23,6 +23,12 @@ extension Draft {
         set("stop.grace", .bare(min(grace, longest).documentText, at: field.place))
     }
 
+    /// Sets CPUs that the other system guarantees: the job runs only on a node that has them free.
+    func requireCPUs(_ count: Double, at place: DocumentPlace, because reason: String? = nil) {
+        set("resources.cpus", .cpus(count, at: place), because: reason)
+        set("resources.requireCpus", .bare("true"))
+    }
+
     func setUlimit(_ name: String, _ text: String, from field: Field) {
         guard Ulimit.Name(rawValue: name) != nil else { return field.remark(.limits, Reason.limits) }
         set("ulimits.\(name)", .text(text, at: field.place))

@@ -5,20 +5,32 @@ extension Draft {
     /// The most documents of one YAML file.
     private static let documentLimit = 64
 
+    /// Whose script a file is; nil when it is none.
+    static func scriptKind(of lines: [String]) -> ForeignJob.Kind? {
+        func begins(_ starts: String...) -> Bool { lines.contains { line in starts.contains { line.hasPrefix($0) } } }
+        let namesInterpreter = lines[0].hasPrefix("#!") && !lines[0].contains("godwit")
+        let looksOwn = begins("image:", "workflow:")
+        if !namesInterpreter, looksOwn { return nil }
+        if begins("#SBATCH") { return .slurm }
+        return begins("#PBS") ? .pbs : namesInterpreter && !looksOwn ? .slurm : nil
+    }
+
     /// Reads the file into the draft; nil when it is of no other system.
     func translate(_ text: String, reader: ForeignJob.Reader) throws(DocumentProblems) -> ForeignJob.Kind? {
         let lines = text.parts(between: "\n")
         func begins(_ starts: String...) -> Bool { lines.contains { line in starts.contains { line.hasPrefix($0) } } }
-        let namesInterpreter = text.hasPrefix("#!") && !lines[0].contains("godwit")
-        if !namesInterpreter, begins("image:", "workflow:") { return nil }
-        if begins("#PBS"), !begins("#SBATCH") {
-            PBSScript(BatchScript(lines, draft: self)).read()
-            return .pbs
+        if let found = Self.scriptKind(of: lines) {
+            // A script without directives is of the system whose options it is given.
+            let kind = submitter.qsubOptions.isEmpty || begins("#SBATCH") ? found : .pbs
+            if !(kind == .pbs ? submitter.sbatchOptions : submitter.qsubOptions).isEmpty {
+                let (wrong, right) = kind == .pbs ? ("--sbatch", "--qsub") : ("--qsub", "--sbatch")
+                refuse(.nowhere, wrong, "this is a \(kind.rawValue); use \(right)")
+            }
+            let script = BatchScript(lines, draft: self)
+            if kind == .pbs { PBSScript(script).read() } else { SlurmScript(script).read() }
+            return kind
         }
-        if begins("#SBATCH") || (namesInterpreter && !begins("image:", "workflow:")) {
-            SlurmScript(BatchScript(lines, draft: self)).read()
-            return .slurm
-        }
+        if begins("image:", "workflow:") { return nil }
         let isManifest = begins("apiVersion:", "services:")
         let kind: ForeignJob.Kind?
         if !isManifest, lines.contains(where: { $0.fields.first == "job" && $0.contains("{") }) {
@@ -32,6 +44,9 @@ extension Draft {
         }
         if kind != nil, !submitter.arguments.isEmpty {
             refuse(.nowhere, "", "only a script takes arguments; write them into the file")
+        }
+        if kind != nil, !(submitter.sbatchOptions + submitter.qsubOptions).isEmpty {
+            refuse(.nowhere, "", "--sbatch and --qsub are for scripts; write the settings into the file")
         }
         return kind
     }

@@ -21,6 +21,8 @@ final class Draft {
     var placements: [Placement] = []
     /// Whether ``Submitter/secretNames`` were looked at.
     var needsSecretNames = false
+    /// Whether ``Submitter/allowedFolders`` were looked at.
+    var needsAllowedFolders = false
     /// Those of ``Submitter/volumes`` that the file has named.
     var usedVolumes: Set<String> = []
     /// The names of secrets by the variables that hold them.
@@ -31,7 +33,8 @@ final class Draft {
 
     private static let order = """
         name image pull registryLogin user workingDirectory hostname capabilities mounts files secrets resources \
-        ulimits longestRun stop retries checkpoint array schedule notify constraints labels env command arguments
+        ulimits longestRun stop logFile retries checkpoint array schedule notify constraints labels env \
+        command arguments
         """.fields
 
     init(_ submitter: Submitter) { self.submitter = submitter }

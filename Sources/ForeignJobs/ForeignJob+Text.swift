@@ -4,12 +4,18 @@ import ClusterModel
 extension ForeignJob {
     /// The job as YAML, with the remarks above it and a reason beside each line that has one.
     ///
-    /// It holds no control characters but tabs and ends of lines. `keys` are top-level keys to leave out.
+    /// It holds no control characters but tabs and ends of lines. `keys` are the paths of keys to leave out.
     package func text(named name: String, without keys: Set<String> = []) -> String {
         var lines = ["# Converted from a \(kind.rawValue)."]
         lines += remarks.map { "# " + ($0.line > 0 ? "line \($0.line): " : "") + Self.escaped($0.text) }
         for (key, value) in document.pairs where !keys.contains(key.text) {
-            write(key.text, key.text == "name" ? .text(name) : value, path: key.text, indent: "", into: &lines)
+            var node = key.text == "name" ? .text(name) : value
+            if !node.pairs.isEmpty {
+                node = .mapping(
+                    node.pairs.filter { !keys.contains("\(key.text).\($0.key.text)") }.map { ($0.text, $1) }
+                )
+            }
+            write(key.text, node, path: key.text, indent: "", into: &lines)
         }
         return lines.joined(separator: "\n") + "\n"
     }

@@ -23,10 +23,22 @@ package struct ForeignJob: Sendable {
     package let name: String
     /// Whether the file asks for all keys of a secret, which only ``Submitter/secretNames`` can tell.
     package let needsSecretNames: Bool
+    /// Whether a link leads to a folder that ``Submitter/allowedFolders`` may rule out.
+    package let needsAllowedFolders: Bool
     /// A valid job document; the places are those in the foreign file.
     let document: DocumentNode
     /// Why a line is as it is, by the path of its key.
     let reasons: [String: String]
+
+    /// The keys that agents of 0.4.0 do not know; without them a job runs as it did there.
+    package static let newerKeys: Set = ["stop.allProcesses", "stop.atTimeLimit", "resources.requireCpus", "logFile"]
+
+    /// The text of a script in which bytes that are not UTF-8 are replaced; nil when the file is no script.
+    package static func text(ofScript bytes: [UInt8]) -> String? {
+        let repaired = { Array(String(decoding: bytes, as: UTF8.self).utf8) }
+        guard let text = (try? SavedText.read(bytes)) ?? (try? SavedText.read(repaired())) else { return nil }
+        return Draft.scriptKind(of: text.parts(between: "\n")) == nil ? nil : text
+    }
 
     /// Translates a file; nil when it is of no other system.
     ///
@@ -38,6 +50,7 @@ package struct ForeignJob: Sendable {
         self.kind = kind
         document = try draft.finish()
         (name, reasons, needsSecretNames) = (draft.name, draft.reasons, draft.needsSecretNames)
+        needsAllowedFolders = draft.needsAllowedFolders
         func rank(_ remark: Remark) -> Int { remark.line == 0 ? .max : remark.line }
         remarks = draft.remarks.sorted { rank($0) < rank($1) }
     }
@@ -79,6 +92,19 @@ package struct Submitter {
         case rootFolder(String)
     }
 
+    /// The submitter's view of the file system, by absolute paths.
+    package struct Files {
+        /// What a folder holds.
+        package var names: (String) -> [String] = { _ in [] }
+        package var isFolder: (String) -> Bool = { _ in true }
+        /// What a symbolic link says, and where it leads in the end; nil for anything else, and for a dangling one.
+        package var link: (String) -> (text: String, destination: String)? = { _ in nil }
+        /// Time of modification and size, as `stat -c %Y.%s` prints them; nil when there is no such file.
+        package var stamp: (String) -> String? = { _ in nil }
+
+        package init() {}
+    }
+
     /// The file's name without its folder.
     package var fileName = ""
     /// The absolute path of the folder that holds the file.
@@ -95,6 +121,17 @@ package struct Submitter {
     package var volumes: [String: String] = [:]
     /// The names of the user's stored secrets, as far as they are known.
     package var secretNames: [String] = []
+    /// The folders that the user may mount; nil when any.
+    package var allowedFolders: [(path: String, isWritable: Bool)]?
+    /// The file as it was read, which a script keeps byte for byte.
+    package var bytes: [UInt8] = []
+    /// Options of `sbatch` and of `qsub` from the command line; each text is split as a shell would.
+    package var sbatchOptions: [String] = []
+    package var qsubOptions: [String] = []
+    /// Whether the job is printed instead of submitted, so that it must not hold the whole environment.
+    package var isPrinted = false
+    /// For a script.
+    package var umask = 0o022
     /// For a script.
     package var arguments: [String] = []
     /// As `uid:gid`.
@@ -109,6 +146,9 @@ package struct Submitter {
     package var hasEnvironmentFile = false
     /// The user's variables.
     package var environment: (String) -> String? = { _ in nil }
+    /// The names of all of them.
+    package var environmentNames: [String] = []
+    package var files = Files()
     /// The content of a file of the user's by its absolute path; nil when it cannot be read.
     package var file: (String) -> [UInt8]? = { _ in nil }
 

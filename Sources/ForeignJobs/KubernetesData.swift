@@ -104,6 +104,9 @@ final class KubernetesData {
             let (part, isReadOnly) = (mount["subPath"]?.text ?? "", mount["readOnly"]?.flag ?? false)
             let path = absolute(part, from: "/")
             if let folder = volume["hostPath"]?["path"]?.text {
+                if let type = volume["hostPath"]?["type"], type.text?.hasSuffix("OrCreate") == true {
+                    type.remark(nil, "\(folder) is not created; make it first on each node that may run the job")
+                }
                 draft.mount(absolute(part, from: folder), at: target, isReadOnly: isReadOnly)
             } else if let claim = volume["persistentVolumeClaim"], let claimed = claim["claimName"]?.text {
                 _ = use("PersistentVolumeClaim", named: claimed)

@@ -10,7 +10,7 @@ struct KubernetesJob {
             annotations creationTimestamp uid resourceVersion generation selfLink managedFields ownerReferences \
             finalizers status selector manualSelector ttlSecondsAfterFinished successfulJobsHistoryLimit \
             failedJobsHistoryLimit terminationMessagePath terminationMessagePolicy template.metadata \
-            jobTemplate.metadata podReplacementPolicy hostPath.type
+            jobTemplate.metadata podReplacementPolicy
             """,
             nil,
             Reason.bookkeeping
@@ -144,6 +144,9 @@ struct KubernetesJob {
         }
         if let deadline = job["activeDeadlineSeconds"], let seconds = deadline.count {
             draft.set("longestRun", .seconds(seconds, at: deadline.place))
+            draft.set("stop.atTimeLimit", .bare("true"))
+            // The default of terminationGracePeriodSeconds.
+            if !draft.has("stop.grace") { draft.set("stop.grace", .seconds(30)) }
             deadline.remark(count > 1 ? .limits : nil, "it holds for each try of each task, without the waiting")
         }
     }
@@ -210,8 +213,11 @@ struct KubernetesJob {
         draft.command = container["command"]?.texts.map(expanded) ?? []
         draft.arguments = container["args"]?.texts.map(expanded) ?? []
         let (requests, limits) = (container["resources"]?["requests"], container["resources"]?["limits"])
-        for (key, field) in [("cpus", requests?["cpu"] ?? limits?["cpu"]), ("cpuLimit", limits?["cpu"])] {
-            if let field, let count = quantity(field) { draft.set("resources.\(key)", .cpus(count, at: field.place)) }
+        if let field = requests?["cpu"] ?? limits?["cpu"], let count = quantity(field) {
+            draft.requireCPUs(count, at: field.place)
+        }
+        if let field = limits?["cpu"], let count = quantity(field) {
+            draft.set("resources.cpuLimit", .cpus(count, at: field.place))
         }
         if let field = limits?["memory"], let bytes = quantity(field) {
             draft.set("resources.memory", .memory(bytes, at: field.place))

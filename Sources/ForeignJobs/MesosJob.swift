@@ -106,7 +106,7 @@ struct MesosJob {
 
     private func readTask(_ root: Field, isChronos: Bool) {
         if let field = root["cpus"], let count = field.number {
-            draft.set("resources.cpus", .cpus(count, at: field.place))
+            draft.requireCPUs(count, at: field.place)
         }
         if let field = root["mem"], let size = field.number, size > 0 {
             draft.set("resources.memory", .memory(size * 0x1p20, at: field.place))

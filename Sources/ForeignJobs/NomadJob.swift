@@ -127,7 +127,7 @@ struct NomadJob {
             draft.setVariable("NOMAD_CPU_LIMIT", field.text ?? "")
         }
         if let field = resources["cores"], let count = field.number, count > 0 {
-            draft.set("resources.cpus", .cpus(count, at: field.place))
+            draft.requireCPUs(count, at: field.place)
         }
         for case let field? in [resources["memory", "memory_mb"], resources["memory_max", "memory_max_mb"]] {
             guard let size = field.count, size > 0 else { continue }

@@ -15,7 +15,7 @@ struct OneTaskRun {
     /// Gives the script the program, and remarks on the lines that ask more of it.
     func provide() {
         var isAnnounced = false
-        for (line, words) in ScriptSurvey(script: script, exportsAll: false).uses(of: "srun") {
+        for (line, words) in ScriptSurvey(script: script).uses(of: "srun") {
             var (rest, tasks, nodes) = (words.dropFirst(), "\(taskCount)", "1")
             while let word = rest.popFirst(), word.hasPrefix("-"), word != "--" {
                 let isShort = !word.hasPrefix("--") && word.count > 2

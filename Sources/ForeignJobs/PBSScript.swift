@@ -12,7 +12,9 @@ struct PBSScript {
     private static let omissions = [
         Omission("q A P", nil, Reason.foreignName),
         Omission("p", nil, Reason.order),
-        Omission("k z c", nil, Reason.bookkeeping),
+        Omission("z", nil, Reason.bookkeeping),
+        Omission("k", nil, "the output is written to its files while the job runs, and never to your home folder"),
+        Omission("c", nil, "checkpoints follow the rules of this cluster"),
         Omission("a h", .start, Reason.start),
         Omission("I X", .unknown, "the program has no terminal and no input"),
         Omission("file", nil, "the size of a file is not limited"),
@@ -29,7 +31,8 @@ struct PBSScript {
 
     init(_ script: BatchScript) {
         self.script = script
-        for (line, words) in script.directives(marked: "#PBS") {
+        let given = script.directives(given: script.draft.submitter.qsubOptions, to: "--qsub")
+        for (line, words) in script.directives(marked: "#PBS") + given {
             var rest = words[...]
             while let word = rest.popFirst() {
                 let letter = word.hasPrefix("-") ? word.dropFirst().first ?? "-" : "-"
@@ -102,7 +105,10 @@ struct PBSScript {
     private func readResources() {
         let option = resources["ncpus"] ?? resources["ppn"] ?? resources["procs"]
         let cpus = option?.count ?? 1
-        draft.set("resources.cpus", .cpus(Double(cpus), at: option?.place ?? .nowhere))
+        draft.set("resources.cpus", .cpus(1, at: .nowhere))
+        if let option { draft.requireCPUs(Double(cpus), at: option.place) }
+        // The default of kill_delay in PBS Professional; Torque's is shorter.
+        script.stopAllProcesses(grace: 10)
         script.set("PBS_NUM_NODES", to: 1)
         script.set("PBS_NP PBS_NUM_PPN NCPUS", to: cpus)
         let processes = resources["mpiprocs"]?.count ?? (resources["ncpus"] == nil ? cpus : 1)
@@ -124,10 +130,8 @@ struct PBSScript {
         let parts = time.value.parts(between: ":")
         let numbers = parts.compactMap(wholeNumber)
         guard numbers.count == parts.count, parts.count <= 4 else { return time.refuse("HOURS:MINUTES:SECONDS") }
-        script.limitRun(
-            to: zip(numbers.reversed(), [1, 60, 3600, 86400]).reduce(0) { $0 + $1.0 * $1.1 },
-            at: time.place
-        )
+        let seconds = zip(numbers.reversed(), [1, 60, 3600, 86400]).reduce(0) { $0 + $1.0 * $1.1 }
+        draft.set("longestRun.time", .seconds(seconds, at: time.place))
     }
 
     /// Without `-m` PBS tells of jobs that it has aborted.
@@ -151,7 +155,7 @@ struct PBSScript {
             script.set("PBS_O_WORKDIR", to: script.folder)
             return script.see(script.folder)
         }
-        let target = ScriptSurvey(script: script, exportsAll: false).uses(of: "cd").first?.words.dropFirst().first
+        let target = ScriptSurvey(script: script).uses(of: "cd").first?.words.dropFirst().first
         guard script.folder != draft.submitter.environment("HOME"),
             target?.first(where: { $0 != "\"" }).map({ "$/~".contains($0) }) != true
         else { return }
@@ -166,12 +170,11 @@ struct PBSScript {
         if !["oe", "eo", "n"].contains(joined) { options["j"]?.refuse("oe, eo or n") }
         let first = file(joined == "eo" ? "e" : "o", name: name)
         let second = joined == "n" ? file("e", name: name) : first
-        script.redirections = [">" + first.word, second.word == first.word ? "2>&1" : "2>" + second.word]
-        draft.remark(0, "", nil, "the output goes to \(first.shown), not to 'godwit job logs'")
+        script.redirect(output: first, errors: second)
     }
 
-    /// The file of a stream: as a word of shell, and for people.
-    private func file(_ stream: Character, name: String) -> (word: String, shown: String) {
+    /// The file of a stream.
+    private func file(_ stream: Character, name: String) -> BatchScript.StreamFile {
         let given = options[stream].map { $0.value.cut(at: ":").tail ?? $0.value } ?? "./"
         let isFolder = given.hasSuffix("/") || given == "."
         let known = [
@@ -192,6 +195,10 @@ struct PBSScript {
         }
         let parts = path.parts(between: "\0")
         script.see(folderOf: parts[0])
-        return (Draft.word(path), parts.joined(separator: "$PBS_ARRAYID"))
+        return .init(
+            word: Draft.word(path),
+            shown: parts.joined(separator: "$GODWIT_TASK_INDEX"),
+            isFixed: parts.count == 1
+        )
     }
 }

@@ -5,13 +5,7 @@ import ClusterModel
 /// It reads words and runs nothing, so it does not see what the programs that the script calls expect.
 struct ScriptSurvey {
     let script: BatchScript
-    let exportsAll: Bool
 
-    /// They describe the submitter's machine, and would mislead the programs of the image.
-    private static let ofTheMachine = """
-        PATH LD_LIBRARY_PATH LD_PRELOAD LIBRARY_PATH CPATH MANPATH MODULEPATH PWD OLDPWD SHELL SHLVL HOSTNAME TERM \
-        DISPLAY CUDA_VISIBLE_DEVICES _
-        """.fields
     private static let ofSchedulers = """
         sbatch salloc scancel scontrol squeue sacct sstat sinfo sbcast seff qsub qstat qdel qalter pbsdsh pbsnodes \
         aprun ibrun
@@ -31,6 +25,15 @@ struct ScriptSurvey {
             .map { ($0, String($1.split(separator: " #", maxSplits: 1).first ?? "")) }
     }
 
+    /// Every word of the script and its arguments as an absolute path, whether or not it is one.
+    var namedPaths: [(line: Int, path: String)] {
+        var seen: Set<String> = []
+        return (code + draft.submitter.arguments.map { (line: 0, text: $0) }).flatMap { line, text in
+            pathWords(in: text).compactMap { expanded($0, assigned: []) }.filter { seen.insert($0).inserted }
+                .map { (line, absolute($0, from: script.folder)) }
+        }
+    }
+
     func remark() {
         let code = code
         var said: Set<String> = []
@@ -43,12 +46,7 @@ struct ScriptSurvey {
             for name in variableNames(in: text)
             where draft.variable(name) == nil && !script.lateVariables.contains(name) {
                 let isOfScheduler = name.hasPrefix("SLURM") || name.hasPrefix("PBS_")
-                if exportsAll, !isOfScheduler, !Self.ofTheMachine.contains(name),
-                    let value = draft.submitter.environment(name)
-                {
-                    draft.setVariable(name, value)
-                    draft.reasons["env.\(name)"] = "from the submitter's environment"
-                } else if isOfScheduler, !assigned.contains(name), !SlurmScript.setOnRequest.contains(name) {
+                if isOfScheduler, !assigned.contains(name), !SlurmScript.setOnRequest.contains(name) {
                     say(line, "$" + name, .variables, "this variable is not set here")
                 } else if name.contains("SCRATCH") || ["WORK", "PROJECT"].contains(name), !assigned.contains(name) {
                     say(line, "$" + name, .paths, "this folder of the other cluster is not set here")
@@ -84,8 +82,7 @@ struct ScriptSurvey {
                 say(line, path.written, .paths, Reason.unseen)
             }
         }
-        let passed = exportsAll ? "; of your variables only those that it names go along" : ""
-        draft.remark(0, "", nil, "the script sees \(draft.sight)\(passed)")
+        draft.remark(0, "", nil, "the script sees \(draft.sight)")
     }
 
     /// The words of each command of a line, and once more without each word that only opens it.
@@ -111,17 +108,20 @@ struct ScriptSurvey {
         text.fields.filter { $0.contains("=") }.map { $0.cut(at: "=").head }
     }
 
+    /// A word with `~` or a variable at its start filled in; nil when that variable holds no absolute path.
+    private func expanded(_ word: String, assigned: Set<String>) -> String? {
+        if word == "~" || word.hasPrefix("~/") { return (draft.variable("HOME") ?? "/home") + word.dropFirst() }
+        guard word.hasPrefix("$"), let name = variableNames(in: word).first, !assigned.contains(name) else {
+            return word
+        }
+        guard let value = draft.variable(name), value.hasPrefix("/") else { return nil }
+        return value + word.dropFirst().trimmingPrefix("{").dropFirst(name.count).trimmingPrefix("}")
+    }
+
     /// Words that look like a path of the node: above the script's folder, or absolute and none that containers have.
     private func paths(in text: String, assigned: Set<String>) -> [(written: String, resolved: String)] {
         pathWords(in: text).compactMap { word in
-            var path = word
-            if word == "~" || word.hasPrefix("~/") {
-                path = (draft.variable("HOME") ?? "/home") + word.dropFirst()
-            } else if word.hasPrefix("$"), let name = variableNames(in: word).first, !assigned.contains(name) {
-                let rest = word.dropFirst().trimmingPrefix("{").dropFirst(name.count).trimmingPrefix("}")
-                guard let value = draft.variable(name), value.hasPrefix("/") else { return nil }
-                path = value + rest
-            }
+            guard let path = expanded(word, assigned: assigned) else { return nil }
             if path == ".." || path.hasPrefix("../") { return (word, absolute(path, from: script.folder)) }
             guard path.hasPrefix("/"), path.dropFirst().first?.isLetter == true else { return nil }
             let resolved = absolute(path, from: "/")

@@ -11,7 +11,7 @@ struct SlurmScript {
     static let setOnRequest = """
         SLURM_NTASKS SLURM_NPROCS SLURM_CPUS_PER_TASK SLURM_NTASKS_PER_NODE SLURM_MEM_PER_NODE SLURM_MEM_PER_CPU \
         SLURM_ARRAY_JOB_ID SLURM_ARRAY_TASK_ID SLURM_ARRAY_TASK_COUNT SLURM_ARRAY_TASK_MIN SLURM_ARRAY_TASK_MAX \
-        PBS_ARRAYID PBS_ARRAY_INDEX
+        SLURM_ARRAY_TASK_STEP SLURM_EXPORT_ENV PBS_ARRAYID PBS_ARRAY_INDEX
         """.fields
 
     private static let carried = """
@@ -21,8 +21,11 @@ struct SlurmScript {
         """.fields
     private static let omissions = [
         Omission("partition account qos reservation clusters wckey licenses exclude", nil, Reason.foreignName),
-        Omission("nice priority time-min", nil, Reason.order),
-        Omission("comment parsable quiet verbose profile kill-on-invalid-dep no-kill", nil, Reason.bookkeeping),
+        Omission("nice priority", nil, Reason.order),
+        Omission("time-min", nil, "the job always gets its whole time"),
+        Omission("comment quiet verbose profile", nil, Reason.bookkeeping),
+        Omission("parsable", nil, "it is left out; --output json gives the job's ID"),
+        Omission("kill-on-invalid-dep no-kill", nil, "the job has one node and waits for no other job"),
         Omission("exclusive oversubscribe overcommit", nil, "the job gets what it asks for, beside other jobs"),
         Omission(
             """
@@ -43,6 +46,14 @@ struct SlurmScript {
         requeue no-requeue exclusive oversubscribe overcommit parsable quiet verbose no-kill contiguous get-user-env \
         wait hold test-only nice propagate
         """.fields
+    /// The variables `SBATCH_*` that stand for options, with the option where its name differs.
+    private static let variables = """
+        JOB_NAME OUTPUT ERROR INPUT OPEN_MODE EXPORT ARRAY_INX=array TIMELIMIT=time SIGNAL CPUS_PER_GPU \
+        MEM_PER_NODE=mem MEM_PER_CPU MEM_PER_GPU GRES GPUS GPUS_PER_NODE GPUS_PER_TASK NO_REQUEUE REQUEUE CONSTRAINT \
+        PARTITION ACCOUNT QOS RESERVATION
+        """
+    /// Options of which only the last one given counts.
+    private static let alternatives = ["requeue no-requeue", "mem mem-per-cpu mem-per-gpu"].map(\.fields)
     private static let longNames: [Character: String] = [
         "J": "job-name", "o": "output", "e": "error", "i": "input", "D": "chdir", "a": "array", "t": "time",
         "N": "nodes", "n": "ntasks", "c": "cpus-per-task", "G": "gpus", "p": "partition", "A": "account", "q": "qos",
@@ -53,7 +64,15 @@ struct SlurmScript {
 
     init(_ script: BatchScript) {
         self.script = script
-        for directive in script.directives(marked: "#SBATCH") { take(directive) }
+        let inherited = Self.variables.fields.map { $0.cut(at: "=") }.compactMap { variable, option in
+            script.draft.submitter.environment("SBATCH_" + variable).map { value -> BatchScript.Directive in
+                let name = option ?? variable.lowercased().replacing("_", with: "-")
+                return (0, [Self.withoutValue.contains(name) ? "--\(name)" : "--\(name)=\(value)"])
+            }
+        }
+        let given = script.directives(given: script.draft.submitter.sbatchOptions, to: "--sbatch")
+        // Later ones win, as in sbatch.
+        for directive in script.directives(marked: "#SBATCH") + inherited + given { take(directive) }
     }
 
     private mutating func take(_ directive: BatchScript.Directive) {
@@ -73,8 +92,8 @@ struct SlurmScript {
             let written = next.map { "\(word) \($0)" } ?? word
             let option = ScriptOption(line: directive.line, written: written, value: value ?? next ?? "", draft: draft)
             if let name, Self.carried.contains(name) {
+                for other in Self.alternatives.first(where: { $0.contains(name) }) ?? [] { options[other] = nil }
                 if needsValue, option.value.isEmpty { option.refuse("a value") } else { options[name] = option }
-                if name == "requeue" { options["no-requeue"] = nil }
             } else if let omission = Self.omissions.first(where: { $0.keys.fields.contains(name ?? "") }) {
                 option.remark(omission.difference, omission.reason)
             } else {
@@ -94,6 +113,7 @@ struct SlurmScript {
         script.see(script.folder)
         let exports = options["export"]?.value.parts(between: ",") ?? ["ALL"]
         script.export(exports.filter { !["ALL", "NONE", "NIL"].contains($0.uppercased()) }.joined(separator: ","))
+        if let export = options["export"] { script.set("SLURM_EXPORT_ENV", to: export.value) }
         script.set("SLURM_JOB_NAME", to: name)
         script.set("SLURM_JOB_USER", to: submitter.userName)
         script.set("SLURM_SUBMIT_DIR", to: submitter.folder)
@@ -136,8 +156,12 @@ struct SlurmScript {
         let (tasks, perTask) = (all ?? perNode ?? 1, options["cpus-per-task"]?.count)
         let gpus = readGPUs(tasks: tasks)
         let cpus = max(options["cpus-per-gpu"]?.count.map { $0 * gpus } ?? 0, tasks * (perTask ?? 1))
-        let place = (options["cpus-per-task"] ?? options["ntasks"] ?? options["ntasks-per-node"])?.place ?? .nowhere
-        draft.set("resources.cpus", .cpus(Double(cpus), at: place), because: tasks > 1 ? "of \(tasks) tasks" : nil)
+        let requests = "cpus-per-task ntasks ntasks-per-node tasks-per-node cpus-per-gpu".fields
+        if let request = requests.compactMap({ options[$0] }).first {
+            draft.requireCPUs(Double(cpus), at: request.place, because: tasks > 1 ? "of \(tasks) tasks" : nil)
+        } else {
+            draft.set("resources.cpus", .cpus(1, at: .nowhere))
+        }
         script.set("SLURM_CPUS_ON_NODE SLURM_JOB_CPUS_PER_NODE", to: cpus)
         script.set("SLURM_TASKS_PER_NODE", to: tasks)
         if all ?? perNode != nil { script.set("SLURM_NTASKS SLURM_NPROCS", to: tasks) }
@@ -183,6 +207,8 @@ struct SlurmScript {
 
     private func readEnds() {
         if options["no-requeue"] != nil { draft.set("checkpoint.recovery", .bare("fail"), because: "--no-requeue") }
+        // The default of KillWait in slurm.conf.
+        script.stopAllProcesses(grace: 30)
         var limit = 0
         if let time = options["time"], !["-1", "unlimited", "infinite"].contains(time.value.lowercased()) {
             if let minutes = Self.minutes(time.value) {
@@ -190,7 +216,7 @@ struct SlurmScript {
             } else {
                 time.refuse("minutes, HOURS:MINUTES:SECONDS or DAYS-HOURS")
             }
-            if limit > 0 { script.limitRun(to: limit, at: time.place) }
+            if limit > 0 { draft.set("longestRun.time", .seconds(limit, at: time.place)) }
         }
         guard let signal = options["signal"] else { return }
         let (head, lead) = signal.value.cut(at: "@")
@@ -233,17 +259,18 @@ struct SlurmScript {
     }
 
     private func readFiles(name: String) {
-        let arrow = options["open-mode"]?.value.lowercased().hasPrefix("a") == true ? ">>" : ">"
         let pattern = options["output"]?.value ?? (options["array"] == nil ? "slurm-%j.out" : "slurm-%A_%a.out")
         let output = file(pattern, name: name)
-        let errors = options["error"].map { file($0.value, name: name) } ?? output
-        script.redirections = [arrow + output.word, errors.word == output.word ? "2>&1" : "2" + arrow + errors.word]
-        if let input = options["input"] { script.redirections.append("<" + file(input.value, name: name).word) }
-        draft.remark(0, "", nil, "the output goes to \(output.shown), not to 'godwit job logs'")
+        script.redirect(
+            output: output,
+            errors: options["error"].map { file($0.value, name: name) } ?? output,
+            input: options["input"].map { file($0.value, name: name) },
+            appends: options["open-mode"]?.value.lowercased().hasPrefix("a") == true
+        )
     }
 
-    /// A file's name with its patterns filled in: as a word of shell, and for people.
-    private func file(_ pattern: String, name: String) -> (word: String, shown: String) {
+    /// A file's name with its patterns filled in.
+    private func file(_ pattern: String, name: String) -> BatchScript.StreamFile {
         let (number, isArray) = ("\(draft.submitter.number)", options["array"] != nil)
         var known: [Character: String] = [
             "A": number, "x": name, "u": draft.submitter.userName, "n": "0", "t": "0", "s": "batch", "%": "%",
@@ -254,7 +281,7 @@ struct SlurmScript {
         ]
         // A backslash turns patterns off.
         var (text, rest) = pattern.contains("\\") ? (pattern.filter { $0 != "\\" }, "") : ("", pattern[...])
-        var (word, shown) = ("", "")
+        var (word, shown, isFixed) = ("", "", true)
         while let character = rest.popFirst() {
             let digits = rest.prefix(while: \.isNumber)
             guard character == "%", let letter = rest.dropFirst(digits.count).first,
@@ -271,10 +298,12 @@ struct SlurmScript {
                 if word.isEmpty { script.see(folderOf: text) }
                 word +=
                     shellWord(text) + (width > 0 ? "\"$(printf %0\(width)d \"$\(variable)\")\"" : "\"$\(variable)\"")
-                (shown, text) = (shown + text + "$" + variable, "")
+                let placeholder = letter != "a" ? "*" : (width > 0 ? "*" : "") + "$GODWIT_TASK_INDEX"
+                (shown, text) = (shown + text + placeholder, "")
+                isFixed = isFixed && letter == "N"
             }
         }
         if word.isEmpty { script.see(folderOf: text) }
-        return (word + shellWord(text), shown + text)
+        return .init(word: word + shellWord(text), shown: absolute(shown + text, from: script.folder), isFixed: isFixed)
     }
 }

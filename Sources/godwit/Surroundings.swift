@@ -1,5 +1,6 @@
 import ClusterModel
 import ControlAPI
+import FoundationEssentials
 import Glibc
 import LinuxSystem
 import Synchronization
@@ -15,6 +16,8 @@ struct Surroundings: Sendable {
     /// Waits, and lets other tasks run: what tells of progress loops over this until its command cancels it.
     var sleep: @Sendable (Duration) async throws -> Void
     var environment: @Sendable (String) -> String?
+    /// The names of all environment variables.
+    var environmentNames: [String] = []
     var calendar: LocalCalendar
     var readStandardInput: @Sendable () throws -> [UInt8]
     var connect: @Sendable (ConnectionRequest) async throws -> any AgentConnection
@@ -44,6 +47,7 @@ struct Surroundings: Sendable {
             },
             sleep: { try await Task.sleep(for: $0) },
             environment: { name in unsafe getenv(name).map { unsafe String(cString: $0) } },
+            environmentNames: Array(ProcessInfo.processInfo.environment.keys),
             calendar: .local,
             readStandardInput: { try File.readStandardInput() },
             connect: { try await ControlConnection.open($0, early: identity) },

@@ -80,6 +80,25 @@ struct ForeignJobTests {
         ),
         Case(slurm("--export=A=1", "echo $COLOUR"), "A: \"1\"", "!COLOUR: red"),
         Case(slurm("--\u{1B}[2J", "echo \u{1B}[2J"), "differs (unknown)", "!\u{1B}"),
+        Case(
+            slurm("-t 1", "trap 'rm a' EXIT"),
+            "time: 1m",
+            "grace: 30s",
+            "allProcesses: true",
+            "atTimeLimit: true",
+            "!requireCpus"
+        ),
+        Case(slurm("-c 2 -a 1-2 -o /tmp/%a-%j"), "requireCpus: true", "/tmp/$GODWIT_TASK_INDEX-*"),
+        Case(slurm("-J a", "echo $((COLOUR + 1))"), "COLOUR: red"),
+        Case(slurm("-J b"), "only the environment variables that the script names are printed", "!COLOUR"),
+        Case(slurm("-o /no/such/folder/a"), "/no/such/folder: the job fails unless"),
+        Case(
+            pbs("-l ncpus=2,walltime=60"),
+            "grace: 10s",
+            "allProcesses: true",
+            "atTimeLimit: true",
+            "requireCpus: true"
+        ),
         Case(pbs("-N a -l nodes=1:ppn=4,pmem=1gb,walltime=1:30:00 -j oe"), "memory: 4GiB", "1h30m", "2>&1", "!differs"),
         Case(
             pbs("-l select=2:ncpus=8:mem=2gb -J 1-3 -W depend=afterok:1"),
@@ -97,6 +116,24 @@ struct ForeignJobTests {
             "cpuLimit: 0.5",
             "1GiB",
             "limit: 6",
+            "!differs"
+        ),
+        Case(kubernetes(job: "activeDeadlineSeconds: 9,"), "atTimeLimit: true", "grace: 30s", "!allProcesses"),
+        Case(kubernetes("resources: {requests: {cpu: 2}}"), "requireCpus: true", "cpus: 2"),
+        Case(
+            kubernetes(
+                pod: "volumes: [{name: v, hostPath: {path: /srv/a, type: DirectoryOrCreate}}],",
+                "volumeMounts: [{name: v, mountPath: /v}]"
+            ),
+            "/srv/a is not created",
+            "!differs"
+        ),
+        Case(
+            kubernetes(
+                pod: "volumes: [{name: v, hostPath: {path: /srv/a, type: Directory}}],",
+                "volumeMounts: [{name: v, mountPath: /v}]"
+            ),
+            "source: /srv/a",
             "!differs"
         ),
         Case(kubernetes("env: [{name: A, value: a}], args: [$(A), $$(A), $(B)]"), "[a, \"$(A)\", \"$(B)\"]"),

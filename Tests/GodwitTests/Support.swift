@@ -233,6 +233,7 @@ func execute(
             try Task.checkCancellation()
         },
         environment: { ["LANG": "C.UTF-8", "NO_COLOR": "1"].merging(variables) { $1 }[$0] },
+        environmentNames: Array(variables.keys),
         calendar: .utc,
         readStandardInput: { Array(input.utf8) },
         connect: { request in

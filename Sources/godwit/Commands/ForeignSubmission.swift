@@ -50,6 +50,12 @@ struct ForeignSubmission {
                 {
                     let note = "\(source.name): note: no mail is sent: administrators do not allow its address here"
                     surroundings.diagnostics.write(printable(note) + "\n")
+                } else if Self.needsUpgrade(failure), leftOut.isDisjoint(with: ForeignJob.newerKeys) {
+                    leftOut.formUnion(ForeignJob.newerKeys)
+                    let note =
+                        "until all nodes are upgraded, the time limit kills a job without a grace, a cancellation "
+                        + "signals only its first process, and it may get fewer CPUs than it asks for"
+                    surroundings.diagnostics.write(printable("\(source.name): note: \(note)") + "\n")
                 } else if failure.status == .forbidden, job.isScript, job.has("user"), leftOut.insert("user").inserted {
                     // Where administrators gave the user an account, the script runs as that, whatever its number.
                     continue
@@ -63,6 +69,12 @@ struct ForeignSubmission {
                 }
             }
         }
+    }
+
+    /// Whether the agent, or another node of its cluster, is too old for a key.
+    private static func needsUpgrade(_ failure: CommandFailure) -> Bool {
+        failure.problems.contains { ForeignJob.newerKeys.contains($0.path) }
+            || failure.message.contains("Not every node runs a version")
     }
 
     /// The names of the jobs that have not ended; none for a user who may not list them.

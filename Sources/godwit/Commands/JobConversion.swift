@@ -3,6 +3,7 @@ import ClusterModel
 import ControlMessages
 import ForeignJobs
 import Glibc
+import LinuxSystem
 import Methods
 import YAML
 
@@ -31,6 +32,7 @@ struct JobConvert: GodwitCommand {
                 isExpected: true,
                 outcome: outcome,
                 options: options,
+                isPrinted: true,
                 in: surroundings
             )
         else {
@@ -90,13 +92,20 @@ struct ClusterSupply {
     var image: Submitter.Image?
     /// What the user's jobs see among the node's own programs.
     var openFolders: [String] = []
+    /// What the user may mount; nil when anything.
+    var allowedFolders: [(path: String, isWritable: Bool)]?
     /// Those of the user.
     var secretNames: [String] = []
 }
 
 extension ClusterSupply {
     init(_ access: WireAccessReply, user: String?) {
-        openFolders = access.paths.filter { $0.user.isEmpty || $0.user == user }.map(\.path).filter { $0 != "/" }
+        let paths = access.paths.filter { $0.user.isEmpty || $0.user == user }
+        openFolders = paths.map(\.path).filter { $0 != "/" }
+        // Without a Unix user, only administrators can mount folders at all, and they may mount any.
+        if access.closedGates.contains("paths"), access.accounts.contains(where: { $0.user == user }) {
+            allowedFolders = paths.map { ($0.path, $0.isWritable) }
+        }
         if access.runsOnNodes { image = .rootFolder("/") }
         guard case let text = access.defaultImage, !text.isEmpty else { return }
         image = text.hasSuffix("/") ? .rootFolder(text) : .named(text)
@@ -139,7 +148,7 @@ extension DocumentArgument {
                 {}
             }
         }
-        if needsAccess {
+        if needsAccess || job?.needsAllowedFolders == true {
             try await ask { supply = ClusterSupply(try await $0.call(.accessShow), user: $0.user) }
             job = try translated(in: supply)
         }
@@ -157,14 +166,16 @@ extension DocumentArgument {
         outcome: String,
         options: OutputOptions,
         supply: ClusterSupply = ClusterSupply(),
+        isPrinted: Bool = false,
         in surroundings: Surroundings
     ) throws -> ForeignJob? {
         let bytes = Array(source.content)
         do throws(DocumentProblems) {
-            if let text = try? SavedText.read(bytes) {
+            if let text = ForeignJob.text(ofScript: bytes) ?? (try? SavedText.read(bytes)) {
                 var submitter = submitter(of: source, in: surroundings)
                 (submitter.defaultImage, submitter.openFolders) = (supply.image, supply.openFolders)
-                submitter.secretNames = supply.secretNames
+                (submitter.secretNames, submitter.allowedFolders) = (supply.secretNames, supply.allowedFolders)
+                (submitter.bytes, submitter.isPrinted) = (bytes, isPrinted)
                 if let job = try ForeignJob(text: text, by: submitter, reader: Self.readYAML) { return job }
             }
             if isExpected { _ = try YAMLDocument.read(bytes) }
@@ -184,6 +195,11 @@ extension DocumentArgument {
         submitter.fileFolder = source.workingDirectory
         submitter.folder = (try? File.workingDirectory()) ?? source.workingDirectory
         (submitter.arguments, submitter.environment) = (arguments, surroundings.environment)
+        (submitter.sbatchOptions, submitter.qsubOptions) = (sbatch, qsub)
+        (submitter.environmentNames, submitter.files) = (surroundings.environmentNames, .local)
+        // umask(2) can only be read by changing it, which other threads would notice.
+        let status = (try? FileSystem.readText("/proc/self/status"))?.split(whereSeparator: \.isWhitespace) ?? []
+        submitter.umask = status.drop { $0 != "Umask:" }.dropFirst().first.flatMap { Int($0, radix: 8) } ?? 0o077
         submitter.user = "\(getuid()):\(getgid())"
         let known = unsafe getpwuid(getuid()).map { unsafe String(cString: $0.pointee.pw_name) }
         submitter.userName = surroundings.environment("USER") ?? known ?? "\(getuid())"

@@ -36,6 +36,21 @@ struct DocumentArgument: ParsableArguments {
     )
     var volumes: [NamedVolume] = []
 
+    @Option(
+        parsing: .unconditionalSingleValue,
+        help: ArgumentHelp(
+            "Options of sbatch, which override those in a Slurm script: --sbatch '-t 30 -c 4'; may be repeated.",
+            valueName: "options"
+        )
+    )
+    var sbatch: [String] = []
+
+    @Option(
+        parsing: .unconditionalSingleValue,
+        help: ArgumentHelp("The same with options of qsub, for a PBS script.", valueName: "options")
+    )
+    var qsub: [String] = []
+
     @Argument(help: ArgumentHelp("Arguments for a script, after --.", valueName: "argument"))
     var arguments: [String] = []
 
@@ -57,10 +72,14 @@ struct DocumentArgument: ParsableArguments {
             try await plainQuestion(encloser.enclose(document))
         }
         let source = try loaded ?? load(in: surroundings)
-        let isExpected = image != nil || !volumes.isEmpty || !arguments.isEmpty
+        let given = [
+            ("--image is", image != nil), ("--volume is", !volumes.isEmpty), ("--sbatch is", !sbatch.isEmpty),
+            ("--qsub is", !qsub.isEmpty), ("further arguments are", !arguments.isEmpty),
+        ]
+        let foreign = given.first(where: \.1)?.0
         if let job = try await translate(
             source,
-            isExpected: isExpected,
+            isExpected: foreign != nil,
             outcome: outcome,
             asking: options,
             in: surroundings
@@ -75,8 +94,7 @@ struct DocumentArgument: ParsableArguments {
             try submission.announce(accepting: accepted)
             return try await submission.ask(question)
         }
-        guard !isExpected else {
-            let what = image != nil ? "--image is" : volumes.isEmpty ? "further arguments are" : "--volume is"
+        if let what = foreign {
             throw CommandFailure(
                 .usage,
                 "\(what) for files of other systems, and \(source.name) is none; write it there"
@@ -111,8 +129,9 @@ struct DocumentArgument: ParsableArguments {
             document.name = file
             document.workingDirectory = try File.folder(of: file)
         }
-        // Agents of every release understand plain text; what is no text is for the agent to refuse.
-        document.content = Data((try? SavedText.read(bytes)).map { Array($0.utf8) } ?? bytes)
+        // Agents of every release understand plain text; what is no text is for the agent to refuse. A script is bytes.
+        let text = ForeignJob.text(ofScript: bytes) == nil ? try? SavedText.read(bytes) : nil
+        document.content = Data(text.map { Array($0.utf8) } ?? bytes)
         return document
     }
 }
@@ -135,7 +154,9 @@ extension CommandFailure {
         guard !problems.isEmpty else { return self }
         var located = self
         let style = options.presentation(on: surroundings.diagnostics, in: surroundings)
-        located.excerpt = documentExcerpt(problems, name: document.name, content: Array(document.content), style: style)
+        let content =
+            ForeignJob.text(ofScript: Array(document.content)).map { Array($0.utf8) } ?? Array(document.content)
+        located.excerpt = documentExcerpt(problems, name: document.name, content: content, style: style)
         located.message = "\(document.name) has \(style.count(problems.count, "problem")); \(outcome)"
         return located
     }
@@ -209,6 +230,7 @@ struct JobSubmit: GodwitCommand {
 
               godwit job submit prepare.yaml train.yaml nightly/
               godwit job submit run.sbatch --image python:3.12 -- data.csv
+              godwit job submit run.sbatch --sbatch '--time=30 --array=1-10'
               godwit job submit job.yaml --accept secrets,volumes
             """
     )

@@ -14,10 +14,13 @@ extension DocumentArgument {
     /// What counts in a folder; `.sh` does not, since most such files are no jobs.
     private static let endings = [".yaml", ".yml", ".json", ".nomad", ".hcl"] + scriptEndings
 
-    /// One file without arguments.
-    static func only(_ file: String, image: String? = nil, volumes: [NamedVolume] = []) -> Self {
+    /// One file without arguments, and with the options of `other`.
+    static func only(_ file: String, like other: Self? = nil) -> Self {
         var document = Self()
-        (document.file, document.image, document.volumes, document.arguments) = (file, image, volumes, [])
+        (document.file, document.image, document.arguments) = (file, other?.image, [])
+        (document.volumes, document.sbatch, document.qsub) = (
+            other?.volumes ?? [], other?.sbatch ?? [], other?.qsub ?? []
+        )
         return document
     }
 
@@ -44,7 +47,7 @@ extension DocumentArgument {
                 }
                 return [(self, source)]
             }
-            loaded = [(.only(file, image: image, volumes: volumes), source)]
+            loaded = [(.only(file, like: self), source)]
             paths.removeFirst()
         } else if Program.hasTerminator, !arguments.isEmpty {
             throw CommandFailure(.usage, "arguments are for one script, and \(file) is a folder")
@@ -56,7 +59,7 @@ extension DocumentArgument {
                 "these are more than \(Self.fileLimit) files; submit them in parts, or as an array"
             )
         }
-        let others = paths.map { Self.only($0, image: image, volumes: volumes) }
+        let others = paths.map { Self.only($0, like: self) }
         return try loaded + others.map { ($0, try $0.load(in: surroundings)) }
     }
 

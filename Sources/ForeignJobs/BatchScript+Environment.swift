@@ -1,0 +1,40 @@
+// What a script inherits from its submitter.
+extension BatchScript {
+    /// They describe the submitter's machine, login or enclosing job; a `*` stands for any ending.
+    private static let ofTheMachine = """
+        _ PWD OLDPWD SHELL SHLVL HOST HOSTNAME HOSTTYPE MACHTYPE OSTYPE TMPDIR TMP TEMP MAIL TERM TERMCAP COLORTERM \
+        LINES COLUMNS DISPLAY WAYLAND_DISPLAY XAUTHORITY TMUX TMUX_PANE STY KRB5CCNAME GPG_TTY NOTIFY_SOCKET \
+        LD_PRELOAD ENV BASH_ENV CUDA_VISIBLE_DEVICES ROCR_VISIBLE_DEVICES HIP_VISIBLE_DEVICES NVIDIA_VISIBLE_DEVICES \
+        SSH_* DBUS_* XDG_SESSION_* XDG_RUNTIME_DIR MODULE* LOADEDMODULES _LMFILES_ LMOD_* _Module* __LMOD_* \
+        SLURM* PBS_* GODWIT_*
+        """.fields
+    /// They say where the machine's software is: true among the node's own programs, misleading in an image.
+    private static let ofTheSoftware = """
+        PATH LD_LIBRARY_PATH LIBRARY_PATH CPATH MANPATH INFOPATH PKG_CONFIG_PATH LOCPATH PYTHONHOME VIRTUAL_ENV \
+        CONDA_* JAVA_HOME GOROOT CUDA_HOME SSL_CERT_FILE SSL_CERT_DIR
+        """.fields
+
+    /// Passes the submitter's environment on; what the job has set already wins.
+    func inheritEnvironment() {
+        let submitter = draft.submitter
+        let excluded = Self.ofTheMachine + (draft.runsOnNodeFiles ? [] : Self.ofTheSoftware)
+        let words = Set(lines.flatMap { $0.split { !$0.isOfName } }.map(String.init))
+        for name in submitter.environmentNames.sorted()
+        where isVariableName(name) && draft.variable(name) == nil && !lateVariables.contains(name) {
+            guard !excluded.contains(where: { $0.last == "*" ? name.hasPrefix($0.dropLast()) : name == $0 }),
+                !submitter.isPrinted || words.contains(name), let value = submitter.environment(name)
+            else { continue }
+            if value.unicodeScalars.contains("\u{FFFD}") {
+                let difference = words.contains(name) ? Difference.variables : nil
+                draft.remark(0, "$" + name, difference, "its value is not UTF-8, so it is not set")
+            } else {
+                draft.setVariable(name, value)
+                draft.reasons["env.\(name)"] = "from the submitter's environment"
+            }
+        }
+        guard submitter.isPrinted else { return }
+        let reason =
+            "only the environment variables that the script names are printed; submitting it passes all of them"
+        draft.remark(0, "", nil, reason)
+    }
+}
