@@ -94,7 +94,7 @@ struct MaintenanceService: Service {
         let (holders, state) = (host.jobsWithImages(), await replica.state)
         let absent = holders.filter { state.job($0) == nil }
         // A job that neither state nor archive has may be one that this replica has yet to hear of.
-        let archived = absent.isEmpty ? [] : Set(absent).subtracting(try await store.archive.unknown(among: absent))
+        let archived = absent.isEmpty ? [] : Set(absent).subtracting(try await replica.archive().unknown(among: absent))
         await host.releaseImages(of: holders.filter { state.job($0)?.state.isFinal ?? archived.contains($0) })
     }
 

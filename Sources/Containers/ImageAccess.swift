@@ -3,6 +3,15 @@ internal import FoundationEssentials
 
 /// By which means, beside the node's own, a job gets its image.
 package struct ImageAccess: Sendable {
+    /// What a registry says about a reference without sending its manifest.
+    package enum DigestAnswer: Sendable, Equatable {
+        case digest(String)
+        /// It limits the rate of requests, or has a server error.
+        case unavailable
+        /// It cannot be asked that way.
+        case unknown
+    }
+
     package var pull = JobFiles.Pull.newer
     /// Whose job it is: what one user has sent or logged in for, no other gets from the cache.
     package var user: UserID?
@@ -12,6 +21,8 @@ package struct ImageAccess: Sendable {
     package var upload: (digest: String, file: @Sendable () async throws -> String)?
     /// Gets it from another node, or this one of several; throws the error that it is given when none has it.
     package var borrow: (@Sendable (PinnedImage?, ContainerError) async throws -> PreparedImage)?
+    /// Asks for the digest of a reference more cheaply than skopeo does, with the content of the file of logins.
+    package var probe: (@Sendable (String, [UInt8]?) async -> DigestAnswer)?
 
     /// Has no means beside the node's.
     package init() {}

@@ -4,38 +4,58 @@ internal import LinuxSystem
 
 // Images of registries, through skopeo.
 extension ImageCache {
-    /// Asks the registry, unless the job is content with this node's copy.
+    /// Downloads an image unless this node's copy is current, or the job is content with it.
     func pull(_ reference: String, _ access: ImageAccess) async throws -> PreparedImage {
-        if access.pull == .missing, let image = copy(of: reference, access) { return image }
-        let digest = Self.digest(in: reference)
-        let image = try await inTemporaryFolder { temporary in
-            var options: [String] = []
+        let (known, named) = (cached(reference, access), Self.digest(in: reference))
+        // What a digest names never changes.
+        if let known, access.pull == .missing || access.pull == .newer && named != nil { return known.image }
+        let fallback = access.pull == .always ? nil : known?.image
+        return try await inTemporaryFolder { temporary in
+            try FileSystem.createFolder(temporary, mode: 0o700)
+            var (options, logins): ([String], [UInt8]?) = ([], nil)
             if let login = access.login {
-                let logins = try ImageAccess.logins(try await login.value(), for: reference)
-                try FileSystem.createFolder(temporary, mode: 0o700)
-                try FileSystem.writeAtomically(logins, to: temporary + "/logins.json", mode: 0o600)
-                options = ["--authfile", temporary + "/logins.json"]
+                let content = try ImageAccess.logins(try await login.value(), for: reference)
+                try FileSystem.writeAtomically(content, to: temporary + "/logins.json", mode: 0o600)
+                (options, logins) = (["--authfile", temporary + "/logins.json"], content)
             }
             // As it is written otherwise: a signature may have to be of that tag.
-            let exact = digest.flatMap { Self.exactReference(.registry(reference: reference), $0) }
-            try await fetch(exact ?? reference, named: reference, into: temporary, options)
-            let image = try await unpack(OCILayout(folder: temporary, name: reference), reference: nil)
-            // If the tag has moved meanwhile, this one gives another image later, which is not taken.
-            let known = if let digest { digest } else { await registryDigest(of: reference, options) }
-            return noting(known, of: image)
+            let source = named.flatMap { Self.exactReference(.registry(reference: reference), $0) } ?? reference
+            do {
+                // Before the download: if the tag moves meanwhile, the next job sees another digest and pulls again.
+                var digest = named
+                if reference.hasPrefix("docker://"), named == nil || known != nil {
+                    let answer = await access.probe?(source, logins)
+                    if answer == .unavailable, let fallback { return fallback }
+                    if case .digest(let current) = answer {
+                        digest = current
+                    } else {
+                        digest = try await manifestDigest(of: source, named: reference, in: temporary, options)
+                    }
+                    if let known, known.digest == digest { return known.image }
+                }
+                let arguments = ["copy", "--quiet", "--override-os", "linux"] + options
+                try await runSkopeo(arguments + [source, "oci:\(temporary):image"], for: reference)
+                let image = try await unpack(OCILayout(folder: temporary, name: reference), reference: nil)
+                let note = note(of: reference, access)
+                try? FileSystem.writeAtomically("\(note.head)\(image.key)\n\(digest ?? "")", to: note.path)
+                return noting(digest, of: image)
+            } catch let error as ContainerError {
+                // Other nodes would only add to the load of a registry that is overloaded.
+                guard Self.isOverloaded(error), let fallback else { throw error }
+                return fallback
+            }
         }
-        if copy(of: reference, access)?.key != image.key {
-            let note = note(of: reference, access)
-            try? FileSystem.writeAtomically(note.head + image.key.rawValue, to: note.path)
-        }
-        return image
     }
 
     /// What a reference meant when this node last asked with the same login.
-    func copy(of reference: String, _ access: ImageAccess) -> PreparedImage? {
+    func copy(of reference: String, _ access: ImageAccess) -> PreparedImage? { cached(reference, access)?.image }
+
+    /// The same with the registry's digest of that time: two tags can give one image under different digests.
+    private func cached(_ reference: String, _ access: ImageAccess) -> (image: PreparedImage, digest: String?)? {
         let note = note(of: reference, access)
         guard let text = try? FileSystem.readText(note.path), text.hasPrefix(note.head) else { return nil }
-        return stored(ImageKey(rawValue: String(text.dropFirst(note.head.count))))
+        let lines = text.dropFirst(note.head.count).split(separator: "\n").map(String.init)
+        return lines.first.flatMap { stored(ImageKey(rawValue: $0)) }.map { ($0, lines.dropFirst().first) }
     }
 
     /// The file says whose it is, since two can be made to have one fingerprint.
@@ -46,7 +66,15 @@ extension ImageCache {
 
     /// Whether a failure says that no registry answered, as opposed to one that said no.
     static func isUnanswered(_ error: ContainerError) -> Bool {
-        error.details?.contains("pinging container registry") == true
+        isOverloaded(error)
+            || ["pinging container registry", "dial tcp"].contains { error.details?.contains($0) == true }
+    }
+
+    /// Whether the registry or its token server answered with 429 or 5xx, in the wordings of skopeo's versions.
+    static func isOverloaded(_ error: ContainerError) -> Bool {
+        let statuses = ["HTTP status: ", "status code from registry ", "StatusCode: ", "error parsing HTTP "]
+        let signs = ["toomanyrequests: ", "too many requests"] + statuses.flatMap { [$0 + "429", $0 + "5"] }
+        return signs.contains { error.details?.contains($0) == true }
     }
 
     /// The reference by which a registry gives the image of this digest only; nil for other sources.
@@ -65,18 +93,17 @@ extension ImageCache {
         return String(reference[reference.index(after: at)...])
     }
 
-    /// What the registry calls the image that the reference means now; nil when that cannot be found out, or the source
-    /// is no registry.
-    private func registryDigest(of reference: String, _ options: [String]) async -> String? {
-        guard reference.hasPrefix("docker://") else { return nil }
-        let result = try? await Tool(skopeo, package: "skopeo").run(
-            ["inspect", "--no-tags", "--override-os", "linux", "--format", "{{.Digest}}"] + options + [reference],
-            // Proxies, certificates and credential helpers are set there.
-            environment: ProcessRunner.environment,
-            timeout: timeout
-        )
-        guard let result, result.isSuccess else { return nil }
-        return result.outputText.split(whereSeparator: \.isWhitespace).first.map(String.init)
+    /// The digest of the manifest that a reference means now; no layer is downloaded.
+    private func manifestDigest(
+        of reference: String,
+        named name: String,
+        in folder: String,
+        _ options: [String]
+    ) async throws -> String {
+        let manifest = try await runSkopeo(["inspect", "--raw"] + options + [reference], for: name)
+        try FileSystem.writePlain(Array(manifest.utf8), to: folder + "/manifest")
+        let digest = try await runSkopeo(["manifest-digest", folder + "/manifest"], for: name)
+        return String(digest.prefix { !$0.isWhitespace })
     }
 
     /// Keeps what the registry calls an image with it; one that cannot be kept is found out again by the next who asks.
@@ -93,7 +120,8 @@ extension ImageCache {
     static func fetchRemedy(_ reference: String) -> String {
         let remedy =
             "Check the reference with `skopeo inspect \(reference)` on this node; "
-            + "for a private registry name a secret in `registryLogin`, or log in there with `skopeo login`."
+            + "for a private registry name a secret in `registryLogin`, or log in there as root with "
+            + "`skopeo login --authfile /root/.config/containers/auth.json`."
         // `images/tool` is a name at Docker Hub, and a path whose beginning was left out.
         let name = reference.dropFirst("docker://".count)
         guard reference.hasPrefix("docker://"), let host = name.split(separator: "/").first, host.count < name.count,
@@ -102,21 +130,29 @@ extension ImageCache {
         return "\(remedy) If it is a file or folder, write ./\(name)."
     }
 
-    private func fetch(_ reference: String, named name: String, into layout: String, _ options: [String]) async throws {
+    /// Returns what it prints.
+    @discardableResult
+    private func runSkopeo(_ arguments: [String], for name: String) async throws -> String {
         let result = try await Tool(skopeo, package: "skopeo").run(
-            ["copy", "--quiet", "--override-os", "linux"] + options + [reference, "oci:\(layout):image"],
+            arguments,
             // Proxies, certificates and credential helpers are set there.
             environment: ProcessRunner.environment,
             timeout: timeout
         )
-        if result.isSuccess { return }
+        if result.isSuccess { return result.outputText }
         let complaint = result.complaint
         if saysDiskIsFull(complaint) { throw diskFull("fetching \(name)") }
-        throw ContainerError(
+        var error = ContainerError(
             .imageMissing,
             "The image \(name) could not be fetched: \(lastSentence(of: complaint))",
             remedy: Self.fetchRemedy(name),
             details: complaint
         )
+        if Self.isOverloaded(error) {
+            error.remedy =
+                "The registry is overloaded or limits the rate of pulls. Try again later, or name a secret in "
+                + "`registryLogin` for a higher limit."
+        }
+        throw error
     }
 }

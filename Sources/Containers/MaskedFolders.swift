@@ -20,7 +20,9 @@ enum MaskedFolders {
             let found = mounts.filter { $0.mountPoint == folder }
             guard found.count == 1, let mount = found.first else { return false }
             let isOfRunc = mount.fileSystem == "tmpfs" && mount.root == "/" && mount.options.contains("ro")
-            return isOfRunc ? leavesOut : FileSystem.name(of: mount.root) == key(of: folder)
+            // Since runc 1.3.6 the covers share one tmpfs, and CRIU would make only one of them read-only again.
+            let isShared = mounts.count { $0.device == mount.device } > 1
+            return isOfRunc ? leavesOut && !isShared : FileSystem.name(of: mount.root) == key(of: folder)
         }.map { "external mnt[\($0)]:\(key(of: $0))\n" }.joined()
     }
 

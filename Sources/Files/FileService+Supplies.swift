@@ -13,6 +13,7 @@ extension FileService: JobSupplier {
         guard let job = try? await record(id) else { return access }
         let files = job.specification.files
         (access.user, access.pull) = (job.submitter, files.pull ?? .newer)
+        access.probe = { [registries] in await registries.digest(of: $0, logins: $1) }
         if let name = files.registryLogin { access.login = (name, { try await self.secret(name, of: job) }) }
         // A node that only lends the image is not given the login.
         if access.login != nil, access.pull == .newer, !job.needsSupplies(on: node) { access.pull = .missing }

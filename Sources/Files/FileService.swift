@@ -26,6 +26,7 @@ package final class FileService: Service {
     let now: @Sendable () -> Timestamp
     /// A day is for terabytes; what stalls ends sooner.
     let http: any HTTPClient = CurlClient(timeLimit: .seconds(86400), answerLimitBytes: 1 << 20)
+    let registries = RegistryProbe()
     let persistence = Persistence()
     private let logger: Logger
 

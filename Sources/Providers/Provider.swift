@@ -15,6 +15,14 @@ package protocol Provider: Sendable {
     /// All machines that carry this owner's mark and are not gone; a new one may be missing for a while.
     func list(of owner: String) async throws(ProviderError) -> [FoundMachine]
 
+    /// Those of these machines, which were told to start and do not run, whose start has failed; each as `failed`.
+    ///
+    /// For providers whose list shows such a machine as gone or suspended.
+    func failedStarts(among machines: [MachineMark]) async throws(ProviderError) -> [FoundMachine]
+
+    /// Throws when ``list(of:)`` may leave out machines that exist; asked before an absence is believed.
+    func requireCompleteList() async throws(ProviderError)
+
     /// Whether ``list(of:)`` can be asked; if not, a stop that succeeds counts as finished and no orphans are found.
     var canList: Bool { get }
 }
@@ -22,6 +30,27 @@ package protocol Provider: Sendable {
 extension Provider {
     /// Most can.
     package var canList: Bool { true }
+
+    /// Most list a machine that has failed as such.
+    package func failedStarts(among machines: [MachineMark]) async throws(ProviderError) -> [FoundMachine] { [] }
+
+    /// Most lists are complete or fail.
+    package func requireCompleteList() async throws(ProviderError) {}
+
+    /// The list, checked against what the cluster expects: `starting` machines should run, `existing` ones be there.
+    package func list(
+        of owner: String,
+        starting: [MachineMark],
+        existing: [MachineMark]
+    ) async throws(ProviderError) -> [FoundMachine] {
+        let found = try await list(of: owner)
+        if !Set(found.map(\.mark)).isSuperset(of: existing) { try await requireCompleteList() }
+        let running = Set(found.filter { $0.condition == .running }.map(\.mark))
+        let doubtful = starting.filter { !running.contains($0) }
+        let failed = doubtful.isEmpty ? [] : try await failedStarts(among: doubtful)
+        let replaced = Set(failed.map(\.mark))
+        return found.filter { !replaced.contains($0.mark) } + failed
+    }
 }
 
 /// What a machine is known by at its provider; it is chosen before the machine is asked for.

@@ -211,6 +211,9 @@ actor ErrandService: Service {
                 listings[source]?.failureCount = 0
             } catch {
                 listings[source]?.failureCount += 1
+                // Only an absence from an unbroken series of lists counts.
+                let machines = await means.replica.state.machines
+                missing = missing.filter { machines.settings(of: $0.key.name).map(Source.init) != source }
                 complain("The machines of \(subject) cannot be checked: \(error).", about: subject, in: term)
             }
             listings[source]?.task = nil

@@ -85,7 +85,23 @@ struct ProviderCalls: Sendable {
                 try await provider.start(mark, launch)
             case .suspend: try await provider.suspend(mark)
             case .destroy: try await provider.destroy(mark)
-            case .list: if provider.canList { reply.machines = try await provider.list(of: mark.owner).map(\.wire) }
+            case .list where provider.canList:
+                let own = state.machines.all.filter { record in
+                    state.machines.settings(record.className).map {
+                        $0.provider == settings.provider && $0.via == settings.via
+                    } == true
+                }
+                func marks(_ powers: Power...) -> [MachineMark] {
+                    own.filter { powers.contains($0.power) }.map {
+                        MachineMark(owner: mark.owner, name: $0.name.rawValue, token: $0.token)
+                    }
+                }
+                reply.machines = try await provider.list(
+                    of: mark.owner,
+                    starting: marks(.booting),
+                    existing: marks(.on, .draining, .stopping, .suspended)
+                ).map(\.wire)
+            case .list: break
             }
         } catch {
             let words = error.description.isEmpty ? "it gave no reason" : error.description

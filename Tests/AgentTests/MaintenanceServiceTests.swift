@@ -39,6 +39,26 @@ struct MaintenanceServiceTests {
         await bench.stop()
     }
 
+    @Test func `Only jobs that are known to have ended release their images`() async throws {
+        let bench = try await Bench.started()
+        let (ended, running) = try await ended(bench)
+        let unheardOf = JobID(rawValue: "strangeraaaa")
+        for command in [nil, Command.job(.archive)] {
+            if let command {
+                var limits = await bench.replica.state.limits
+                limits.endedJobs = 0
+                try await bench.replica.propose(.job(.configure(limits)))
+                try await bench.replica.propose(command)
+                _ = try await bench.replica.archive()
+                #expect(await bench.replica.state.job(ended) == nil)
+            }
+            bench.host.imageHolders.withLock { $0 = [ended, running, unheardOf] }
+            await service(bench).pass(sweeps: false)
+            #expect(Set(bench.host.jobsWithImages()) == [running, unheardOf])
+        }
+        await bench.stop()
+    }
+
     @Test func theOutputOfAJobThatIsForgottenGoesWithIt() async throws {
         let bench = try await Bench.started()
         let (ended, running) = try await ended(bench)

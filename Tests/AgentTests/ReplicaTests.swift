@@ -1,5 +1,6 @@
 import ClusterModel
 import ClusterState
+import Raft
 import Storage
 import Synchronization
 import Testing
@@ -35,6 +36,28 @@ struct ReplicaTests {
             logger: Bench().logger,
             snapshotInterval: snapshotInterval
         )
+    }
+
+    @Test func `A snapshot that no node would accept is reported until a smaller one replaces it`() async throws {
+        var raft = RaftConfiguration()
+        raft.snapshotByteLimit = 3000
+        let bench = Bench()
+        let replica = try await Replica(
+            store: InMemoryStateStore(),
+            raft: raft,
+            metrics: AgentMetrics(registry: MetricsRegistry()),
+            logger: bench.logger
+        )
+        for number in 1...200 { try await replica.propose(Self.submission(number)) }
+        await replica.saveSnapshot()
+        #expect(await replica.snapshotProblem?.contains("cannot catch up") == true)
+        #expect(bench.log.text.contains("state.snapshot.oversized"))
+        for job in await replica.state.jobs {
+            try await replica.propose(.job(.requestCancel(job: job.id, grace: .zero, by: Bench.user, time: Self.start)))
+        }
+        try await replica.propose(.job(.prune(time: Self.start + .seconds(30 * 86400))))
+        await replica.replaceOversizedSnapshot()
+        #expect(await replica.snapshotProblem == nil)
     }
 
     @Test func whatIsNotDurableIsNeitherAcknowledgedNorVisible() async throws {

@@ -158,7 +158,7 @@ import Testing
     @Test func `What may be a path without its beginning is told so`() {
         #expect(ImageCache.fetchRemedy("docker://images/tool:1").hasSuffix("write ./images/tool:1."))
         for other in ["docker://python:3", "docker://ghcr.io/a/b", "docker://localhost:5000/a", "oci:/a/b"] {
-            #expect(ImageCache.fetchRemedy(other).hasSuffix("`skopeo login`."))
+            #expect(ImageCache.fetchRemedy(other).hasSuffix("--authfile /root/.config/containers/auth.json`."))
         }
     }
 

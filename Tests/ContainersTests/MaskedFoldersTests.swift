@@ -26,6 +26,18 @@ struct MaskedFoldersTests {
         )
     }
 
+    @Test func `Covers that share one tmpfs stay in the dump`() throws {
+        let text = """
+            2 1 0:2 / /proc/acpi ro - tmpfs tmpfs ro
+            3 1 0:2 / /sys/firmware ro - tmpfs tmpfs ro
+            4 1 0:4 / /proc/scsi ro - tmpfs tmpfs ro
+
+            """
+        let bytes = Array(text.utf8)
+        let options = MaskedFolders.dumpOptions(mounts: try MountEntry.parse(bytes.span), leavesOut: true)
+        #expect(options == "external mnt[/proc/scsi]:godwit-mask-scsi\n")
+    }
+
     @Test func `A masked folder stays empty and read-only through dumps with and without it`() async throws {
         try await TestNode.run { node in
             let careful = try ContainerRuntime(node.configuration, slice: node.slice, criu: node.runtime.criu) { false }

@@ -148,6 +148,35 @@ struct EC2ProviderTests {
         }
     }
 
+    @Test(
+        arguments: [
+            ("terminated", "Server.InsufficientInstanceCapacity: none left", "EC2 terminated it"),
+            ("shutting-down", "Client.VolumeLimitExceeded: Volume limit exceeded", "EC2 terminated it"),
+            ("stopped", "Client.InternalError: Client error on launch", "EC2 stopped it again"),
+            ("stopped", "Client.UserInitiatedShutdown: User initiated shutdown", nil),
+        ] as [(String, String, String?)]
+    )
+    func anInstanceThatDiesAtLaunchHasFailed(state: String, reason: String, words: String?) async throws {
+        let instance = item(state, more: "<stateReason><message>\(reason)</message></stateReason>")
+        let first = listed(state == "terminated" ? "" : instance)
+        try await play([first, listed(instance), first]) { provider in
+            let found = try await provider.list(of: machine.owner, starting: [machine], existing: [])
+            #expect(found == [FoundMachine(machine, words.map { .failed("\($0): \(reason)") } ?? .suspended)])
+            // Once it is given up, it can be seen to go.
+            let later = try await provider.list(of: machine.owner, starting: [], existing: [machine])
+            #expect(later.allSatisfy { [.stopping, .suspended].contains($0.condition) })
+        }
+    }
+
+    @Test func anInstanceThatBootsOrIsNotListedYetHasNotFailed() async throws {
+        try await play([listed(), listed(), listed(item("pending"))]) { provider in
+            for expected in [[], [FoundMachine(machine, .running)]] {
+                let found = try await provider.list(of: machine.owner, starting: [machine], existing: [])
+                #expect(found == expected)
+            }
+        }
+    }
+
     @Test func allPagesAreRead() async throws {
         let steps = [
             listed(item("stopped", token: "a") + item("terminated", token: "b"), next: "1/+"),

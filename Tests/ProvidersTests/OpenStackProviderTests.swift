@@ -134,6 +134,33 @@ struct OpenStackProviderTests {
         }
     }
 
+    @Test mutating func aServerInASilentCellIsNotGone() async throws {
+        // The space follows the URL: with any query Nova would hide the cell.
+        let silent = listed(#"{"id":"a","status":"UNKNOWN"}"#, wanting: "/public/servers ")
+        let whole = listed(#"{"id":"b","name":"other"}"#, wanting: "/public/servers ")
+        launch.isWaking = true
+        let steps = [
+            listed(), silent, listed(), silent, listed(), silent, listed(), whole, listed(server("a", "SHUTOFF")),
+        ]
+        try await play(steps) { provider in
+            func list() async throws -> [FoundMachine] {
+                try await provider.list(of: machine.owner, starting: [], existing: [machine])
+            }
+            await expectFailure(.uncertain, saying: "a cell of Nova") { _ = try await list() }
+            await expectFailure(.uncertain, saying: "a cell of Nova") { try await provider.start(machine, launch) }
+            await expectFailure(.uncertain, saying: "a cell of Nova") { try await provider.suspend(machine) }
+            let (deleted, back) = (try await list(), try await list())
+            #expect(deleted == [] && back == [FoundMachine(machine, .suspended)])
+        }
+    }
+
+    @Test func aProjectWithSeveralNetworksIsToldToNameOne() async throws {
+        let message = "Multiple possible networks found, use a Network ID to be more specific."
+        try await play([listed(), flavors, failed(creation, 409, message), listed()]) { provider in
+            await expectFailure(.refused, saying: "the option network") { try await provider.start(machine, launch) }
+        }
+    }
+
     @Test func aNearlyFullPageIsNotTakenForTheLast() async throws {
         let page = (1...199).map { #"{"id":"s\#($0)","status":"ACTIVE"}"# }.joined(separator: ",")
         try await play([listed(page), listed(server("a", "ACTIVE"), wanting: "marker=s199")]) { provider in

@@ -56,6 +56,7 @@ final class CurlTransfer {
             (CURLOPT_USERAGENT, "godwit"),
             (CURLOPT_REDIR_PROTOCOLS_STR, request.url.hasPrefix("https") ? "https" : "http,https"),
         ]
+        if request.method == "HEAD" { numbers.append((CURLOPT_NOBODY, 1)) }
         if let body = request.body {
             numbers.append((CURLOPT_POSTFIELDSIZE, body.utf8.count))
             texts.append((CURLOPT_COPYPOSTFIELDS, body))

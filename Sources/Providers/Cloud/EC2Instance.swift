@@ -23,6 +23,17 @@ struct EC2Instance {
 
     var isEnding: Bool { state == "shutting-down" || state == "terminated" }
 
+    /// Why it does not run although it was told to start; nil while it still may.
+    var startFailure: String? {
+        if isEnding { return "EC2 terminated it" + (reason.isEmpty ? "" : ": \(printable(reason))") }
+        // Right after StartInstances, EC2 may still report the last stop, such as Client.UserInitiatedShutdown.
+        let code = reason.prefix { $0 != ":" }
+        guard condition != .running, !code.isEmpty, !code.contains("Initiated"), !code.contains("Scheduled") else {
+            return nil
+        }
+        return "EC2 stopped it again: \(printable(reason))"
+    }
+
     /// Nil when it is gone.
     var condition: FoundMachine.Condition? {
         switch state {
@@ -38,7 +49,8 @@ struct EC2Instance {
 struct EC2Order {
     private(set) var parameters = [
         "MinCount": "1", "MaxCount": "1", "TagSpecification.1.ResourceType": "instance",
-        // User data has the node's key, and containers are one hop further away than the agent.
+        // Keeps user data from containers with a network of their own. Those in the node's network can read it, but
+        // its key is void before the first job starts.
         "MetadataOptions.HttpEndpoint": "enabled", "MetadataOptions.HttpTokens": "required",
         "MetadataOptions.HttpPutResponseHopLimit": "1",
     ]

@@ -68,6 +68,16 @@ package struct EC2Provider: Provider {
         }
     }
 
+    package func failedStarts(among machines: [MachineMark]) async throws(ProviderError) -> [FoundMachine] {
+        guard let owner = machines.first?.owner else { return [] }
+        let instances = Dictionary(grouping: try await describe([("tag:\(EC2Instance.ownerTag)", [owner])]), by: \.mark)
+        return machines.compactMap { machine in
+            let reasons = (instances[machine] ?? []).map(\.startFailure)
+            guard !reasons.contains(nil), case let reason?? = reasons.first else { return nil }
+            return FoundMachine(machine, .failed(reason))
+        }
+    }
+
     private func create(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {
         let order = try EC2Order(machine, launch, noticeAddress: client.configuration.noticeAddress)
         let answer: XMLElement

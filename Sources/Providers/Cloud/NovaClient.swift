@@ -31,6 +31,8 @@ final class NovaClient: Sendable {
                 case 403: (.refused, "give the credentials the roles member and reader in the project")
                 case 300..<400, 404, 405: (.refused, "check the address; redirects are not followed")
                 case 406: (.refused, "Nova must know microversion 2.90, which came with Xena")
+                case 409 where message.contains("Multiple possible networks"):
+                    (.refused, "give the class the option network, an id from `openstack network list`")
                 case 408, 429: (.uncertain, "it is asked again later")
                 case 400..<500: (.refused, "check the options of the class")
                 default: (.uncertain, "it is asked again later")

@@ -52,6 +52,7 @@ package struct OpenStackProvider: Provider {
         }
         guard !launch.isWaking else {
             try recent.requireSettled(machine)
+            try await requireCompleteList()
             throw ProviderError(.refused, "machine \(machine.name) is not there to be woken")
         }
         // Nova has said that it makes it.
@@ -61,7 +62,8 @@ package struct OpenStackProvider: Provider {
 
     package func suspend(_ machine: MachineMark) async throws(ProviderError) {
         guard let server = await sole(of: try await servers(of: machine)) else {
-            return try recent.requireSettled(machine)
+            try recent.requireSettled(machine)
+            return try await requireCompleteList()
         }
         guard server.condition == .running else { return }
         // Not `suspend`: not every hypervisor can.
@@ -86,6 +88,21 @@ package struct OpenStackProvider: Provider {
             found.append(FoundMachine(mark, server.condition))
         }
         return found.sorted { ($0.mark.name, $0.mark.token) < ($1.mark.name, $1.mark.token) }
+    }
+
+    /// A list with a filter or a limit silently omits the servers of a cell that is down; only a list without either
+    /// shows them, as UNKNOWN.
+    package func requireCompleteList() async throws(ProviderError) {
+        struct Summary: Decodable { let status: String? }
+        let servers: [Summary]
+        do { servers = try await nova.call("GET", "/servers").value(Page<Summary>.self).items } catch {
+            throw error.doubted
+        }
+        guard servers.contains(where: { $0.status == "UNKNOWN" }) else { return }
+        throw ProviderError(
+            .uncertain,
+            "a cell of Nova does not answer, so its servers are not listed; tell the cloud's operator if it lasts"
+        )
     }
 
     private func create(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {

@@ -1,0 +1,138 @@
+import Containers
+import FoundationEssentials
+import LinuxSystem
+import Providers
+
+/// Asks a registry for the digest of a tag with HEAD, which skopeo cannot do and Docker Hub does not count as a pull.
+///
+/// It covers the common case only: HTTPS, anonymously or with the job's login. Everything else is left to skopeo.
+struct RegistryProbe: Sendable {
+    private static let manifestTypes = [
+        "application/vnd.oci.image.index.v1+json", "application/vnd.oci.image.manifest.v1+json",
+        "application/vnd.docker.distribution.manifest.list.v2+json",
+        "application/vnd.docker.distribution.manifest.v2+json",
+    ]
+
+    var http: any HTTPClient = CurlClient(timeLimit: .seconds(10), answerLimitBytes: 1 << 20)
+    /// Where skopeo looks for `registries.conf` and `certs.d`.
+    var folders = [
+        (ProcessRunner.environmentVariable("HOME") ?? "/root") + "/.config/containers", "/etc/containers",
+        "/etc/docker",
+    ]
+
+    /// `logins` is an authentication file as skopeo reads it.
+    func digest(of reference: String, logins: [UInt8]?) async -> ImageAccess.DigestAnswer {
+        guard let name = RegistryName(reference), !isConfigured(name.domain) else { return .unknown }
+        var request = HTTPRequest("HEAD", "https://\(name.host)/v2/\(name.repository)/manifests/\(name.version)")
+        request.headers["Accept"] = Self.manifestTypes.joined(separator: ", ")
+        request.caFile = files(in: "certs.d/\(name.domain)").first { $0.hasSuffix(".crt") }
+        guard var answer = try? await http.send(request) else { return .unknown }
+        if answer.status == 401, let challenge = answer.headers["www-authenticate"] {
+            let login = logins.flatMap { Self.login(in: $0, for: name.domain) }.map { "Basic \($0)" }
+            if var asking = Self.tokenRequest(for: challenge, repository: name.repository) {
+                (asking.headers["Authorization"], asking.caFile) = (login, request.caFile)
+                guard let grant = try? await http.send(asking) else { return .unknown }
+                guard let token = Self.token(in: grant) else { return Self.verdict(on: grant) }
+                request.headers["Authorization"] = "Bearer \(token)"
+            } else {
+                guard let login, challenge.lowercased().hasPrefix("basic") else { return .unknown }
+                request.headers["Authorization"] = login
+            }
+            guard let second = try? await http.send(request) else { return .unknown }
+            answer = second
+        }
+        guard answer.status == 200, let digest = answer.headers["docker-content-digest"],
+            digest.hasPrefix("sha256:"), digest.utf8.count == 71, digest.dropFirst(7).allSatisfy(\.isHexDigit)
+        else { return Self.verdict(on: answer) }
+        return .digest(digest)
+    }
+
+    private static func verdict(on answer: HTTPAnswer) -> ImageAccess.DigestAnswer {
+        // 501 is a registry that does not know HEAD.
+        answer.status == 429 || answer.status >= 500 && answer.status != 501 ? .unavailable : .unknown
+    }
+
+    // MARK: The node's configuration
+
+    private func files(in subfolder: String) -> [String] {
+        folders.map { "\($0)/\(subfolder)" }.flatMap { folder in
+            ((try? FileSystem.list(folder)) ?? []).sorted().map { "\(folder)/\($0)" }
+        }
+    }
+
+    /// Whether the node may mirror, rename or block this registry; then only skopeo knows whom to ask.
+    private func isConfigured(_ domain: String) -> Bool {
+        let paths = folders.map { $0 + "/registries.conf" } + files(in: "registries.conf.d")
+        let named = ["CONTAINERS_REGISTRIES_CONF", "REGISTRIES_CONFIG_PATH"].compactMap(
+            ProcessRunner.environmentVariable
+        )
+        return (paths + named).compactMap { try? FileSystem.readText($0) }.flatMap { $0.split(separator: "\n") }
+            .map { $0.drop(while: \.isWhitespace) }
+            .contains { line in
+                ["prefix", "location", "registries"].contains(where: line.hasPrefix)
+                    && (line.contains(domain) || line.contains("*."))
+            }
+    }
+
+    // MARK: Authentication
+
+    private static func login(in logins: [UInt8], for domain: String) -> String? {
+        struct Logins: Decodable { let auths: [String: [String: String]] }
+        let auths = (try? JSONDecoder().decode(Logins.self, from: Data(logins)))?.auths ?? [:]
+        return (auths[domain] ?? auths[domain == "docker.io" ? "https://index.docker.io/v1/" : "https://\(domain)"])?[
+            "auth"
+        ]
+    }
+
+    /// For a challenge such as `Bearer realm="https://auth.docker.io/token",service="registry.docker.io"`.
+    private static func tokenRequest(for challenge: String, repository: String) -> HTTPRequest? {
+        func value(_ key: String) -> String? {
+            challenge.firstRange(of: "\(key)=\"").map { String(challenge[$0.upperBound...].prefix { $0 != "\"" }) }
+        }
+        guard challenge.lowercased().hasPrefix("bearer "), let realm = value("realm"), realm.hasPrefix("https://")
+        else { return nil }
+        let query = [("service", value("service")), ("scope", "repository:\(repository):pull")]
+            .compactMap { key, value in value.map { "\(key)=\(percentEncoded($0))" } }
+        return HTTPRequest("GET", realm + (realm.contains("?") ? "&" : "?") + query.joined(separator: "&"))
+    }
+
+    private static func token(in answer: HTTPAnswer) -> String? {
+        struct Grant: Decodable {
+            let token: String?
+            let accessToken: String?
+        }
+        let decoder = JSONDecoder()
+        decoder.keyDecodingStrategy = .convertFromSnakeCase
+        guard answer.isSuccess, let grant = try? decoder.decode(Grant.self, from: Data(answer.body)) else { return nil }
+        return grant.token ?? grant.accessToken
+    }
+}
+
+/// The parts of a `docker://` reference, with Docker's defaults.
+private struct RegistryName {
+    let domain: String
+    let repository: String
+    /// A digest, or else a tag.
+    let version: String
+
+    var host: String { domain == "docker.io" ? "registry-1.docker.io" : domain }
+
+    init?(_ reference: String) {
+        let text = reference.dropFirst("docker://".count)
+        guard reference.hasPrefix("docker://"), !text.contains(".."),
+            text.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "._-/:@".contains($0)) })
+        else { return nil }
+        let halves = text.split(separator: "@", maxSplits: 1)
+        var parts = halves.first?.split(separator: "/") ?? []
+        guard let last = parts.popLast()?.split(separator: ":", maxSplits: 1), let image = last.first else {
+            return nil
+        }
+        let hasDomain = parts.first.map { $0 == "localhost" || $0.contains(".") || $0.contains(":") } ?? false
+        let written = hasDomain ? String(parts.removeFirst()) : "docker.io"
+        domain = written == "index.docker.io" ? "docker.io" : written
+        repository = (parts.isEmpty && domain == "docker.io" ? ["library", image] : parts + [image]).joined(
+            separator: "/"
+        )
+        version = String(halves.dropFirst().first ?? last.dropFirst().first ?? "latest")
+    }
+}
