@@ -21,7 +21,7 @@ package struct JobSpecificationParser {
     private let folder: String
     let now: Timestamp
 
-    private init(folder: String, now: Timestamp) {
+    init(folder: String, now: Timestamp) {
         self.folder = folder
         self.now = now
     }

@@ -12,6 +12,12 @@ extension ClusterState {
 
     /// What a leader proposes for the schedules that are due; `zone` reads its own files.
     package func dueTurns(at now: Timestamp, zone: (String) -> ZoneRules? = { _ in nil }) -> [Command] {
-        jobTable.dueTurns(at: now, zone: zone).map(Command.flow)
+        jobTable.dueTurns(at: now, in: surroundings, zone: zone).map(Command.flow)
     }
+
+    /// The records that a run of a schedule is copied from: the schedule, or the jobs of its workflow.
+    package func templates(of schedule: JobRecord) -> [JobRecord] { jobTable.templates(of: schedule) }
+
+    /// What an agent that is alone proposes before it relies on the rules of version 10; nil when there is no need.
+    package var versionRaise: Command? { nodeTable.all.isEmpty && version < 10 ? .flow(.raiseVersion) : nil }
 }

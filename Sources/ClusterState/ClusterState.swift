@@ -121,6 +121,8 @@ extension ClusterState: Codable {
         case shares, usage, machines
         case network
         case perimeter, secrets
+        // From version 10.
+        case runNumbers
         // Only after a recovery; a program that does not know it is not heard by the others then.
         case recovery
         // Once a job was archived.
@@ -158,6 +160,7 @@ extension ClusterState: Codable {
         access = try container.decodeIfPresent(AccessPolicy.self, forKey: .access) ?? AccessPolicy()
         shares = try container.decodeIfPresent(ShareTable.self, forKey: .shares) ?? ShareTable()
         jobTable.usage = try container.decodeIfPresent(UsageLedger.self, forKey: .usage) ?? UsageLedger()
+        jobTable.runNumbers = try container.decodeIfPresent(RunNumbers.self, forKey: .runNumbers) ?? RunNumbers()
         machines = try container.decodeIfPresent(MachineTable.self, forKey: .machines) ?? MachineTable()
         auditLog = try container.decodeIfPresent(AuditLog.self, forKey: .audit) ?? AuditLog()
         keys = CheckpointKeys(try container.decodeIfPresent([CheckpointKey].self, forKey: .checkpointKeys) ?? [])
@@ -184,6 +187,7 @@ extension ClusterState: Codable {
         if access != AccessPolicy() { try container.encode(access, forKey: .access) }
         if shares != ShareTable() { try container.encode(shares, forKey: .shares) }
         if usage != UsageLedger() { try container.encode(usage, forKey: .usage) }
+        if jobTable.runNumbers != RunNumbers() { try container.encode(jobTable.runNumbers, forKey: .runNumbers) }
         if machines != MachineTable() { try container.encode(machines, forKey: .machines) }
         try container.encode(auditLog, forKey: .audit)
         if !keys.all.isEmpty { try container.encode(keys.all, forKey: .checkpointKeys) }

@@ -33,6 +33,7 @@ extension Capability {
                 Route(.jobPlan, service.plan),
                 Route(.jobResize, service.resize),
                 Route(.jobRestart, service.restart),
+                Route(.jobTrigger, service.trigger),
                 Route(.jobRestore, service.restore),
                 service.showRoute,
                 Route(.jobSubmit, service.submit),

@@ -249,6 +249,14 @@ extension ControlService {
         _ = try await propose(.trust(.revoke(revocation)))
         var reply = WireCertificateRevokeReply()
         reply.revocation = wire(revocation)
+        // After the revocation, so that the user adds no more. The role is no part of the name.
+        if case .user(let cluster, let owner, _) = try? PeerIdentity(uri: request.identity, organizationalUnit: "read"),
+            cluster == call.peer.cluster, await replica.state.objection(toVersion: 9) == nil
+        {
+            let (held, runningCount) = try await holdJobs(of: owner, call)
+            (reply.heldCount, reply.held) = (UInt32(held.count), Array(held.prefix(20)))
+            reply.runningCount = UInt32(runningCount)
+        }
         return reply
     }
 

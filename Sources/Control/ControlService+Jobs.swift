@@ -185,8 +185,11 @@ extension ControlService {
     }
 
     func cancel(_ request: WireJobCancelRequest, _ call: RPCCall) async throws -> WireJobCancelReply {
-        let record = try await ownJob(request.job, call)
         let given: Duration? = request.graceSeconds > 0 ? .seconds(min(request.graceSeconds, 86400)) : nil
+        if let range = try await ownRange(request.job.nameOrID, call) {
+            return try await cancel(range, grace: given, call)
+        }
+        let record = try await ownJob(request.job, call)
         let state = await replica.state
         let own: Duration? = given == nil ? state.ownGrace(of: record) : nil
         // Agents before version 9 need one, and where they are no job has its own.

@@ -20,7 +20,7 @@ struct DocumentShell: Sendable {
             try YAMLDocument.read(bytes), baseFolder.hasPrefix("/") ? baseFolder : "/", WallClock.now()
         )
         if let workflow = try Workflow(document, folder: folder, now: now) {
-            return Work(workflow: workflow.name, jobs: workflow.jobs)
+            return Work(workflow: workflow.name, jobs: workflow.jobs, schedule: workflow.schedule)
         }
         return Work(jobs: [try JobSpecificationParser.parse(document, folder: folder, now: now)])
     }

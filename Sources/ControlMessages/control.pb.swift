@@ -100,6 +100,9 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
   /// JobGraphRequest -> JobGraphReply
   case jobGraph // = 191
 
+  /// JobTriggerRequest -> JobTriggerReply
+  case jobTrigger // = 192
+
   /// JobMigrateRequest -> JobMigrateReply
   case jobMigrate // = 27
 
@@ -477,6 +480,7 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case 180: self = .jobSteer
     case 190: self = .jobRestart
     case 191: self = .jobGraph
+    case 192: self = .jobTrigger
     case 200: self = .scaleShow
     case 201: self = .scaleSet
     case 202: self = .scaleAct
@@ -596,6 +600,7 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     case .jobSteer: return 180
     case .jobRestart: return 190
     case .jobGraph: return 191
+    case .jobTrigger: return 192
     case .scaleShow: return 200
     case .scaleSet: return 201
     case .scaleAct: return 202
@@ -638,6 +643,7 @@ package nonisolated enum WireMethod: SwiftProtobuf.Enum, Swift.CaseIterable {
     .jobCancel,
     .jobRestart,
     .jobGraph,
+    .jobTrigger,
     .jobMigrate,
     .clusterMembers,
     .clusterVoters,
@@ -2158,6 +2164,15 @@ package nonisolated struct WireCertificateRevokeReply: Sendable {
   package var hasRevocation: Bool {self._revocation != nil}
   /// Clears the value of `revocation`. Subsequent reads from it will return its default value.
   package mutating func clearRevocation() {self._revocation = nil}
+
+  /// of a user: the schedules, workflows, arrays and waiting jobs that are now held
+  package var heldCount: UInt32 = 0
+
+  /// the first 20 names
+  package var held: [String] = []
+
+  /// of a user: the jobs that keep running
+  package var runningCount: UInt32 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -4452,7 +4467,7 @@ package nonisolated struct WireJobMigration: Sendable {
 fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireMethod: SwiftProtobuf._ProtoNameProviding {
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0METHOD_UNSPECIFIED\0\u{1}METHOD_STATUS\0\u{1}METHOD_NODE_LIST\0\u{1}METHOD_NODE_SHOW\0\u{1}METHOD_NODE_CORDON\0\u{1}METHOD_NODE_DRAIN\0\u{1}METHOD_NODE_UNDRAIN\0\u{1}METHOD_NODE_REMOVE\0\u{1}METHOD_NODE_LEAVE\0\u{1}METHOD_NODE_LOGS\0\u{2}\u{7}METHOD_JOB_SUBMIT\0\u{1}METHOD_JOB_PLAN\0\u{1}METHOD_JOB_LIST\0\u{1}METHOD_JOB_SHOW\0\u{1}METHOD_JOB_WATCH\0\u{1}METHOD_JOB_EXPLAIN\0\u{1}METHOD_JOB_LOGS\0\u{1}METHOD_JOB_CHECKPOINT\0\u{1}METHOD_JOB_RESTORE\0\u{1}METHOD_JOB_RESIZE\0\u{1}METHOD_JOB_CANCEL\0\u{1}METHOD_JOB_MIGRATE\0\u{2}\u{5}METHOD_CLUSTER_MEMBERS\0\u{1}METHOD_CLUSTER_VOTERS\0\u{1}METHOD_CLUSTER_EVENTS\0\u{1}METHOD_KEYRING_LIST\0\u{1}METHOD_KEYRING_ROTATE\0\u{1}METHOD_CERTIFICATE_REVOKE\0\u{1}METHOD_REVOCATION_LIST\0\u{1}METHOD_AUTHORITY_ADD\0\u{1}METHOD_AUTHORITY_REMOVE\0\u{1}METHOD_AUTHORITY_LIST\0\u{1}METHOD_ACCESS_SHOW\0\u{1}METHOD_ACCESS_GATES\0\u{1}METHOD_ACCESS_PATH\0\u{1}METHOD_ACCESS_ACCOUNT\0\u{1}METHOD_ACCESS_VOTERS\0\u{1}METHOD_ACCESS_SCRIPTS\0\u{1}METHOD_CHECKPOINT_LIST\0\u{1}METHOD_CHECKPOINT_SHOW\0\u{1}METHOD_CHECKPOINT_VERIFY\0\u{1}METHOD_CHECKPOINT_EXPORT\0\u{1}METHOD_CHECKPOINT_IMPORT\0\u{1}METHOD_CHECKPOINT_REMOVE\0\u{2}\u{b}METHOD_ECHO\0\u{2}\u{6}METHOD_SITE_LIST\0\u{1}METHOD_SITE_SHOW\0\u{1}METHOD_SITE_TRACE\0\u{2}\u{3}METHOD_SITE_SET\0\u{2}\u{3}METHOD_PORT_OPEN\0\u{1}METHOD_PORT_CONNECT\0\u{1}METHOD_ACCESS_ADDRESS\0\u{1}METHOD_JOB_EXEC\0\u{2}\u{13}METHOD_RAFT\0\u{1}METHOD_PROPOSE\0\u{1}METHOD_JOIN\0\u{2}\u{2}METHOD_GOSSIP_EXCHANGE\0\u{1}METHOD_PEER_PING\0\u{1}METHOD_FORWARD\0\u{1}METHOD_RENEW\0\u{1}METHOD_COPY_FETCH\0\u{1}METHOD_COPY_CHECK\0\u{1}METHOD_MIGRATION_FETCH\0\u{1}METHOD_MIGRATION_PAGES\0\u{1}METHOD_MIGRATION_FRAMES\0\u{1}METHOD_COPY_OFFER\0\u{1}METHOD_SEALING_KEY\0\u{1}METHOD_JOB_ENVIRONMENT\0\u{1}METHOD_CHECKPOINT_KEY\0\u{1}METHOD_JOB_SECRETS\0\u{2}\u{3}METHOD_TRUST_FETCH\0\u{2}\u{a}METHOD_CERTIFY\0\u{1}METHOD_PROVIDER_CALL\0\u{1}METHOD_OUTPUT_FETCH\0\u{1}METHOD_KEPT_ORDER\0\u{1}METHOD_KEPT_READ\0\u{1}METHOD_PORT_PASS\0\u{1}METHOD_ARCHIVE_FETCH\0\u{1}METHOD_FILE_FIND\0\u{1}METHOD_FILE_FETCH\0\u{1}METHOD_IMAGE_OFFER\0\u{1}METHOD_NETWORK_SHOW\0\u{1}METHOD_NETWORK_SET\0\u{2}\u{9}METHOD_SITE_ROUTES\0\u{1}METHOD_SITE_LINKS\0\u{1}METHOD_PACKET_TRACE\0\u{2}\u{8}METHOD_SITE_RULE_ADD\0\u{1}METHOD_SITE_RULE_LIST\0\u{1}METHOD_SITE_RULE_REMOVE\0\u{1}METHOD_GUEST_ADD\0\u{1}METHOD_GUEST_LIST\0\u{1}METHOD_GUEST_REMOVE\0\u{2}\u{a}METHOD_SHARES_SHOW\0\u{1}METHOD_ACCOUNT_SET\0\u{1}METHOD_QUEUE_SET\0\u{1}METHOD_QUEUE_RESERVE\0\u{1}METHOD_NODE_LABEL\0\u{1}METHOD_JOB_STEER\0\u{2}\u{a}METHOD_JOB_RESTART\0\u{1}METHOD_JOB_GRAPH\0\u{2}\u{9}METHOD_SCALE_SHOW\0\u{1}METHOD_SCALE_SET\0\u{1}METHOD_SCALE_ACT\0\u{1}METHOD_ENROL\0\u{2}\u{7}METHOD_SECRET_SET\0\u{1}METHOD_SECRET_LIST\0\u{1}METHOD_SECRET_REMOVE\0\u{1}METHOD_FILE_UPLOAD\0\u{1}METHOD_IMAGE_FIND\0\u{1}METHOD_KEPT_LIST\0\u{1}METHOD_KEPT_FETCH\0\u{1}METHOD_KEPT_RETRY\0\u{1}METHOD_KEPT_DISCARD\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0METHOD_UNSPECIFIED\0\u{1}METHOD_STATUS\0\u{1}METHOD_NODE_LIST\0\u{1}METHOD_NODE_SHOW\0\u{1}METHOD_NODE_CORDON\0\u{1}METHOD_NODE_DRAIN\0\u{1}METHOD_NODE_UNDRAIN\0\u{1}METHOD_NODE_REMOVE\0\u{1}METHOD_NODE_LEAVE\0\u{1}METHOD_NODE_LOGS\0\u{2}\u{7}METHOD_JOB_SUBMIT\0\u{1}METHOD_JOB_PLAN\0\u{1}METHOD_JOB_LIST\0\u{1}METHOD_JOB_SHOW\0\u{1}METHOD_JOB_WATCH\0\u{1}METHOD_JOB_EXPLAIN\0\u{1}METHOD_JOB_LOGS\0\u{1}METHOD_JOB_CHECKPOINT\0\u{1}METHOD_JOB_RESTORE\0\u{1}METHOD_JOB_RESIZE\0\u{1}METHOD_JOB_CANCEL\0\u{1}METHOD_JOB_MIGRATE\0\u{2}\u{5}METHOD_CLUSTER_MEMBERS\0\u{1}METHOD_CLUSTER_VOTERS\0\u{1}METHOD_CLUSTER_EVENTS\0\u{1}METHOD_KEYRING_LIST\0\u{1}METHOD_KEYRING_ROTATE\0\u{1}METHOD_CERTIFICATE_REVOKE\0\u{1}METHOD_REVOCATION_LIST\0\u{1}METHOD_AUTHORITY_ADD\0\u{1}METHOD_AUTHORITY_REMOVE\0\u{1}METHOD_AUTHORITY_LIST\0\u{1}METHOD_ACCESS_SHOW\0\u{1}METHOD_ACCESS_GATES\0\u{1}METHOD_ACCESS_PATH\0\u{1}METHOD_ACCESS_ACCOUNT\0\u{1}METHOD_ACCESS_VOTERS\0\u{1}METHOD_ACCESS_SCRIPTS\0\u{1}METHOD_CHECKPOINT_LIST\0\u{1}METHOD_CHECKPOINT_SHOW\0\u{1}METHOD_CHECKPOINT_VERIFY\0\u{1}METHOD_CHECKPOINT_EXPORT\0\u{1}METHOD_CHECKPOINT_IMPORT\0\u{1}METHOD_CHECKPOINT_REMOVE\0\u{2}\u{b}METHOD_ECHO\0\u{2}\u{6}METHOD_SITE_LIST\0\u{1}METHOD_SITE_SHOW\0\u{1}METHOD_SITE_TRACE\0\u{2}\u{3}METHOD_SITE_SET\0\u{2}\u{3}METHOD_PORT_OPEN\0\u{1}METHOD_PORT_CONNECT\0\u{1}METHOD_ACCESS_ADDRESS\0\u{1}METHOD_JOB_EXEC\0\u{2}\u{13}METHOD_RAFT\0\u{1}METHOD_PROPOSE\0\u{1}METHOD_JOIN\0\u{2}\u{2}METHOD_GOSSIP_EXCHANGE\0\u{1}METHOD_PEER_PING\0\u{1}METHOD_FORWARD\0\u{1}METHOD_RENEW\0\u{1}METHOD_COPY_FETCH\0\u{1}METHOD_COPY_CHECK\0\u{1}METHOD_MIGRATION_FETCH\0\u{1}METHOD_MIGRATION_PAGES\0\u{1}METHOD_MIGRATION_FRAMES\0\u{1}METHOD_COPY_OFFER\0\u{1}METHOD_SEALING_KEY\0\u{1}METHOD_JOB_ENVIRONMENT\0\u{1}METHOD_CHECKPOINT_KEY\0\u{1}METHOD_JOB_SECRETS\0\u{2}\u{3}METHOD_TRUST_FETCH\0\u{2}\u{a}METHOD_CERTIFY\0\u{1}METHOD_PROVIDER_CALL\0\u{1}METHOD_OUTPUT_FETCH\0\u{1}METHOD_KEPT_ORDER\0\u{1}METHOD_KEPT_READ\0\u{1}METHOD_PORT_PASS\0\u{1}METHOD_ARCHIVE_FETCH\0\u{1}METHOD_FILE_FIND\0\u{1}METHOD_FILE_FETCH\0\u{1}METHOD_IMAGE_OFFER\0\u{1}METHOD_NETWORK_SHOW\0\u{1}METHOD_NETWORK_SET\0\u{2}\u{9}METHOD_SITE_ROUTES\0\u{1}METHOD_SITE_LINKS\0\u{1}METHOD_PACKET_TRACE\0\u{2}\u{8}METHOD_SITE_RULE_ADD\0\u{1}METHOD_SITE_RULE_LIST\0\u{1}METHOD_SITE_RULE_REMOVE\0\u{1}METHOD_GUEST_ADD\0\u{1}METHOD_GUEST_LIST\0\u{1}METHOD_GUEST_REMOVE\0\u{2}\u{a}METHOD_SHARES_SHOW\0\u{1}METHOD_ACCOUNT_SET\0\u{1}METHOD_QUEUE_SET\0\u{1}METHOD_QUEUE_RESERVE\0\u{1}METHOD_NODE_LABEL\0\u{1}METHOD_JOB_STEER\0\u{2}\u{a}METHOD_JOB_RESTART\0\u{1}METHOD_JOB_GRAPH\0\u{1}METHOD_JOB_TRIGGER\0\u{2}\u{8}METHOD_SCALE_SHOW\0\u{1}METHOD_SCALE_SET\0\u{1}METHOD_SCALE_ACT\0\u{1}METHOD_ENROL\0\u{2}\u{7}METHOD_SECRET_SET\0\u{1}METHOD_SECRET_LIST\0\u{1}METHOD_SECRET_REMOVE\0\u{1}METHOD_FILE_UPLOAD\0\u{1}METHOD_IMAGE_FIND\0\u{1}METHOD_KEPT_LIST\0\u{1}METHOD_KEPT_FETCH\0\u{1}METHOD_KEPT_RETRY\0\u{1}METHOD_KEPT_DISCARD\0")
 }
 
 nonisolated extension WireFailure: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
@@ -7038,7 +7053,7 @@ nonisolated extension WireCertificateRevokeRequest: SwiftProtobuf.Message, Swift
 
 nonisolated extension WireCertificateRevokeReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".CertificateRevokeReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}revocation\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}revocation\0\u{3}held_count\0\u{1}held\0\u{3}running_count\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -7047,6 +7062,9 @@ nonisolated extension WireCertificateRevokeReply: SwiftProtobuf.Message, SwiftPr
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularMessageField(value: &self._revocation) }()
+      case 2: try { try decoder.decodeSingularUInt32Field(value: &self.heldCount) }()
+      case 3: try { try decoder.decodeRepeatedStringField(value: &self.held) }()
+      case 4: try { try decoder.decodeSingularUInt32Field(value: &self.runningCount) }()
       default: break
       }
     }
@@ -7060,11 +7078,23 @@ nonisolated extension WireCertificateRevokeReply: SwiftProtobuf.Message, SwiftPr
     try { if let v = self._revocation {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
     } }()
+    if self.heldCount != 0 {
+      try visitor.visitSingularUInt32Field(value: self.heldCount, fieldNumber: 2)
+    }
+    if !self.held.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.held, fieldNumber: 3)
+    }
+    if self.runningCount != 0 {
+      try visitor.visitSingularUInt32Field(value: self.runningCount, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireCertificateRevokeReply, rhs: WireCertificateRevokeReply) -> Bool {
     if lhs._revocation != rhs._revocation {return false}
+    if lhs.heldCount != rhs.heldCount {return false}
+    if lhs.held != rhs.held {return false}
+    if lhs.runningCount != rhs.runningCount {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

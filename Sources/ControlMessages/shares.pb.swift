@@ -492,6 +492,16 @@ package nonisolated struct WireJobSteerRequest: Sendable {
   /// Clears the value of `longestRunSeconds`. Subsequent reads from it will return its default value.
   package mutating func clearLongestRunSeconds() {self._longestRunSeconds = nil}
 
+  /// of an array; 0 removes the limit
+  package var atOnce: UInt32 {
+    get {_atOnce ?? 0}
+    set {_atOnce = newValue}
+  }
+  /// Returns true if `atOnce` has been explicitly set.
+  package var hasAtOnce: Bool {self._atOnce != nil}
+  /// Clears the value of `atOnce`. Subsequent reads from it will return its default value.
+  package mutating func clearAtOnce() {self._atOnce = nil}
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -501,6 +511,7 @@ package nonisolated struct WireJobSteerRequest: Sendable {
   fileprivate var _queue: String? = nil
   fileprivate var _reservation: String? = nil
   fileprivate var _longestRunSeconds: Double? = nil
+  fileprivate var _atOnce: UInt32? = nil
 }
 
 package nonisolated struct WireJobSteerReply: Sendable {
@@ -1158,7 +1169,7 @@ nonisolated extension WireNodeLabelReply: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension WireJobSteerRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobSteerRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}verb\0\u{1}jobs\0\u{1}labels\0\u{1}states\0\u{1}user\0\u{1}priority\0\u{1}account\0\u{1}queue\0\u{1}reservation\0\u{3}longest_run_seconds\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}verb\0\u{1}jobs\0\u{1}labels\0\u{1}states\0\u{1}user\0\u{1}priority\0\u{1}account\0\u{1}queue\0\u{1}reservation\0\u{3}longest_run_seconds\0\u{3}at_once\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1176,6 +1187,7 @@ nonisolated extension WireJobSteerRequest: SwiftProtobuf.Message, SwiftProtobuf.
       case 8: try { try decoder.decodeSingularStringField(value: &self._queue) }()
       case 9: try { try decoder.decodeSingularStringField(value: &self._reservation) }()
       case 10: try { try decoder.decodeSingularDoubleField(value: &self._longestRunSeconds) }()
+      case 11: try { try decoder.decodeSingularUInt32Field(value: &self._atOnce) }()
       default: break
       }
     }
@@ -1216,6 +1228,9 @@ nonisolated extension WireJobSteerRequest: SwiftProtobuf.Message, SwiftProtobuf.
     try { if let v = self._longestRunSeconds {
       try visitor.visitSingularDoubleField(value: v, fieldNumber: 10)
     } }()
+    try { if let v = self._atOnce {
+      try visitor.visitSingularUInt32Field(value: v, fieldNumber: 11)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1230,6 +1245,7 @@ nonisolated extension WireJobSteerRequest: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs._queue != rhs._queue {return false}
     if lhs._reservation != rhs._reservation {return false}
     if lhs._longestRunSeconds != rhs._longestRunSeconds {return false}
+    if lhs._atOnce != rhs._atOnce {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

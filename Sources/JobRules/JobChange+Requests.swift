@@ -191,6 +191,7 @@ extension JobChange {
     mutating func requestCancel(grace: Duration?, by user: UserID) throws(Refusal) {
         let grace = max(.zero, grace ?? record.specification.stopGrace)
         try requireUnended(else: "nothing is left to cancel.")
+        if record.isTemplate { throw record.templateRefusal }
         switch record.state {
         case .completed, .failed, .cancelled: break
         case .queued where record.isParent: cancelParent(grace: grace, by: user)

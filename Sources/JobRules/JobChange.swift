@@ -11,6 +11,7 @@ struct JobChange {
     /// See `JobSurroundings.keepsWaitingRestores`.
     let keepsWaitingRestores: Bool
     let countsUsage: Bool
+    let hasFlowRules10: Bool
     private(set) var decisions: [Decision] = []
 
     init(_ record: JobRecord, at time: Timestamp, in cluster: JobSurroundings) {
@@ -18,6 +19,7 @@ struct JobChange {
         self.time = time
         nodes = cluster.nodes
         countsUsage = cluster.countsUsage
+        hasFlowRules10 = cluster.hasFlowRules10
         keepsWaitingRestores = cluster.keepsWaitingRestores
     }
 
@@ -303,16 +305,7 @@ extension JobChange {
     private mutating func retry(_ exit: ContainerExit, ran: Duration?) {
         let diagnosis = ExitDiagnosis(exit, of: record)
         if case .notStarted = exit, keepsWaitingRestores, record.firstStarted != nil {
-            // As it was started before, it will be again: a mount that is absent after a restart of the machine, or a
-            // missing file, ends nothing.
-            let next =
-                record.specification.kind == .iterative
-                ? "Waits to start iteration \(record.completedIterations + 1) of \(record.totalIterations)."
-                : "Waits to start again."
-            return waitOut(
-                diagnosis.sentence,
-                "\(next) \(diagnosis.sentence) It is tried again by itself, at least once a minute."
-            )
+            return waitToStartAgain(diagnosis.sentence)
         }
         let retries = record.specification.retries
         if case .exited(let code) = exit, retries.finalExitCodes?.contains(Int(code)) == true {

@@ -32,6 +32,8 @@ package enum JobGroup: Sendable, Comparable {
     case throttled(by: JobID)
     /// Those of them that it lets run, and that only wait.
     case next(of: JobID)
+    /// The jobs of a scheduled workflow, of which each run gets copies.
+    case templates(of: JobID)
     /// Live ones that wait for the end of a job or task of this name.
     case after(String)
     /// Schedules with a turn to come.

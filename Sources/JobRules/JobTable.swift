@@ -12,6 +12,8 @@ package struct JobSurroundings: Sendable {
     package let keepsWaitingRestores: Bool
     /// Whether every node has an archive.
     let archivesJobs: Bool
+    /// Whether every node applies the rules that version 10 changed for schedules, dependencies and failed starts.
+    let hasFlowRules10: Bool
     /// Whether every node counts inline files towards the state's size, and visits only the jobs a command concerns.
     let boundsCommands: Bool
 
@@ -21,6 +23,7 @@ package struct JobSurroundings: Sendable {
         countsUsage = version >= 9
         keepsWaitingRestores = nodes.all.isEmpty || version >= 7
         archivesJobs = version >= 9
+        hasFlowRules10 = version >= 10
         boundsCommands = version >= 10
     }
 }
@@ -30,6 +33,8 @@ package struct JobTable: Sendable, Equatable {
     package private(set) var limits: StateLimits
     /// What the jobs of each account hold, and have held.
     package var usage = UsageLedger()
+    /// The run numbers that output destinations have had.
+    package var runNumbers = RunNumbers()
     var records = RecordTable()
     /// The number of the newest decision.
     package private(set) var lastDecision: UInt64
@@ -98,6 +103,9 @@ extension JobTable {
         if let record = liveJob(named: reference) ?? records[JobID(rawValue: reference)] { return record }
         guard !reference.isEmpty else {
             throw Refusal(.invalid, "Name a job by its name, its ID, or the first characters of its ID.")
+        }
+        guard (try? splitRange(reference)) == nil else {
+            throw Refusal(.invalid, "'\(reference)' is a range, but only one job can be named here. Give one index.")
         }
         if let task = try task(named: reference) ?? unborn(JobID(rawValue: reference)) { return task }
         if let record = records.job(named: reference) { return record }

@@ -14,8 +14,8 @@ extension JobRecord {
     ///
     /// An array is told of as a whole, a schedule by its turns.
     package var owedNotifications: [JobNotification] {
-        guard let notify = specification.notify, let ended, !isTask, flow?.turns == nil,
-            notify.on == .end || (notify.on == .success) == (state == .completed)
+        guard let notify = specification.notify, let ended, !isTask, !isTemplate, flow?.turns == nil,
+            notify.on.holds(for: state, isSkipped: isSkipped)
         else { return [] }
         return notify.ways.map { JobNotification(job: id, way: $0, end: ended) }.filter {
             settledNotifications?.contains($0) != true

@@ -163,7 +163,8 @@ extension NodeController {
     /// The jobs whose shares of this node the policy decides about.
     private func jobsHere(among records: [JobRecord]) -> [JobRecord] {
         records.filter { record in
-            guard record.state != .suspended else { return false }
+            // The objective of a schedule or an array is that of its children.
+            guard record.state != .suspended, record.state != .queued || !record.isGated else { return false }
             return record.state.mayHaveContainer ? record.node == node : isHere(record)
         }
     }

@@ -17,3 +17,8 @@ extension Method<WireJobGraphRequest, WireJobGraphReply> {
         repeated: { $0 }
     )
 }
+
+extension Method<WireJobTriggerRequest, WireJobTriggerReply> {
+    /// Starts a run of a schedule now.
+    package static let jobTrigger = Self(.jobTrigger, place: .leader, right: .user(.submit), on: .ownJob, since: 10)
+}

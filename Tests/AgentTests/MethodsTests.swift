@@ -47,7 +47,8 @@ struct MethodsTests {
     ]
     private static let forSubmitters = forReaders.union([
         .jobSubmit, .jobCheckpoint, .jobRestore, .jobResize, .jobCancel, .jobMigrate, .jobSteer, .checkpointVerify,
-        .checkpointExport, .checkpointImport, .checkpointRemove, .portOpen, .portConnect, .jobRestart, .jobExec,
+        .checkpointExport, .checkpointImport, .checkpointRemove, .portOpen, .portConnect, .jobRestart, .jobTrigger,
+        .jobExec,
         .secretSet, .secretList, .secretRemove, .fileUpload, .imageFind,
     ])
 

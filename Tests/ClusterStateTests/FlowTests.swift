@@ -187,7 +187,7 @@ struct FlowTests {
         try run("s[1][0]")
         try expect(ready: "s[1][1]", "s[1]", says: "1 done")
         try run("s[1][1]")
-        try expect(ready: "", "s", says: "completed: Turns: 1 done")
+        try expect(ready: "", "s", says: "completed: Runs: 1 done")
     }
 
     @Test mutating func aFailureOutsideFailsAWorkflow() throws {

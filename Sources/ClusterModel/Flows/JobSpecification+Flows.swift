@@ -74,3 +74,11 @@ package func splitIndex(_ reference: String) -> (parent: String, index: Int)? {
     else { return nil }
     return (String(reference[..<open]), Int(index))
 }
+
+/// Splits `sweep[5-10]` into `sweep` and the indices; nil for one index, and for what does not end with brackets.
+package func splitRange(_ reference: String) throws(QuantityTextError) -> (parent: String, indices: TaskIndices)? {
+    guard reference.last == "]", let open = reference.lastIndex(of: "["),
+        reference[open...].contains(where: { "-,".contains($0) })
+    else { return nil }
+    return (String(reference[..<open]), try TaskIndices(text: String(reference[open...].dropFirst().dropLast())))
+}

@@ -53,7 +53,7 @@ extension JobSpecificationParser {
         }
     }
 
-    private mutating func schedule(_ node: DocumentNode) -> JobSpecification.Schedule? {
+    mutating func schedule(_ node: DocumentNode) -> JobSpecification.Schedule? {
         guard let (text, place, rest) = main("when", of: node, "schedule") else { return nil }
         var result = JobSpecification.Schedule(when: text)
         do { _ = try Recurrence(text: text) } catch { reader.report(place, "schedule", error.description) }

@@ -16,6 +16,9 @@ package struct TaskIndices: Sendable, Codable, Equatable, CustomStringConvertibl
     /// So many, from 0.
     package init(count: Int) { runs = [Run(first: 0, count: count, step: 1)] }
 
+    /// One alone.
+    package init(index: Int) { runs = [Run(first: index, count: 1, step: 1)] }
+
     /// Reads a list of indices and ranges.
     package init(text: String) throws(QuantityTextError) {
         for part in text.split(separator: ",", omittingEmptySubsequences: false) {
@@ -83,6 +86,18 @@ package struct TaskIndices: Sendable, Codable, Equatable, CustomStringConvertibl
             before += run.count
         }
         return nil
+    }
+
+    /// Where those of the other indices stand that are among these, rising.
+    package func positions(of others: TaskIndices) -> [Int] {
+        var (found, run, before) = ([Int](), 0, 0)
+        for index in others.runs.lazy.flatMap({ stride(from: $0.first, through: $0.last, by: $0.step) }) {
+            while run < runs.count, runs[run].last < index { (before, run) = (before + runs[run].count, run + 1) }
+            guard run < runs.count else { break }
+            let (steps, rest) = (index - runs[run].first).quotientAndRemainder(dividingBy: runs[run].step)
+            if steps >= 0, rest == 0 { found.append(before + steps) }
+        }
+        return found
     }
 
     package var description: String {

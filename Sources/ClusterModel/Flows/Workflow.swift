@@ -4,6 +4,8 @@ package struct Workflow: Sendable, Equatable {
     package var name: String
     /// Each is named `WORKFLOW.JOB`, also in `after`, and stands behind all that it waits for.
     package private(set) var jobs: [JobSpecification] = []
+    /// When it runs, each time with all its jobs; nil runs it once.
+    package private(set) var schedule: JobSpecification.Schedule?
 
     /// They are submitted in one entry of the log.
     package static let jobLimit = 500
@@ -14,7 +16,10 @@ package struct Workflow: Sendable, Equatable {
         guard case .mapping(let pairs) = document.content, pairs.contains(where: { keys.contains($0.key.text) }) else {
             return nil
         }
-        var reader = DocumentReader(keys: keys, otherWords: ["name": "workflow", "steps": "jobs", "tasks": "jobs"])
+        var reader = DocumentReader(
+            keys: keys + ["schedule"],
+            otherWords: ["name": "workflow", "steps": "jobs", "tasks": "jobs"]
+        )
         let root = reader.mapping(document, path: "")
         name = root?["workflow"].flatMap { reader.text($0, path: "workflow") } ?? ""
         if !isLabel(name) {
@@ -24,6 +29,11 @@ package struct Workflow: Sendable, Equatable {
         let nodes = root?["jobs"].flatMap { reader.list($0, path: "jobs", expected: "a list of jobs") } ?? []
         if !(1...Self.jobLimit).contains(nodes.count), reader.problems.isEmpty {
             reader.report(document.place, "jobs", "list 1 to \(Self.jobLimit) jobs; for many alike take an array")
+        }
+        if let node = root?["schedule"] {
+            var parser = JobSpecificationParser(folder: folder, now: now)
+            schedule = parser.schedule(node)
+            for problem in parser.reader.problems { reader.report(problem.place, problem.path, problem.message) }
         }
         var positions: [String: Int] = [:]
         for (position, node) in nodes.prefix(Self.jobLimit).enumerated()
@@ -47,7 +57,26 @@ package struct Workflow: Sendable, Equatable {
         }
         guard reader.problems.isEmpty else { throw DocumentProblems(reader.problems) }
         jobs = jobs.map { qualified($0, among: positions) }
+        if schedule != nil { try requireRepeatable(positions, places: nodes.map(\.place)) }
         try sort(positions, places: nodes.map(\.place))
+    }
+
+    /// Refuses what the jobs could not do anew in each run.
+    private func requireRepeatable(_ positions: [String: Int], places: [DocumentPlace]) throws(DocumentProblems) {
+        var problems: [DocumentProblem] = []
+        for (position, job) in jobs.enumerated() {
+            func report(_ key: String, _ message: String) {
+                problems.append(.init(place: places[position], path: "jobs[\(position)].\(key)", message: message))
+            }
+            if job.schedule != nil { report("schedule", "the workflow has a schedule already; remove one of the two") }
+            if job.network?.address != nil {
+                report("network.address", "runs cannot share an address; write automatic")
+            }
+            if let other = job.after?.first(where: { positions[$0.wholeJob] == nil }) {
+                report("after", "'\(other.job)' is not in this workflow, which has a schedule; add that job to it")
+            }
+        }
+        guard problems.isEmpty else { throw DocumentProblems(problems) }
     }
 
     private func qualified(_ job: JobSpecification, among positions: [String: Int]) -> JobSpecification {

@@ -18,7 +18,10 @@ extension Command {
         switch self {
         case .job(.submit(let submission)): .onJob(submission.id, "Submitted")
         case .flow(.submitTogether(let first, _)): .onJob(first.id, "Submitted")
-        case .flow(.restartTasks(let job, _, _, _, _)): .onJob(job, "Restarted tasks of")
+        case .flow(.restartTasks(let job, _, _, _, _, _)): .onJob(job, "Restarted tasks of")
+        case .flow(.cancelRange(let job, _, _, _, _)): .onJob(job, "Cancelled a part of")
+        case .flow(.trigger(let job, _, _)): .onJob(job, "Started a run of")
+        case .flow(.raiseVersion): nil
         case .flow(.takeTurn), .flow(.settleNotification), .flow(.keepOutput): nil
         case .flow(.warnOfOutput): nil
         case .job(.requestCancel(let job, _, _, _)): .onJob(job, "Cancelled")

@@ -15,6 +15,8 @@ import Transport
 struct Work {
     var workflow: String?
     var jobs: [JobSpecification]
+    /// Of the workflow.
+    var schedule: JobSpecification.Schedule?
 
     /// The job, where it has nothing to do with others.
     var single: JobSpecification? { workflow == nil ? jobs.first { !$0.hasFlow } : nil }
@@ -30,6 +32,7 @@ extension ControlService {
         if let record {
             var job = work.jobs[0].withoutValues()
             job.terms = record.specification.terms
+            job.array?.atOnce = record.specification.array?.atOnce
             guard work.workflow == record.specification.name || job == record.specification.withoutValues() else {
                 throw RPCFailure(
                     .conflict,
@@ -94,6 +97,8 @@ extension ControlService {
     func submit(_ submissions: [Submission]) async throws -> JobRecord? {
         var all: [Submission] = []
         for submission in submissions { all.append(try await sealed(submission)) }
+        let isTied = all.contains { $0.flow?.turns != nil || $0.flow?.awaited != nil }
+        if isTied, let raise = await replica.state.versionRaise { _ = try await propose(raise) }
         let acceptance = try await propose(.flow(.submitTogether(first: all[0], others: Array(all.dropFirst()))))
         if acceptance.submitted == all[0].id { metrics.jobsSubmitted.increment(by: all.count) }
         if let id = acceptance.submitted { return try await replica.job(id) }
@@ -108,6 +113,7 @@ extension ControlService {
             all.append(try await tied(submission, after: all, mayPromise: work.workflow == nil))
         }
         guard let name = work.workflow else { return all }
+        if let schedule = work.schedule { return try await workflow(name, of: all, on: schedule) }
         return workflow(name, of: all, steps: all.map { WorkflowStep(job: $0.id, name: $0.specification.name) })
     }
 
@@ -130,11 +136,34 @@ extension ControlService {
         var parent = submission(of: specification, by: jobs[0].submitter)
         parent.time = jobs[0].time - .nanoseconds(1)
         parent.flow?.steps = steps
-        let reason = "A workflow of \(steps.count) job\(steps.count == 1 ? "" : "s")."
+        let count = max(steps.count, jobs.count)
+        let reason = "A workflow of \(count) job\(count == 1 ? "" : "s")."
         parent.admission = AdmissionSummary(verdict: .bestEffort, reason: reason)
         var jobs = jobs
         for position in jobs.indices { jobs[position].flow?.parent = parent.id }
         return [parent] + jobs
+    }
+
+    /// A new workflow with a schedule, followed by the templates of its jobs.
+    func workflow(
+        _ name: String,
+        of jobs: [Submission],
+        on schedule: JobSpecification.Schedule
+    ) async throws -> [Submission] {
+        var all = workflow(name, of: jobs, steps: [])
+        let size = all[0].admission?.reason ?? ""
+        all[0].specification.schedule = schedule
+        all[0].flow?.steps = nil
+        all[0].flow?.templates = jobs.map(\.id)
+        all[0] = try await tied(all[0], after: [])
+        all[0].admission = AdmissionSummary(verdict: .bestEffort, reason: "\(size) \(all[0].admission?.reason ?? "")")
+        for position in all.indices.dropFirst() {
+            let own = all[position].specification.name
+            let reason = "It runs in each run of '\(name)', as \(own)[NUMBER]."
+            all[position].flow?.isTemplate = true
+            all[position].admission = AdmissionSummary(verdict: .bestEffort, reason: reason)
+        }
+        return all
     }
 
     /// Adds what the state cannot find out: the ends of archived jobs, and the first turn.
@@ -150,7 +179,10 @@ extension ControlService {
         var (result, awaited, sentences) = (submission, [Awaited](), [String]())
         for (position, dependency) in (job.after ?? []).enumerated() {
             let reference = before?[position].reference ?? dependency.job
-            let (name, index): (String, Int?) = splitIndex(reference).map { ($0, $1) } ?? (reference, nil)
+            // The brackets of `etl.fetch[3]` hold the number of a run, not of a task.
+            let (name, index): (String, Int?) =
+                before.map { ($0[position].name, $0[position].index) } ?? splitIndex(reference).map { ($0, $1) }
+                ?? (reference, nil)
             if let other = earlier.last(where: { $0.specification.name == name }) {
                 awaited.append(Awaited(job: other.id, name: name, index: index, on: dependency.on))
             } else if let known = before?[position], known.isMet {
@@ -170,6 +202,10 @@ extension ControlService {
             let (turns, sentence) = try ScheduleDuty.turns(of: schedule, at: submission.time)
             result.flow?.turns = turns
             sentences.append(sentence)
+            if let last = try await lastRun(before: submission), last > 0 {
+                result.flow?.turns?.last = last
+                sentences.append("Its run numbers continue after \(job.name)[\(last)].")
+            }
         }
         if let array = job.array {
             let tasks = array.indices.count == 1 ? "one task" : "\(array.indices.count) tasks"
@@ -188,6 +224,15 @@ extension ControlService {
             result.admission = AdmissionSummary(verdict: .bestEffort, reason: sentences.joined(separator: " "))
         }
         return result
+    }
+
+    /// The newest run of the schedule that this one succeeds by its name and owner.
+    private func lastRun(before submission: Submission) async throws -> Int? {
+        do {
+            let earlier = try await replica.resolve(submission.specification.name)
+            let isSame = earlier.specification.name == submission.specification.name
+            return isSame && earlier.submitter == submission.submitter ? earlier.flow?.turns?.last : nil
+        } catch is Refusal { return nil }
     }
 
     private func bound(_ reference: String, on condition: JobSpecification.Dependency.Condition) async throws -> Awaited
@@ -217,7 +262,7 @@ extension ControlService {
     /// Why one of these cannot start however long it waits, as far as this node can tell.
     private func obstacle(to submissions: [Submission], searches: Bool) async -> String? {
         let state = await replica.state
-        for submission in submissions where submission.flow?.steps == nil {
+        for submission in submissions where submission.flow?.steps == nil && submission.flow?.templates == nil {
             let job = submission.specification
             if state.nodes.isEmpty, let impossible = await controller.impossibility(job) {
                 return "'\(job.name)' can never run here: \(impossible)."

@@ -18,8 +18,9 @@ extension ControlService {
             guard let record = try await replica.job(open.removeFirst()) else { continue }
             records.append(record)
             var near = (record.flow?.steps ?? []).map(\.job) + (record.flow?.awaited ?? []).map(\.job)
+            near += record.flow?.templates ?? []
             near += state.jobs(in: .after(record.specification.name)).prefix(Self.graphLimit).map(\.id)
-            if record.id == first.id, let parent = record.parent { near.append(parent) }
+            if record.id == first.id, record.flow?.steps == nil, let parent = record.parent { near.append(parent) }
             open += near.filter { seen.insert($0).inserted }
         }
         var reply = WireJobGraphReply.with { $0.isCut = !open.isEmpty }

@@ -10,7 +10,16 @@ struct ScheduleDuty: LeaderDuty {
     private static let folder = "/usr/share/zoneinfo"
 
     func steps(_ view: LeaderView) -> [LeaderStep] {
-        view.state.dueTurns(at: view.now, zone: Self.zone).map { .propose($0) }
+        // Schedules and failed starts may date from before an upgrade.
+        if let raise = view.state.versionRaise,
+            view.state.count(of: .scheduled) > 0
+                || view.state.jobs(in: .interrupted).contains(where: {
+                    $0.restoreObstacle != nil && $0.resumption == nil
+                })
+        {
+            return [.propose(raise)]
+        }
+        return view.state.dueTurns(at: view.now, zone: Self.zone).map { .propose($0) }
     }
 
     /// Where a new schedule stands, and a sentence with its first turns.
@@ -25,10 +34,10 @@ struct ScheduleDuty: LeaderDuty {
         }
         let recurrence = try Recurrence(text: schedule.when)
         guard let first = recurrence.first(at: now, in: rules) else {
-            throw Refusal(.invalid, "schedule: '\(schedule.when)' has no turn to come. Name days that lie ahead.")
+            throw Refusal(.invalid, "schedule: '\(schedule.when)' has no run to come. Name days that lie ahead.")
         }
         let some = sequence(first: first) { recurrence.next(after: $0, submitted: now, in: rules) }.prefix(3)
-        let sentence = "Its first turns: \(some.map(\.secondsText).joined(separator: ", "))."
+        let sentence = "Its first runs: \(some.map(\.secondsText).joined(separator: ", "))."
         return (Turns(due: first, zone: rules), sentence)
     }
 

@@ -21,9 +21,11 @@ extension ControlService {
         var reply = WireJobSteerReply()
         var jobs: [(id: JobID, name: String)] = []
         // A workflow has no terms of its own.
-        let all = try await chosen(by: request, call, state).flatMap { job -> [JobRecord] in
-            steering.verb == .update && job.flow?.steps != nil ? Array(state.jobs(in: .children(of: job.id))) : [job]
+        func parts(of job: JobRecord) -> [JobRecord] {
+            guard steering.verb == .update, job.flow?.steps != nil || job.flow?.templates != nil else { return [job] }
+            return state.jobs(in: .children(of: job.id)).flatMap(parts) + state.jobs(in: .templates(of: job.id))
         }
+        let all = try await chosen(by: request, call, state).flatMap(parts)
         for job in all {
             do {
                 try state.check(steering, for: job)
@@ -44,6 +46,21 @@ extension ControlService {
             reply.pending = try await pending(changed.union(jobs.map(\.id)))
         }
         return reply
+    }
+
+    /// Holds all of a user's jobs that have no container; returns their names, and how many jobs keep running.
+    func holdJobs(of owner: UserID, _ call: RPCCall) async throws -> (held: [String], runningCount: Int) {
+        let jobs = await replica.state.jobs(in: .live).filter { $0.submitter == owner }
+        let ids = Set(jobs.map(\.id))
+        // A parent takes its children along.
+        let waiting = jobs.filter { !$0.state.mayHaveContainer && $0.parent.map(ids.contains) != true }
+        _ = try await carryOut(
+            Steering(.hold, by: user(call), isAdministrator: true, time: now()),
+            for: waiting.map(\.id)
+        )
+        let state = await replica.state
+        let held = waiting.filter { state.job($0.id)?.hold != nil }.map(\.specification.name)
+        return (held, jobs.count { state.job($0.id)?.state.mayHaveContainer == true })
     }
 
     /// Returns the jobs that have changed.
@@ -107,10 +124,11 @@ extension ControlService {
             steering.longestRun =
                 try Duration(limit: request.longestRunSeconds).map { max($0, .milliseconds(1)) } ?? .zero
         }
+        if request.hasAtOnce { steering.atOnce = Int(request.atOnce) }
         guard steering != bare else {
             throw RPCFailure(
                 .invalid,
-                "say what to change: --priority, --account, --queue, --reservation or --longest-run"
+                "say what to change: --priority, --at-once, --account, --queue, --reservation or --longest-run"
             )
         }
         return steering
@@ -135,7 +153,13 @@ extension ControlService {
             )
         }
         var jobs = request.jobs.isEmpty ? state.liveJobs : []
-        for name in request.jobs { jobs.append(try await ownJob(.with { $0.nameOrID = name }, call)) }
+        for name in request.jobs {
+            if let range = try await ownRange(name, call) {
+                jobs += try await liveJobs(in: range, limit: max(0, Self.batchLimit - jobs.count))
+            } else {
+                jobs.append(try await ownJob(.with { $0.nameOrID = name }, call))
+            }
+        }
         let owner = call.peer.right == .admin ? nil : user(call)
         var seen: Set<JobID> = []
         jobs = jobs.filter { job in

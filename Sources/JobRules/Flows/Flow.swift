@@ -21,6 +21,12 @@ package struct Flow: Sendable, Codable, Equatable {
     package var turns: Turns?
     /// Of a workflow, each behind those that it waits for.
     package var steps: [WorkflowStep]?
+    /// Of a scheduled workflow: the jobs that each run gets copies of, each behind those that it waits for.
+    package var templates: [JobID]?
+    /// Set for one of those, which never runs: its record keeps its files and secrets like those of any job.
+    package var isTemplate: Bool?
+    /// Set when it did not run because the condition of a dependency did not hold.
+    var isSkipped: Bool?
 
     /// Ties to nothing.
     package init() {}
@@ -39,6 +45,8 @@ package struct Awaited: Sendable, Codable, Equatable {
 
     /// Whose it is.
     var owner: UserID?
+    /// Set when it was skipped.
+    var isSkipped: Bool?
 
     /// Waits for a job that has not ended.
     package init(job: JobID, name: String, index: Int? = nil, on: JobSpecification.Dependency.Condition) {
@@ -46,7 +54,7 @@ package struct Awaited: Sendable, Codable, Equatable {
     }
 
     /// Whether it has ended as it should.
-    package var isMet: Bool { end != nil && (on == .end || (on == .success) == (end == .completed)) }
+    package var isMet: Bool { end.map { on.holds(for: $0, isSkipped: isSkipped == true) } ?? false }
     /// Whether it has ended otherwise.
     package var isBroken: Bool { end != nil && !isMet }
     /// What users call it.
@@ -60,7 +68,14 @@ package struct Awaited: Sendable, Codable, Equatable {
         } else {
             end = record.state.isFinal ? record.state : nil
         }
-        (job, owner) = (record.id, record.submitter)
+        (job, owner, isSkipped) = (record.id, record.submitter, record.flow?.isSkipped)
+    }
+}
+
+extension JobSpecification.Dependency.Condition {
+    /// A skipped job has ended, but has neither succeeded nor failed.
+    func holds(for end: JobState, isSkipped: Bool) -> Bool {
+        self == .end || !isSkipped && (self == .success) == (end == .completed)
     }
 }
 
@@ -110,8 +125,11 @@ extension JobRecord {
     package var index: Int? { flow?.index }
     /// The tasks of an array.
     package var tasks: TaskTable? { flow?.tasks }
-    /// Whether it is an array, a schedule or a workflow.
-    package var isParent: Bool { flow.map { $0.tasks != nil || $0.turns != nil || $0.steps != nil } ?? false }
+    /// Whether it has no container of its own: an array, a schedule, a workflow, or a template.
+    package var isParent: Bool { isTemplate || tasks != nil || flow?.turns != nil || flow?.steps != nil }
+    /// See ``Flow/isTemplate``.
+    package var isTemplate: Bool { flow?.isTemplate == true }
+    var isSkipped: Bool { flow?.isSkipped == true }
     /// Whether it is a task of an array.
     package var isTask: Bool { flow?.variables?.contains { $0.name == Self.indexVariable } ?? false }
     /// Whether no node may begin it whatever the room.
@@ -134,6 +152,7 @@ extension JobRecord {
     /// Refuses what needs a container.
     package func requireNoParent() throws(Refusal) {
         guard isParent else { return }
+        if isTemplate { throw templateRefusal }
         let name = specification.name
         let child = flow?.steps?.first?.name ?? "\(name)[\(specification.array?.indices[0] ?? 1)]"
         let example = flow?.turns.map { "\(name)[\(max(1, $0.last))]" } ?? child
@@ -145,7 +164,9 @@ extension JobRecord {
         guard let flow else { return [] }
         var groups: [JobGroup] = flow.turns?.due == nil ? [] : [.scheduled]
         if isParent, firstStarted != nil { groups.append(.begunParents) }
-        if let parent {
+        if let parent, isTemplate {
+            groups.append(.templates(of: parent))
+        } else if let parent {
             groups.append(.children(of: parent))
             if isThrottled { groups.append(.throttled(by: parent)) }
             if !isThrottled, onlyWaits { groups.append(.next(of: parent)) }

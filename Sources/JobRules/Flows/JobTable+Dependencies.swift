@@ -10,18 +10,25 @@ extension JobTable {
         var flow = change.record.flow ?? Flow()
         guard flow.awaited?.count == specification.after?.count, (flow.turns == nil) == (specification.schedule == nil)
         else { throw Refusal(.invalid, "A job with `after` or `schedule` comes by `godwit job submit` alone.") }
-        if let array = specification.array, flow.turns == nil, flow.tasks == nil {
+        if let array = specification.array, flow.turns == nil, flow.tasks == nil, flow.isTemplate == nil {
             flow.tasks = TaskTable(count: array.indices.count, of: id)
         }
         for (position, awaited) in (flow.awaited ?? []).enumerated() where awaited.end == nil {
             guard let other = records[awaited.job] else {
                 throw Refusal(.conflict, "'\(awaited.name)' has ended just now. Submit '\(specification.name)' again.")
             }
+            if other.isTemplate, flow.isTemplate == true {
+                if let index = awaited.index, other.specification.array?.indices.position(of: index) == nil {
+                    throw Refusal(.notFound, "'\(awaited.name)' has no task \(index).")
+                }
+                flow.awaited?[position].owner = other.submitter
+                continue
+            }
             try flow.awaited?[position].look(at: other)
         }
         change.record.flow = flow
         try requireNoCycle(through: change.record)
-        change.judgeDependencies()
+        if !change.record.isTemplate { change.judgeDependencies() }
     }
 
     /// A job can name only older ones, so a cycle needs one that takes the place of another which is waited for.
@@ -60,8 +67,32 @@ extension JobTable {
             for position in steps.indices where steps[position].cause == name { steps[position].isSkipped = false }
             change.record.flow?.steps = steps
             take(change, into: &acceptance)
+            if cluster.hasFlowRules10 {
+                rearmSiblings(of: job, in: workflow.id, at: time, in: cluster, into: &acceptance)
+            }
         }
         tellDependents(of: job, at: time, in: cluster, into: &acceptance)
+    }
+
+    /// Lets the jobs of a workflow that have not begun wait for a restarted job again, although it had ended before.
+    private mutating func rearmSiblings(
+        of job: JobRecord,
+        in workflow: JobID,
+        at time: Timestamp,
+        in cluster: JobSurroundings,
+        into acceptance: inout Acceptance
+    ) {
+        for sibling in Array(jobs(in: .children(of: workflow))) where sibling.onlyWaits && sibling.firstStarted == nil {
+            // Tasks or runs that are in the queue already cannot be taken back.
+            guard count(of: .children(of: sibling.id)) == 0, let all = sibling.flow?.awaited else { continue }
+            var change = JobChange(sibling, at: time, in: cluster)
+            for (position, awaited) in all.enumerated() where awaited.isMet && awaited.name == job.specification.name {
+                try? change.record.flow?.awaited?[position].look(at: job)
+            }
+            guard change.record.flow?.awaited != all else { continue }
+            change.judgeDependencies()
+            take(change, into: &acceptance)
+        }
     }
 
     /// Lets those that wait for a job, or for the task of a name, look at it again.
@@ -89,6 +120,12 @@ extension JobTable {
 }
 
 extension JobRecord {
+    /// Whether it needed the success of a job that failed outside its workflow; one inside counts where it happened.
+    fileprivate func inheritsFailure(from awaited: Awaited) -> Bool {
+        let isSibling = parent != nil && awaited.name.hasPrefix(specification.name.prefix { $0 != "." } + ".")
+        return awaited.isBroken && awaited.on == .success && awaited.isSkipped != true && !isSibling
+    }
+
     /// Names are free for all, so only a job of the same owner takes another's place.
     fileprivate func means(_ other: JobRecord, by awaited: Awaited) -> Bool {
         awaited.job == other.id
@@ -106,11 +143,13 @@ extension JobChange {
         guard let awaited = record.flow?.awaited else { return }
         var what = "All that it waited for has happened."
         if let broken = awaited.first(where: \.isBroken), let end = broken.end {
-            let how = end == .cancelled ? "was cancelled" : "has \(end.rawValue)"
+            let how =
+                broken.isSkipped == true ? "was skipped" : end == .cancelled ? "was cancelled" : "has \(end.rawValue)"
             what = "It needs the \(broken.on.rawValue) of '\(broken.reference)', which \(how)"
             guard record.specification.ifNever == .wait else {
                 record.flow?.tasks?.cancel { $0.end == nil }
                 record.flow?.turns?.due = nil
+                if hasFlowRules10, !awaited.contains(where: record.inheritsFailure) { record.flow?.isSkipped = true }
                 return finish(.cancelled, "\(what), so it does not run.")
             }
             let failed = end == .completed ? "" : " --failed"

@@ -63,11 +63,13 @@ extension JobTable {
     ) {
         guard let parent = records[id] else { return }
         guard !parent.state.isFinal else {
+            endTemplates(of: parent, at: time, in: cluster, into: &acceptance)
             guard parent.tasks != nil else { return }
             // Its dependency broke, and somebody had named a task before.
             return cancelChildren(of: id, grace: .zero, by: parent.submitter, at: time, in: cluster, into: &acceptance)
         }
         var change = JobChange(parent, at: time, in: cluster)
+        makeUpRun(of: &change, in: cluster, into: &acceptance)
         while let child = nextChild(of: change.record) {
             change.record.follow(child)
             take(JobChange(child, at: time, in: cluster), into: &acceptance)
@@ -107,6 +109,42 @@ extension JobTable {
         cancelChildren(of: job, grace: grace, by: user, at: time, in: cluster, into: &acceptance)
         return acceptance
     }
+
+    /// Cancels the tasks of an array, or the runs of a schedule, that have one of these indices.
+    mutating func cancel(
+        _ indices: TaskIndices,
+        of id: JobID,
+        grace: Duration?,
+        by user: UserID,
+        at time: Timestamp,
+        in cluster: JobSurroundings
+    ) throws(Refusal) -> Acceptance {
+        let children = jobs(in: .children(of: id)).filter { $0.index.flatMap(indices.position(of:)) != nil }
+        var acceptance = try change(id, at: time, in: cluster) { (change) throws(Refusal) in
+            try change.requireUnended(else: "nothing is left to cancel.")
+            let tasks = change.record.tasks
+            let positions = tasks == nil ? [] : try change.record.positions(ofTasks: indices)
+            let unborn = positions.filter { tasks?[$0].kind == .unborn }
+            guard !unborn.isEmpty || !children.isEmpty else {
+                throw Refusal(
+                    .conflict,
+                    "Nothing in that range of '\(change.record.specification.name)' waits or runs."
+                )
+            }
+            for position in unborn { change.record.flow?.tasks?[position].kind = .cancelled }
+            change.decide(
+                .warned,
+                "\(user) cancelled \(unborn.count + children.count) of [\(indices.description.prefix(200))]."
+            )
+        }
+        for child in children {
+            let one = try? cancel(child.id, grace: grace, by: user, at: time, in: cluster)
+            acceptance.changed += one?.changed ?? []
+            acceptance.decisions += one?.decisions ?? []
+        }
+        if let parent = records[id] { tellDependents(of: parent, at: time, in: cluster, into: &acceptance) }
+        return acceptance
+    }
 }
 
 extension JobRecord {
@@ -129,7 +167,7 @@ extension JobRecord {
             // A failure within the workflow is counted where it happened, one outside here.
             let (broken, own) = (child.flow?.awaited?.filter(\.isBroken) ?? [], flow?.steps?.map(\.name) ?? [])
             flow?.steps?[position].isSkipped =
-                !broken.isEmpty && !broken.contains { $0.on == .success && !own.contains($0.name) }
+                child.isSkipped || !broken.isEmpty && !broken.contains { $0.on == .success && !own.contains($0.name) }
         }
     }
 }
@@ -140,11 +178,12 @@ extension JobChange {
         record.request = .cancel(grace: grace, requested: time, by: user)
         record.flow?.tasks?.cancel { $0.kind == .unborn }
         record.flow?.turns?.due = nil
+        record.flow?.turns?.dropBacklog()
     }
 
     fileprivate mutating func sumUp() {
         guard let counts = record.counts else { return }
-        let what = "\(record.tasks != nil ? "Tasks" : record.flow?.turns != nil ? "Turns" : "Jobs"): \(counts)."
+        let what = "\(record.tasks != nil ? "Tasks" : record.flow?.turns != nil ? "Runs" : "Jobs"): \(counts)."
         if case .cancel(_, _, let user) = record.request {
             guard counts.left > 0 else { return finish(.cancelled, "Cancelled by \(user). \(what)") }
             return enter(.queued, "Is being stopped: \(user) cancelled it. \(what)")

@@ -11,6 +11,15 @@ extension JobRecord {
         throw Refusal(.notFound, "'\(specification.name)' has no task \(index): \(has).")
     }
 
+    /// Where those of these indices stand that the array has; refuses when it has none of them.
+    package func positions(ofTasks wanted: TaskIndices) throws(Refusal) -> [Int] {
+        let own = tasks == nil ? nil : specification.array?.indices
+        let found = own?.positions(of: wanted) ?? []
+        guard found.isEmpty else { return found }
+        let has = own.map { "its indices are \($0.description.prefix(200))" } ?? "it is no array"
+        throw Refusal(.notFound, "'\(specification.name)' has no task \(wanted.description.prefix(200)): \(has).")
+    }
+
     /// A task as far as its array knows it.
     package func task(at position: Int) -> JobRecord? {
         guard let tasks, let (id, index) = identity(ofTaskAt: position) else { return nil }
@@ -88,27 +97,43 @@ extension JobTable {
         if let named = unborn.flatMap({ records[$0.id] }) { return named }
         var next = (throttled?.index ?? .max) < (unborn?.index ?? .max) ? throttled : unborn
         next?.flow?.isThrottled = nil
-        next?.message = "Waits for its first start."
+        if next?.awaitsOthers == false { next?.message = "Waits for its first start." }
         return next
+    }
+
+    /// Takes the last waiting tasks out of the queue until an array is within its `atOnce`, or none is left.
+    mutating func throttleExcess(
+        of id: JobID,
+        at time: Timestamp,
+        in cluster: JobSurroundings,
+        into acceptance: inout Acceptance
+    ) {
+        guard let array = records[id], array.tasks != nil, let limit = array.specification.array?.atOnce else { return }
+        let excess = count(of: .children(of: id)) - count(of: .throttled(by: id)) - limit
+        for task in Array(jobs(in: .next(of: id))).suffix(max(0, excess)) {
+            var change = JobChange(task, at: time, in: cluster)
+            change.record.throttle()
+            take(change, into: &acceptance)
+        }
     }
 }
 
 extension JobRecord {
     mutating func throttle() {
         flow?.isThrottled = true
-        message = isTask ? "Waits until its array lets it start." : "Waits for the end of the turn before it."
+        message = isTask ? "Waits until its array lets it start." : "Waits for the end of the run before it."
     }
 }
 
 extension JobChange {
-    mutating func restartTasks(_ index: Int?, onlyFailed: Bool, by user: UserID) throws(Refusal) {
+    mutating func restartTasks(_ indices: TaskIndices?, onlyFailed: Bool, by user: UserID) throws(Refusal) {
         try requireUnended(else: "it did so just now. Ask again.")
         guard var tasks = record.tasks, record.request == nil else {
             throw refuse("it cannot be restarted now", "Wait for its end.")
         }
-        var position: Int?
-        if let index { position = try record.position(ofTask: index) }
-        let count = try tasks.restart(onlyFailed: onlyFailed, position: position, as: record.id)
+        var positions: [Int]?
+        if let indices { positions = try record.positions(ofTasks: indices) }
+        let count = try tasks.restart(onlyFailed: onlyFailed, positions: positions, as: record.id)
         record.flow?.tasks = tasks
         decide(.restarted, "\(user) restarted \(count) of its \(tasks.count) tasks.")
     }

@@ -103,12 +103,12 @@ package struct TaskTable: Sendable, Equatable {
         return runs
     }
 
-    /// Lets the ended tasks wait again, or the one at a position, and says how many these are.
-    package mutating func restart(onlyFailed: Bool, position: Int?, as array: JobID) throws(Refusal) -> Int {
+    /// Lets the ended tasks wait again, or those at some positions, and says how many these are.
+    package mutating func restart(onlyFailed: Bool, positions: [Int]?, as array: JobID) throws(Refusal) -> Int {
         guard rounds.count < Self.roundLimit else {
             throw Refusal(.exhausted, "The array was restarted \(Self.roundLimit) times. Submit it anew.")
         }
-        let chosen = (position.map { $0..<($0 + 1) } ?? 0..<count).filter {
+        let chosen = (positions ?? Array(0..<count)).filter {
             self[$0].end != nil && !(onlyFailed && self[$0].end == .completed)
         }
         guard !chosen.isEmpty else {

@@ -26,8 +26,22 @@ extension JobChange {
             if !record.isPaused, record.hold != nil { throw refuse("it is held", "Say `godwit job release \(name)`.") }
             if !record.isPaused, record.state == .suspended { throw refuse("it is not paused", remedyUntilItRuns) }
             try lift(\.pause, steering)
-        case .update: try update(steering, shares: shares)
+        case .update:
+            if let limit = steering.atOnce { try setAtOnce(limit, by: steering.by) }
+            try update(steering, shares: shares)
         }
+    }
+
+    private mutating func setAtOnce(_ limit: Int, by user: UserID) throws(Refusal) {
+        guard let array = record.specification.array else {
+            throw Refusal(.conflict, "'\(record.specification.name)' is not an array. Use --at-once on a whole array.")
+        }
+        guard (0...TaskIndices.countLimit).contains(limit) else {
+            throw Refusal(.invalid, "--at-once takes 1 to \(TaskIndices.countLimit), or none.")
+        }
+        guard limit != array.atOnce ?? 0 else { return }
+        record.specification.array?.atOnce = limit > 0 ? limit : nil
+        decide(.admitted, "Updated by \(user): \(limit > 0 ? "at most \(limit)" : "any number of") tasks at once.")
     }
 
     func requireReleased() throws(Refusal) {

@@ -14,7 +14,9 @@ package enum SteeringCommand: CapabilityCommand {
         case steer, frozen
     }
 
-    package var requiredVersion: Int { 9 }
+    package var requiredVersion: Int {
+        if case .steer(let steering, _) = self, steering.atOnce != nil { 10 } else { 9 }
+    }
 
     package var time: Timestamp? {
         switch self {
@@ -54,6 +56,8 @@ package struct Steering: Sendable, Codable, Equatable {
     package var queue: QueueID?
     package var reservation: ReservationID?
     package var longestRun: Duration?
+    /// Of an array; 0 removes the limit.
+    package var atOnce: Int?
 
     package init(_ verb: Verb, by: UserID, isAdministrator: Bool = false, time: Timestamp) {
         (self.verb, self.by, self.isAdministrator, self.time) = (verb, by, isAdministrator, time)
@@ -141,11 +145,13 @@ extension JobTable {
         in cluster: JobSurroundings,
         into acceptance: inout Acceptance
     ) {
-        for child in Array(jobs(in: .children(of: parent))) {
-            var change = JobChange(child, at: steering.time, in: cluster)
-            guard (try? change.steer(steering, shares: shares)) != nil else { continue }
+        for child in Array(jobs(in: .children(of: parent))) + jobs(in: .templates(of: parent)) {
+            var (change, own) = (JobChange(child, at: steering.time, in: cluster), steering)
+            if child.specification.array == nil { own.atOnce = nil }
+            guard (try? change.steer(own, shares: shares)) != nil else { continue }
             take(change, into: &acceptance)
             steerChildren(of: child.id, steering, shares: shares, in: cluster, into: &acceptance)
         }
+        if steering.atOnce != nil { throttleExcess(of: parent, at: steering.time, in: cluster, into: &acceptance) }
     }
 }

@@ -15,14 +15,17 @@ extension Scheduler {
         // Tickets first: they may bring accounts and pools.
         let (rests, end) = (rests(), now + .seconds(stock.fleet.foresight))
         var upcoming = sleeping().filter { $0.moment <= end }.map { (ticket: $0.ticket, time: $0.moment.seconds) }
-        for schedule in state.jobs(in: .scheduled) where schedule.mayBeget {
+        for schedule in state.jobs(in: .scheduled) where schedule.nextRunNeedsCapacity {
             guard let due = schedule.flow?.turns?.due, due <= end else { continue }
-            var ticket = ticket(for: schedule)
-            (ticket.array, ticket.deadline, ticket.isPromised) = (nil, .infinity, false)
-            let count = schedule.specification.array.map { min($0.indices.count, $0.atOnce ?? .max, Self.turnLimit) }
-            for index in 0..<(count ?? 1) {
-                ticket.id = JobID(rawValue: "\(schedule.id)+\(index)")
-                upcoming.append((ticket, due.seconds))
+            // Of a workflow, the jobs that begin it.
+            for job in state.templates(of: schedule) where !job.isTemplate || job.mayBeget {
+                var ticket = ticket(for: job)
+                (ticket.array, ticket.deadline, ticket.isPromised) = (nil, .infinity, false)
+                let count = job.specification.array.map { min($0.indices.count, $0.atOnce ?? .max, Self.turnLimit) }
+                for index in 0..<(count ?? 1) {
+                    ticket.id = JobID(rawValue: "\(job.id)+\(index)")
+                    upcoming.append((ticket, due.seconds))
+                }
             }
         }
         var demand = Demand(line: promisedArrays.isEmpty ? line : lineWithoutGuesses(), pools: [], upcoming: upcoming)

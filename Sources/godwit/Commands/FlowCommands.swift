@@ -11,7 +11,8 @@ struct JobRestart: GodwitCommand {
         abstract: "Run again what has ended: a job, a task, an array or a workflow.",
         discussion: """
             What has ended as a whole gets a new id, and keeps its name and owner. Of an array or workflow that still \
-            runs, the parts that have ended run again. JSON: JobRestartReply.
+            runs, the parts that have ended run again. The jobs of a workflow that come after a restarted job run again \
+            too. 'sweep[5-10]' names some tasks. JSON: JobRestartReply.
             """
     )
 
@@ -40,6 +41,35 @@ struct JobRestart: GodwitCommand {
             return try await options.withConnection(in: surroundings) { try await $0.call(.jobRestart, request) }
         }
         try options.print(reply, in: surroundings) { _ in [printable("\(reply.name) was restarted. \(reply.message)")] }
+        guard wait else { return .success }
+        let note = "godwit: job \(reply.name) goes on; follow it again with 'godwit job watch \(reply.id)'\n"
+        return try await JobFollower(options: options, interruptNote: note).follow(reply.id, in: surroundings)
+    }
+}
+
+/// `godwit job trigger`.
+struct JobTrigger: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "trigger",
+        abstract: "Start a run of a schedule now.",
+        discussion: """
+            The run gets the next number, and the scheduled runs keep their times. The schedule's `overlap` applies: \
+            with `skip` the command is refused while a run has not ended. JSON: JobTriggerReply.
+            """
+    )
+
+    @OptionGroup var job: JobArgument
+
+    @Flag(help: "Follow the run and end with its result.")
+    var wait = false
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+        let reply = try await options.withConnection(in: surroundings) {
+            try await $0.call(.jobTrigger, .with { $0.job = job.reference })
+        }
+        try options.print(reply, in: surroundings) { _ in [printable("\(reply.name) was submitted. \(reply.message)")] }
         guard wait else { return .success }
         let note = "godwit: job \(reply.name) goes on; follow it again with 'godwit job watch \(reply.id)'\n"
         return try await JobFollower(options: options, interruptNote: note).follow(reply.id, in: surroundings)

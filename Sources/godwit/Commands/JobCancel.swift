@@ -17,7 +17,7 @@ struct JobCancel: GodwitCommand {
             --all and --label choose among your own jobs, or with --user among that user's, and ask first. JSON: \
             JobCancelReply; for several or chosen jobs one on each line, with the field name.
 
-              godwit job cancel train 'sweep[17]'
+              godwit job cancel train 'sweep[17]' 'sweep[50-99]'
               godwit job cancel --label project=x
               godwit job cancel --all --yes
             """

@@ -36,7 +36,8 @@ struct JobEdit: GodwitCommand {
         }
         let now = Timestamp(seconds: surroundings.now())
         guard shown.job.parentID.isEmpty, let old = Self.parse(Array(shown.specificationJson.utf8), in: "/", now: now),
-            !shown.job.hasCounts || old.array != nil || old.schedule != nil
+            !shown.job.hasCounts || old.array != nil || old.schedule != nil,
+            try await !hasTemplates(shown.job, old, in: surroundings)
         else {
             throw CommandFailure(
                 .failure,
@@ -69,6 +70,19 @@ struct JobEdit: GodwitCommand {
         return .success
     }
 
+    /// Whether a schedule is that of a workflow, whose file is not known here.
+    private func hasTemplates(
+        _ job: WireJobSummary,
+        _ old: JobSpecification,
+        in surroundings: Surroundings
+    ) async throws -> Bool {
+        guard old.schedule != nil, old.command.isEmpty else { return false }
+        let graph = try await options.withConnection(in: surroundings) {
+            try await $0.call(.jobGraph, .with { $0.job.nameOrID = job.id })
+        }
+        return graph.jobs.contains { $0.name.hasPrefix(job.name + ".") }
+    }
+
     private static func parse(_ bytes: [UInt8], in folder: String, now: Timestamp) -> JobSpecification? {
         try? JobSpecificationParser.parse(YAMLDocument.read(bytes), folder: folder, now: now)
     }
@@ -85,6 +99,7 @@ struct JobEdit: GodwitCommand {
     private static func canChange(_ old: JobSpecification, to new: JobSpecification, isParent: Bool) -> Bool {
         var changed = old
         (changed.terms, changed.terms.warning) = (new.terms, old.terms.warning)
+        changed.array?.atOnce = new.array?.atOnce
         if !isParent {
             changed.resources.cpuLimit = new.resources.cpuLimit
             // `resize` cannot lift the limit of the job's file.
@@ -99,10 +114,11 @@ struct JobEdit: GodwitCommand {
         to new: JobSpecification,
         in surroundings: Surroundings
     ) async throws {
-        if new.terms != old.terms {
+        if new.terms != old.terms || new.array != old.array {
             let (was, terms) = (old.terms, new.terms)
             var request = WireJobSteerRequest.with { ($0.verb, $0.jobs) = ("update", [id]) }
             if terms.priority != was.priority { request.priority = Int32(terms.priority) }
+            if new.array != old.array { request.atOnce = UInt32(new.array?.atOnce ?? 0) }
             if terms.account != was.account { request.account = terms.account?.rawValue ?? "" }
             if terms.queue != was.queue { request.queue = terms.queue?.rawValue ?? "" }
             if terms.reservation != was.reservation { request.reservation = terms.reservation?.rawValue ?? "" }
@@ -201,7 +217,10 @@ struct JobEdit: GodwitCommand {
                 "this change takes a new job, and \(someOf(others)) wait for the old one; cancel them first"
             )
         }
-        let loss = job.startedUnixSeconds > 0 ? "what it has done is lost" : "it loses its place in the queue"
+        let loss =
+            job.counts.nextTurnUnixSeconds > 0
+            ? "a run that has not ended is cancelled"
+            : job.startedUnixSeconds > 0 ? "what it has done is lost" : "it loses its place in the queue"
         if !yes {
             guard let answer = surroundings.ask("Cancel \(printable(job.name)) and submit it anew (\(loss))? [y/N] ")
             else {

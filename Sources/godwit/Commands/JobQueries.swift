@@ -13,7 +13,7 @@ struct JobGroup: ParsableCommand {
             JobLogs.self, JobExec.self, JobCopy.self,
             JobHold.self, JobRelease.self, JobPause.self, JobResume.self, JobUpdate.self, JobEdit.self,
             JobCheckpoint.self, JobRestore.self, JobResize.self, JobMigrate.self, JobCancel.self,
-            JobRestart.self, JobGraph.self, JobConvert.self,
+            JobRestart.self, JobTrigger.self, JobGraph.self, JobConvert.self,
         ]
     )
 }

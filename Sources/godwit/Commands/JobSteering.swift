@@ -134,6 +134,17 @@ struct JobUpdate: GodwitCommand {
     @Option(parsing: .unconditional, help: ArgumentHelp("-1000 to 1000; higher ones start first.", valueName: "number"))
     var priority: Int32?
 
+    @Option(
+        help: ArgumentHelp("The most tasks of an array that run at once; running tasks go on.", valueName: "number"),
+        transform: { text in
+            guard let limit = text == "none" ? 0 : UInt32(text), text == "none" || limit > 0 else {
+                throw ValidationError("write a number from 1, or none; 'godwit job hold' stops further starts")
+            }
+            return limit
+        }
+    )
+    var atOnce: UInt32?
+
     @Option(help: ArgumentHelp("The new account.", valueName: "name"))
     var account: String?
 
@@ -152,6 +163,7 @@ struct JobUpdate: GodwitCommand {
         var request = jobs.request("update")
         func name(_ text: String) -> String { text == "none" ? "" : text }
         if let priority { request.priority = priority }
+        if let atOnce { request.atOnce = atOnce }
         if let account { request.account = name(account) }
         if let queue { request.queue = name(queue) }
         if let reservation { request.reservation = name(reservation) }

@@ -29,8 +29,7 @@ struct JobWait: GodwitCommand {
     func run(in surroundings: Surroundings) async throws -> ExitStatus {
         // All names first: a wrong one is told at once, and a name may pass to another job during the wait.
         let found = try await options.withConnection(in: surroundings) { connection in
-            try await jobs.mapAtOnce { name in try await connection.call(.jobShow, .with { $0.job.nameOrID = name }).job
-            }
+            try await jobs.mapAtOnce { try await Self.find($0, on: connection) }.flatMap { $0 }
         }
         let follower = JobFollower(options: options)
         guard let limit = options.timeout, !found.allSatisfy(\.hasEnded) else {
@@ -45,6 +44,27 @@ struct JobWait: GodwitCommand {
             defer { group.cancelAll() }
             return try await group.next() ?? .timedOut
         }
+    }
+
+    /// The job of a name, or those of a range such as `sweep[5-10]` that exist.
+    private static func find(_ name: String, on connection: any AgentConnection) async throws -> [WireJobSummary] {
+        let range: (parent: String, indices: TaskIndices)?
+        do { range = try splitRange(name) } catch { throw CommandFailure(.usage, error.description) }
+        guard let (parent, indices) = range else {
+            return [try await connection.call(.jobShow, .with { $0.job.nameOrID = name }).job]
+        }
+        guard indices.count <= 1000 else {
+            throw CommandFailure(.usage, "a range has at most 1000 tasks here; wait for the whole array")
+        }
+        let found = try await (0..<indices.count).map { "\(parent)[\(indices[$0])]" }.mapAtOnce { task in
+            do { return try await find(task, on: connection) } catch let failure as CommandFailure
+                where failure.status == .notFound
+            {
+                return []
+            }
+        }.flatMap { $0 }
+        // The agent says best why there is none.
+        return found.isEmpty ? try await find("\(parent)[\(indices[0])]", on: connection) : found
     }
 }
 

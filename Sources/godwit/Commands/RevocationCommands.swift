@@ -13,7 +13,8 @@ struct AuthorityRevoke: GodwitCommand {
         abstract: "Refuse an identity or one certificate from now on, on every agent.",
         discussion: """
             Open connections end within seconds. Of an identity every certificate is refused that was issued until now; issue a new one to \
-            let its owner in again. A node loses its vote first, unless the others could not decide without it. \
+            let its owner in again. A user's schedules and waiting jobs are held; running jobs go on. \
+            A node loses its vote first, unless the others could not decide without it. \
             A serial number, as 'ca show' prints it, refuses one certificate for ever. Needs the right admin. \
             JSON: CertificateRevokeReply.
             """
@@ -61,9 +62,25 @@ struct AuthorityRevoke: GodwitCommand {
                 reply.revocation.identity.isEmpty
                     ? "\(subject) is refused from now on"
                     : "\(subject): what was issued until \(style.clock(reply.revocation.timeUnixSeconds)) is refused from now on"
-            ]
+            ] + Self.jobLines(reply)
         }
         return .success
+    }
+
+    /// What became of a revoked user's jobs.
+    private static func jobLines(_ reply: WireCertificateRevokeReply) -> [String] {
+        let user = printable(String(reply.revocation.identity.split(separator: "/").last ?? ""))
+        var lines: [String] = []
+        if reply.heldCount > 0 {
+            let names = reply.held.prefix(10).map { printable($0) }.joined(separator: ", ")
+            let rest = reply.heldCount > 10 ? " and \(reply.heldCount - 10) more" : ""
+            lines.append("held: \(names)\(rest); 'godwit job release --user \(user)' lets them start again")
+        }
+        if reply.runningCount > 0 {
+            let jobs = reply.runningCount == 1 ? "1 job keeps" : "\(reply.runningCount) jobs keep"
+            lines.append("\(jobs) running; 'godwit job cancel --user \(user)' ends all of that user's jobs")
+        }
+        return lines
     }
 
     /// The identity's full name; nil for a serial number.
