@@ -41,7 +41,7 @@ extension ComposeService {
             file.remark(isBeside ? nil : .files, "\(path) is sent to the cluster\(seal)")
             return .from(path)
         }
-        if !isSecret, let content = definition["content"].flatMap(text) { return .text(content) }
+        if !isSecret, let content = definition["content"].flatMap(pieces)?.text { return .text(content) }
         var name: String?
         if let field = definition["environment"], let variable = text(field) {
             if !isSecret, let value = draft.submitter.environment(variable) { return .text(value) }

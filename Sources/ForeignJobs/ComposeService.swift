@@ -73,7 +73,7 @@ struct ComposeService {
 
     private func read(environment: Field) {
         for entry in environment.isList ? environment.elements : environment.entries {
-            guard let text = text(entry) else { continue }
+            guard let text = pieces(entry)?.text else { continue }
             let (name, value) = environment.isList ? text.cut(at: "=") : (entry.key, entry.node.isNull ? nil : text)
             if let value = value ?? variable(name, of: entry) { draft.setVariable(name, value) }
         }
@@ -206,14 +206,29 @@ struct ComposeService {
 
     private func words(_ field: Field?) -> [String] {
         guard let field else { return [] }
-        if field.isList { return field.elements.compactMap(text) }
-        return text(field).flatMap { splitWords($0, isDirective: false) ?? field.wrong("quotes that are closed") } ?? []
+        if field.isList { return field.elements.compactMap(pieces).map(draft.word) }
+        guard let line = pieces(field),
+            let words = splitWords(line.text, isDirective: false) ?? field.wrong("quotes that are closed")
+        else { return [] }
+        // Values are filled in before the line is split, so a word that has one is hidden as a whole.
+        let plain = Set(
+            splitWords(line.map { $0.variable == nil ? $0.content : "\0" }.joined(), isDirective: false) ?? []
+        )
+        let names = Dictionary(line.map { ($0.content, $0.variable ?? "") }) { first, _ in first }
+        return words.map { plain.contains($0) ? $0 : draft.word(of: [.value($0, of: names[$0] ?? "")]) }
+    }
+
+    /// The text for a key that other users see.
+    func text(_ field: Field) -> String? {
+        let all = pieces(field)
+        draft.show(all ?? [], in: field)
+        return all?.text
     }
 
     /// The text with the submitter's variables in it, as compose puts them there.
-    func text(_ field: Field) -> String? {
+    func pieces(_ field: Field) -> [Piece]? {
         guard var rest = field.text?[...] else { return nil }
-        var result = ""
+        var (pieces, result) = ([Piece](), "")
         while let character = rest.popFirst() {
             guard character == "$", let next = rest.first, next == "{" || next.isOfName && !next.isNumber else {
                 if character == "$", rest.first == "$" { rest.removeFirst() }
@@ -232,9 +247,13 @@ struct ComposeService {
             if form.first == ":", value == "" { value = nil }
             if sign == "?", value == nil { draft.refuse(field.place, field.path, "\(name) is not set; set it") }
             let chosen = sign == "+" ? value.map { _ in other } : value ?? (sign == "-" ? other : nil)
-            guard draft.append(chosen ?? "", to: &result) else { break }
+            guard draft.count(chosen ?? "") else { break }
+            pieces += [
+                .text(result), sign == "+" || value == nil ? .text(chosen ?? "") : .value(chosen ?? "", of: name),
+            ]
+            result = ""
         }
-        return result
+        return pieces + [.text(result)]
     }
 
     private func variable(_ name: String, of field: Field, isNeeded: Bool = false) -> String? {

@@ -27,6 +27,11 @@ final class Draft {
     var usedVolumes: Set<String> = []
     /// The names of secrets by the variables that hold them.
     private(set) var secretVariables: [String: String] = [:]
+    /// The words of the command that hold values of variables, with their pieces.
+    var wordsWithValues: [String: [Piece]] = [:]
+    /// Values of variables that went into other keys.
+    var shownValues: [(piece: Piece, line: Int, path: String)] = []
+    var holderCount = 0
     private var values: [(path: String, node: DocumentNode)] = []
     private var expansionBytes = 0
     private var variablePositions: [String: Int] = [:]
@@ -34,7 +39,7 @@ final class Draft {
     private static let order = """
         name image pull registryLogin user workingDirectory hostname capabilities mounts files secrets resources \
         ulimits longestRun stop logFile retries checkpoint array schedule notify constraints labels env \
-        command arguments
+        expandCommand command arguments
         """.fields
 
     init(_ submitter: Submitter) { self.submitter = submitter }
@@ -73,13 +78,19 @@ final class Draft {
 
     /// Adds the value of a variable to a text; false when all of them together have grown too long.
     func append(_ value: String, to text: inout String) -> Bool {
+        guard count(value) else { return false }
+        text += value
+        return true
+    }
+
+    /// Counts one more use of a value; false when all of them together have grown too long.
+    func count(_ value: String) -> Bool {
         // Variables that repeat one another double with each line.
         expansionBytes += value.utf8.count
         guard expansionBytes <= 1 << 20 else {
             if problems.isEmpty { refuse(.nowhere, "", "the variables expand to more than 1 MiB; make them shorter") }
             return false
         }
-        text += value
         return true
     }
 
@@ -126,8 +137,9 @@ final class Draft {
             let reason = "as there, a lost job begins anew; with restore it goes on from a checkpoint"
             set("checkpoint.recovery", .bare("restart"), because: reason)
         }
-        variables.removeAll { secretVariables[$0.name] != nil }
+        hideValues()
         handOverIndex(isOnNode: isOnNode)
+        variables.removeAll { secretVariables[$0.name] != nil }
         if !command.isEmpty { set("command", .list(command.map { .text($0) }), because: reasons["command"]) }
         if !arguments.isEmpty { set("arguments", .list(arguments.map { .text($0) }), because: reasons["arguments"]) }
         if !variables.isEmpty { set("env", .mapping(variables.map { ($0.name, .text($0.value)) })) }
@@ -156,10 +168,10 @@ final class Draft {
 
     /// Puts the index where the other system has it: a container learns it only as it starts, so a shell must do that.
     private func handOverIndex(isOnNode: Bool) {
-        let indexed = variables.filter { $0.value.contains(Self.index) }
+        let indexed = variables.filter { $0.value.contains(Self.index) && secretVariables[$0.name] == nil }
         guard !indexed.isEmpty || (command + arguments).contains(where: { $0.contains(Self.index) }) else { return }
-        variables.removeAll { $0.value.contains(Self.index) }
-        guard !command.isEmpty, ((indexed + variables).map(\.name) + secretVariables.keys).allSatisfy(isVariableName)
+        defer { variables.removeAll { $0.value.contains(Self.index) } }
+        guard !command.isEmpty, (variables.map(\.name) + secretVariables.keys).allSatisfy(isVariableName)
         else {
             let names = indexed.map(\.name).joined(separator: ", ")
             let lack =
@@ -169,9 +181,18 @@ final class Draft {
             arguments = arguments.map { $0.replacing(Self.index, with: "") }
             return
         }
-        let exports = indexed.map { "export \($0.name)=\(Self.word($0.value))\n" }.joined()
-        let program = (command + arguments).map(Self.word).joined(separator: " ")
-        (command, arguments) = (["/bin/sh", "-c", exports + "exec \(program)\n"], [])
+        // The rest of such a value stays in the environment, where others do not see it.
+        let exports = indexed.map { name, value in
+            let parts = value.parts(between: "\0").map { $0.isEmpty ? "" : "\"$\(holder(of: $0))\"" }
+            return "export \(name)=\(parts.joined(separator: "\"$GODWIT_TASK_INDEX\""))\n"
+        }.joined()
+        if has("expandCommand") {
+            // A value that was filled into the script would be read as shell.
+            (command, arguments) = (["/bin/sh", "-c", exports + "exec \"$@\"\n", "sh"] + command + arguments, [])
+        } else {
+            let program = (command + arguments).map(Self.word).joined(separator: " ")
+            (command, arguments) = (["/bin/sh", "-c", exports + "exec \(program)\n"], [])
+        }
         reasons["command"] = "a shell hands the index of the task to the program"
         if !isOnNode { remark(0, "", nil, "the image needs /bin/sh, which hands the index of the task to the program") }
     }

@@ -93,15 +93,11 @@ struct KubernetesJob {
     }
 
     private func schedule(_ turns: Field) {
-        guard let when = turns["schedule"], let line = when.text else {
+        guard let when = turns["schedule"], when.text != nil else {
             return draft.refuse(turns.place, "spec.schedule", "a CronJob needs a schedule; add one")
         }
-        draft.set("schedule.when", .text(line, at: when.place))
-        let days = line.fields.count == 5 ? [line.fields[2], line.fields[4]] : []
-        if days.contains(where: { $0.hasPrefix("*/") }), !days.contains(where: { ["*", "?", "*/1"].contains($0) }) {
-            when.remark(.schedule, "there either the day or the weekday must fit; here both")
-        }
         turns["timeZone"]?.copy(to: "schedule.zone")
+        CronDialect.kubernetes.read(when, into: draft)
         let policy = turns["concurrencyPolicy"]
         let overlap = ["Allow": "allow", "Forbid": "skip", "Replace": "replace"][policy?.text ?? "Allow"]
         if let overlap = overlap ?? policy?.wrong("Allow, Forbid or Replace") {
@@ -175,7 +171,7 @@ struct KubernetesJob {
         for entry in container["env"]?.elements ?? [] {
             guard let name = entry["name"]?.text ?? entry.wrong("a name and a value") else { continue }
             guard let source = entry["valueFrom"] else {
-                draft.setVariable(name, expanded(entry["value"]?.text ?? ""))
+                draft.setVariable(name, expanded(entry["value"]?.text ?? "").text)
                 continue
             }
             let path = source["fieldRef"]?["fieldPath"]?.text
@@ -210,8 +206,8 @@ struct KubernetesJob {
         if let field = container["imagePullPolicy"], let word = field.text, !draft.setPull(word, from: field) {
             let _: Bool? = field.wrong("Always, IfNotPresent or Never")
         }
-        draft.command = container["command"]?.texts.map(expanded) ?? []
-        draft.arguments = container["args"]?.texts.map(expanded) ?? []
+        draft.command = container["command"]?.texts.map(expanded).map(draft.word) ?? []
+        draft.arguments = container["args"]?.texts.map(expanded).map(draft.word) ?? []
         let (requests, limits) = (container["resources"]?["requests"], container["resources"]?["limits"])
         if let field = requests?["cpu"] ?? limits?["cpu"], let count = quantity(field) {
             draft.requireCPUs(count, at: field.place)
@@ -265,22 +261,28 @@ struct KubernetesJob {
     }
 
     /// With `$(NAME)` replaced where the variable is set so far, and `$$` by `$`.
-    private func expanded(_ text: String) -> String {
-        var (result, rest) = ("", text[...])
+    private func expanded(_ text: String) -> [Piece] {
+        var (pieces, result, rest) = ([Piece](), "", text[...])
         while let character = rest.popFirst() {
             let name = character == "$" && rest.first == "(" ? rest.dropFirst().prefix(256).prefix { $0 != ")" } : ""
             if !name.isEmpty, rest.dropFirst(name.count + 1).first == ")" {
                 if draft.secretVariables[String(name)] != nil {
                     draft.remark(0, "$(\(name))", .secrets, "a secret is not put into other texts; let a shell read it")
                 }
-                guard draft.append(draft.variable(String(name)) ?? "$(\(name))", to: &result) else { break }
+                if let value = draft.variable(String(name)) {
+                    guard draft.count(value) else { break }
+                    pieces += [.text(result), value == Draft.index ? .text(value) : .value(value, of: String(name))]
+                    result = ""
+                } else {
+                    result += "$(\(name))"
+                }
                 rest = rest.dropFirst(name.count + 2)
             } else {
                 if character == "$", rest.first == "$" { rest.removeFirst() }
                 result.append(character)
             }
         }
-        return result
+        return pieces + [.text(result)]
     }
 
     private func quantity(_ field: Field) -> Double? {

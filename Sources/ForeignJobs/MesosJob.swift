@@ -71,9 +71,8 @@ struct MesosJob {
             at: retries?.place.line ?? 0,
             because: retries == nil ? "the default there" : nil
         )
-        root["schedule"]?.copy(to: "schedule.when")
+        ChronosSchedule.read(root, into: draft)
         if draft.has("schedule") {
-            root["scheduleTimeZone"]?.copy(to: "schedule.zone")
             draft.set("schedule.missed", .bare("skip"), because: "as there, a turn that is too late is left out")
             root["epsilon"]?.copy(to: "schedule.missedAfter")
             if root["concurrent"]?.flag == true { draft.set("schedule.overlap", .bare("allow")) }

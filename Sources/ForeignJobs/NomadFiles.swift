@@ -111,8 +111,14 @@ struct NomadFiles {
 
     /// As go-getter reads a source.
     private func artifact(_ field: Field) -> Placement? {
-        guard let source = field["source", "getter_source"].map(job.text) ?? field.wrong("a source") else { return nil }
-        var (address, query) = source.cut(at: "?")
+        guard let source = field["source", "getter_source"].map(job.pieces) ?? field.wrong("a source") else {
+            return nil
+        }
+        // The query is hidden, and a login in front of the host is not copied.
+        let visible = source.prefix { $0.variable != nil || !$0.content.contains("?") }
+        let login = visible.firstIndex { $0.variable == nil && $0.content.prefix { $0 != "/" }.contains("@") }
+        draft.show(visible.dropFirst(login ?? 0), in: field)
+        var (address, query) = source.text.cut(at: "?")
         var options: [String: String] = [:]
         var kept: [String] = []
         for pair in query?.parts(between: "&") ?? [] {
@@ -120,7 +126,7 @@ struct NomadFiles {
             if ["checksum", "archive", "filename"].contains(key) { options[key] = value } else { kept.append(pair) }
         }
         for entry in field["options", "getter_options"]?.elements.flatMap(\.entries) ?? [] {
-            options[entry.key] = job.text(entry)
+            options[entry.key] = entry.key == "filename" ? job.text(entry) : job.pieces(entry).text
         }
         let (checksum, archive) = (options.removeValue(forKey: "checksum"), options.removeValue(forKey: "archive"))
         let name = options.removeValue(forKey: "filename") ?? address.parts(between: "/").last ?? ""

@@ -67,7 +67,7 @@ struct NomadJob {
         draft.setVariable("NOMAD_ALLOC_INDEX", count > 1 ? Draft.index : "0")
         let files = NomadFiles(self, driver: task["driver"]?.text ?? "")
         for entry in [job, group, task].flatMap({ $0["meta"]?.elements.flatMap(\.entries) ?? [] }) {
-            let (key, value) = (String(entry.key.map { $0.isOfName ? $0 : "_" }), text(entry))
+            let (key, value) = (String(entry.key.map { $0.isOfName ? $0 : "_" }), pieces(entry).text)
             for name in [key, key.uppercased()] { draft.setVariable("NOMAD_META_" + name, value) }
         }
         for constraint in [job, group, task].flatMap({ $0["constraint", "constraints"]?.elements ?? [] }) {
@@ -93,9 +93,9 @@ struct NomadJob {
         guard let first = lines.first else {
             return draft.refuse(periodic.place, periodic.path, "cron is missing; add it")
         }
-        first.copy(to: "schedule.when")
-        for other in lines.dropFirst() { other.remark(.schedule, "a job has one schedule; this one is left out") }
         periodic["time_zone"]?.copy(to: "schedule.zone")
+        CronDialect.nomad.read(first, into: draft)
+        for other in lines.dropFirst() { other.remark(.schedule, "a job has one schedule; this one is left out") }
         draft.set("schedule.overlap", .bare(periodic["prohibit_overlap"]?.flag == true ? "skip" : "allow"))
         if let enabled = periodic["enabled"], enabled.flag == false {
             enabled.remark(.start, "the turns run all the same")
@@ -144,13 +144,15 @@ struct NomadJob {
     }
 
     private func read(task: Field, files: NomadFiles) {
-        for entry in task["env"]?.elements.flatMap(\.entries) ?? [] { draft.setVariable(entry.key, text(entry)) }
+        for entry in task["env"]?.elements.flatMap(\.entries) ?? [] { draft.setVariable(entry.key, pieces(entry).text) }
         files.read(task: task)
         task["user"]?.copy(to: "user")
         let config = task["config"]
         readContainer(task: task, config: config)
-        func words(_ key: String) -> [String] { config?[key]?.elements.map(text) ?? [] }
-        if let folder = words("work_dir").first { draft.set("workingDirectory", .text(folder, at: task.place)) }
+        func words(_ key: String) -> [String] { config?[key]?.elements.map(pieces).map(draft.word) ?? [] }
+        if let folder = config?["work_dir"]?.elements.first.map(text) {
+            draft.set("workingDirectory", .text(folder, at: task.place))
+        }
         let driver = task["driver"]
         guard ["docker", "podman"].contains(driver?.text) else {
             draft.command = words("command") + words("args")
@@ -186,10 +188,17 @@ struct NomadJob {
         draft.readCapabilities(of: config)
     }
 
-    /// The text with `${NAME}` replaced where the variable is set; as in Nomad, others stay for a shell.
+    /// The text for a key that other users see.
     func text(_ field: Field) -> String {
+        let all = pieces(field)
+        draft.show(all, in: field)
+        return all.text
+    }
+
+    /// The text with `${NAME}` replaced where the variable is set; as in Nomad, others stay for a shell.
+    func pieces(_ field: Field) -> [Piece] {
         let parts = (field.text ?? "").split(separator: "${", omittingEmptySubsequences: false)
-        var result = String(parts[0])
+        var result = [Piece.text(String(parts[0]))]
         for part in parts.dropFirst() {
             let (name, tail) = String(part).cut(at: "}")
             guard let tail, let value = draft.variable(name) else {
@@ -197,11 +206,12 @@ struct NomadJob {
                 if isOfNomad || name.hasPrefix("NOMAD_") && field.key != "args" || name.contains("(") {
                     field.remark(.variables, "${\(name.prefix(60))} has no value here; write it out")
                 }
-                result += "${" + part
+                result.append(.text("${" + part))
                 continue
             }
-            guard draft.append(value, to: &result) else { break }
-            result += tail
+            guard draft.count(value) else { break }
+            let isPublic = name.hasPrefix("NOMAD_") && !name.hasPrefix("NOMAD_META_")
+            result += [isPublic ? .text(value) : .value(value, of: name), .text(tail)]
         }
         return result
     }

@@ -136,7 +136,7 @@ struct ForeignJobTests {
             "source: /srv/a",
             "!differs"
         ),
-        Case(kubernetes("env: [{name: A, value: a}], args: [$(A), $$(A), $(B)]"), "[a, \"$(A)\", \"$(B)\"]"),
+        Case(kubernetes("env: [{name: A, value: a}], args: [$(A), $$(A), $(B)]"), "[\"${A}\", \"$(A)\", \"$(B)\"]"),
         Case(
             kubernetes(job: "completions: 3, completionMode: Indexed,", "command: [a, $(JOB_COMPLETION_INDEX)]"),
             "export JOB_COMPLETION_INDEX=\"$GODWIT_TASK_INDEX\"",
@@ -208,7 +208,7 @@ struct ForeignJobTests {
         ),
         Case(
             compose("command: a 'b c' $$D $COLOUR, environment: ['E=${F:-g}', COLOUR]"),
-            "[a, \"b c\", \"$D\", red]",
+            "[a, \"b c\", \"$D\", \"${COLOUR}\"]",
             "E: g"
         ),
         Case(
