@@ -38,6 +38,11 @@ extension Draft {
             kind = .nomad
         } else if isManifest {
             kind = translate(try documents(of: lines, reader: reader), isJSON: false)
+        } else if text.first(where: { !$0.isWhitespace }) == "[",
+            let jobs = (try? reader(text)).flatMap(ChronosWorkflow.jobs)
+        {
+            try ChronosWorkflow(draft: self).read(jobs)
+            kind = .chronos
         } else {
             let isJSON = text.first { !$0.isWhitespace } == "{"
             kind = (try? reader(text)).flatMap { translate([$0], isJSON: isJSON) }

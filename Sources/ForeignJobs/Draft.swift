@@ -32,6 +32,8 @@ final class Draft {
     /// Values of variables that went into other keys.
     var shownValues: [(piece: Piece, line: Int, path: String)] = []
     var holderCount = 0
+    /// The whole document, where the file becomes several jobs.
+    var workflow: DocumentNode?
     private var values: [(path: String, node: DocumentNode)] = []
     private var expansionBytes = 0
     private var variablePositions: [String: Int] = [:]
@@ -124,6 +126,10 @@ final class Draft {
 
     /// The job as a document that Godwit's parser accepts.
     func finish() throws(DocumentProblems) -> DocumentNode {
+        if let workflow {
+            guard problems.isEmpty else { throw DocumentProblems(problems) }
+            return workflow
+        }
         let written = name
         name = label(from: written)
         set("name", .text(name), because: name == written ? nil : "a name has 1 to 63 of a-z, 0-9 and -")

@@ -8,16 +8,20 @@ extension ForeignJob {
     package func text(named name: String, without keys: Set<String> = []) -> String {
         var lines = ["# Converted from a \(kind.rawValue)."]
         lines += remarks.map { "# " + ($0.line > 0 ? "line \($0.line): " : "") + Self.escaped($0.text) }
-        for (key, value) in document.pairs where !keys.contains(key.text) {
-            var node = key.text == "name" ? .text(name) : value
-            if !node.pairs.isEmpty {
-                node = .mapping(
-                    node.pairs.filter { !keys.contains("\(key.text).\($0.key.text)") }.map { ($0.text, $1) }
-                )
-            }
-            write(key.text, node, path: key.text, indent: "", into: &lines)
+        for (key, value) in Self.leavingOut(keys, of: document).pairs {
+            write(key.text, key.text == "name" ? .text(name) : value, path: key.text, indent: "", into: &lines)
         }
         return lines.joined(separator: "\n") + "\n"
+    }
+
+    /// The paths begin anew in each job of a workflow.
+    private static func leavingOut(_ keys: Set<String>, of node: DocumentNode, at path: String = "") -> DocumentNode {
+        if path == "jobs.", case .sequence(let jobs) = node.content {
+            return .list(jobs.map { leavingOut(keys, of: $0) })
+        }
+        guard !node.pairs.isEmpty else { return node }
+        let kept = node.pairs.filter { !keys.contains(path + $0.key.text) }
+        return .mapping(kept.map { ($0.text, leavingOut(keys, of: $1, at: "\(path)\($0.text).")) })
     }
 
     private func write(_ key: String, _ node: DocumentNode, path: String, indent: String, into lines: inout [String]) {

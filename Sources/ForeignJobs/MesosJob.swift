@@ -23,7 +23,12 @@ struct MesosJob {
         Omission("healthChecks readinessChecks", .health, Reason.health),
         Omission("constraints", .placement, Reason.placement),
         Omission("privileged", .privileges, Reason.privileges),
-        Omission("dependencies parents", .dependency, "the job does not wait for them; convert the file and add after"),
+        Omission("dependencies", .dependency, "the job does not wait for them; convert the file and add after"),
+        Omission(
+            "parents",
+            .dependency,
+            "alone, the job runs once and at once; submit their files in the same command"
+        ),
         Omission("disabled", .start, "the job is not held; hold it with 'godwit job hold'"),
         Omission("executor executorFlags async", .scheduler, "there is no executor; the command runs by itself"),
     ]

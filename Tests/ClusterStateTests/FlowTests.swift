@@ -4,11 +4,11 @@ import Foundation
 import Testing
 
 struct FlowTests {
-    private var bench = Bench()
+    var bench = Bench()
     private var count = 0
-    private let time = Bench.start
+    let time = Bench.start
 
-    private mutating func submission(
+    mutating func submission(
         _ name: String,
         after: [(String, JobSpecification.Dependency.Condition)] = [],
         _ change: (inout JobSpecification) -> Void = { _ in }
@@ -36,12 +36,12 @@ struct FlowTests {
         return job
     }
 
-    private subscript(name: String) -> JobRecord { get throws { try bench.state.resolve(name) } }
+    subscript(name: String) -> JobRecord { get throws { try bench.state.resolve(name) } }
 
-    private mutating func submit(_ job: Submission) { bench.apply(.flow(.submitTogether(first: job, others: []))) }
+    mutating func submit(_ job: Submission) { bench.apply(.flow(.submitTogether(first: job, others: []))) }
 
     /// Begins a job unless it runs, and ends it unless the code is nil.
-    private mutating func run(_ name: String, code: Int32? = 0) throws {
+    mutating func run(_ name: String, code: Int32? = 0) throws {
         let id = try self[name].id
         if try self[name].state == .queued { bench.apply(.job(.begin(job: id, node: Bench.node, time: time))) }
         guard let code else { return }
@@ -51,12 +51,12 @@ struct FlowTests {
         )
     }
 
-    private mutating func cancel(_ name: String) throws {
+    mutating func cancel(_ name: String) throws {
         bench.apply(.job(.requestCancel(job: try self[name].id, grace: .zero, by: Bench.user, time: time)))
     }
 
     /// Which jobs may begin, what one says, and that a snapshot holds it all.
-    private func expect(
+    func expect(
         ready: String,
         _ name: String,
         says words: String,

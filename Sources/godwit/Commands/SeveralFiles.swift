@@ -1,8 +1,11 @@
 import ArgumentParser
+import ClusterModel
 import ControlMessages
 import ForeignJobs
+import FoundationEssentials
 import LinuxSystem
 import SwiftProtobuf
+import YAML
 
 // Several files and folders in one `job submit`.
 extension DocumentArgument {
@@ -60,7 +63,23 @@ extension DocumentArgument {
             )
         }
         let others = paths.map { Self.only($0, like: self) }
-        return try loaded + others.map { ($0, try $0.load(in: surroundings)) }
+        return Self.joiningChronosJobs(try loaded + others.map { ($0, try $0.load(in: surroundings)) })
+    }
+
+    /// Puts one JSON list in the place of Chronos jobs that are tied by `parents`; it becomes a workflow.
+    private static func joiningChronosJobs(_ files: [Loaded]) -> [Loaded] {
+        let texts = files.map { try? SavedText.read(Array($0.source.content)) }
+        let documents = texts.map { text in
+            text.flatMap { $0.first { !$0.isWhitespace } == "{" ? try? YAMLDocument.read(Array($0.utf8)) : nil }
+        }
+        var joined: [Loaded?] = files
+        for group in ForeignJob.chronosWorkflows(among: documents) {
+            var first = files[group[0]]
+            first.source.name = group.map { files[$0].source.name }.joined(separator: "+")
+            first.source.content = Data("[\(group.compactMap { texts[$0] }.joined(separator: ","))]".utf8)
+            for position in group { joined[position] = position == group[0] ? first : nil }
+        }
+        return joined.compactMap { $0 }
     }
 
     /// The job files of a folder by name, without those of its folders; any other path as it is.
