@@ -204,11 +204,21 @@ extension Fleet {
         guard settings.isAvailable, !settings.isFrozen else { return 0 }
         var most = settings.maximum
         if settings.price > 0, let left = records[kind].spendings.map(\.left).min() {
-            // Each machine must be able to boot, and to work for as long again.
-            let payable = left / (settings.price * 2 * max(60, records[kind].boot) / 3600)
+            let payable = left / startCost(of: kind)
             most = min(most, Int(max(0, min(payable, 1e9))))
         }
         return max(0, most - records[kind].paidCount)
+    }
+
+    /// Each machine must be able to boot, and to work for as long again.
+    private func startCost(of kind: Int) -> Double { classes[kind].price * 2 * max(60, records[kind].boot) / 3600 }
+
+    /// What is left of the budget of a class without machines, and what a start needs; nil unless that is more.
+    package func shortfall(of kind: Int) -> (left: Double, needed: Double)? {
+        guard classes[kind].price > 0, classes[kind].maximum > 0, records[kind].paidCount == 0,
+            let left = records[kind].spendings.map(\.left).min(), left < startCost(of: kind)
+        else { return nil }
+        return (max(0, left), startCost(of: kind))
     }
 
     /// Whether one more machine of a class may be paid for, whatever its budgets say.

@@ -109,6 +109,7 @@ struct ScaleService: Sendable {
         let state = await means.replica.state
         guard !state.machines.classes.isEmpty else { return [] }
         let (spent, now) = (state.spendings(at: means.now()), means.now())
+        let shortfalls = state.budgetShortfalls(at: now)
         var lines: [String] = []
         for settings in state.machines.classes {
             let (name, history) = (settings.name, state.machines.histories[settings.name])
@@ -120,6 +121,8 @@ struct ScaleService: Sendable {
             let budgets = [
                 ("day", settings.dayBudget, spent[name]?.day), ("month", settings.monthBudget, spent[name]?.month),
             ]
+            // One that is spent is told below.
+            if let line = shortfalls[name], budgets.allSatisfy({ $0.2 ?? 0 < $0.1 ?? .infinity }) { lines.append(line) }
             for case (let period, let budget?, let amount?) in budgets where amount >= 0.8 * budget {
                 lines.append(
                     "Class \(name) has spent \(amount < budget ? "most" : "all") of its \(settings.money(budget)) for the \(period), "

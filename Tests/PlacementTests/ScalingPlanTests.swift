@@ -27,6 +27,38 @@ struct ScalingPlanTests {
         for name in names { cloud.join(NodeID(rawValue: name)) }
     }
 
+    // MARK: What a waiting job is told
+
+    @Test mutating func aJobIsToldWhichClassItWaitsFor() {
+        cloud.fault = .hangs
+        let job = cloud.submit()
+        cloud.run(20, "a-1 booting")
+        check(cloud.state.job(job)?.message, has: "it needs a machine of class a. Machine a-1 is booting.")
+        let impossible = cloud.submit { $0.resources.memory = .gibibytes(100) }
+        cloud.run(20, "a-1 booting")
+        #expect(cloud.state.job(impossible)?.message.contains("class") == false)
+    }
+
+    @Test mutating func aJobIsToldThatItsProviderRefuses() {
+        cloud.fault = .refuses
+        let job = cloud.submit()
+        cloud.run(20, "")
+        check(cloud.state.job(job)?.message, has: "Class a tries again after a pause. The provider refuses a-1")
+    }
+
+    @Test mutating func aBudgetThatPaysForNoStartIsReported() {
+        cloud.set { ($0.price, $0.dayBudget) = (360, 8) }
+        let job = cloud.submit()
+        cloud.run(20, "")
+        for text in [cloud.state.job(job)?.message, cloud.outlook, cloud.state.budgetShortfalls(at: cloud.time)["a"]] {
+            check(text, has: "Class a starts no machine: 8.00")
+            check(text, has: "a start needs 12.00")
+        }
+        cloud.set { $0.dayBudget = 12.5 }
+        cloud.run(20, "a-1 booting")
+        #expect(cloud.state.budgetShortfalls(at: cloud.time).isEmpty)
+    }
+
     // MARK: Growing and shrinking
 
     @Test mutating func anArrayGetsTheCheapMachinesAtOnceAndTheyGoAfterIt() {

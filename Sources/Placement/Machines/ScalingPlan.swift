@@ -194,7 +194,7 @@ package struct ScalingPlan: Sendable {
             let pause = text(until: fleet.pauseEnd(of: kind))
             lines.append("Class \(stock.classes[kind].name) starts no machine for \(pause), since one has failed.")
         }
-        return lines
+        return lines + stock.classes.indices.compactMap(stock.budgetShortfall)
     }
 }
 

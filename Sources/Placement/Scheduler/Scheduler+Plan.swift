@@ -215,7 +215,9 @@ extension Scheduler {
         roster.refresh(roster.present, for: job, state, now: now)
         let views = roster.present.map { roster.views[$0] }.filter { own?.nodes.contains($0.record.node) ?? true }
         guard views.contains(where: { Obstacle.first(to: job, on: $0) == nil }) else {
+            if absentMachines == nil { absentMachines = AbsentMachines(in: state, now: now) }
             return Placement.unfitNodes(for: job, of: record, among: views)
+                ?? (own == nil ? absentMachines?.reason(for: job, beside: views) : nil)
                 ?? Placement.obstacles(to: job, among: views)
         }
         let fit = roster.present.filter { Obstacle.first(to: job, on: roster.views[$0]) == nil }

@@ -46,6 +46,8 @@ package struct Scheduler: Sendable {
     var untold: Set<JobID> = []
     /// Jobs whose deadlines were never judged, and that no node keeps.
     var unkept: Set<JobID> = []
+    /// Made when a job's reason to wait first needs it after a look.
+    var absentMachines: AbsentMachines?
     private var lastTold = Timestamp.epoch
     /// When the next reservation comes near, or ends.
     private var validUntil = Timestamp.epoch
@@ -93,6 +95,8 @@ package struct Scheduler: Sendable {
             nextAlarm = alarms.values.filter { $0 > now }.min() ?? Timestamp(rawValue: .max)
         }
         if !changed.isEmpty, now - lastTold > .seconds(10) { (untold, lastTold) = (explained, now) }
+        if new.machines.revision != old.machines.revision { untold = explained }
+        absentMachines = nil
         let hadPromisedArray = !promisedArrays.isEmpty
         var promises: [JobRecord] = []
         for id in changed {
