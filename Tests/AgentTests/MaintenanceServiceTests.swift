@@ -1,5 +1,6 @@
 import ClusterModel
 import ClusterState
+import Synchronization
 import Testing
 
 @testable import Agent
@@ -49,7 +50,6 @@ struct MaintenanceServiceTests {
                 limits.endedJobs = 0
                 try await bench.replica.propose(.job(.configure(limits)))
                 try await bench.replica.propose(command)
-                _ = try await bench.replica.archive()
                 #expect(await bench.replica.state.job(ended) == nil)
             }
             bench.host.imageHolders.withLock { $0 = [ended, running, unheardOf] }

@@ -22,7 +22,8 @@ struct AbsentMachines: Sendable {
     /// Nil when no class has a machine for the job, or a present node will do once it has room.
     func reason(for job: PlacementCandidate, beside present: [NodeView]) -> String? {
         let classes = Set(machines.filter { Obstacle.first(to: job, on: $0.view) == nil }.map(\.className)).sorted()
-        let isOnlyFull = { (view: NodeView) in Obstacle.first(to: job, on: view)?.shortage.map { $0.total >= $0.wanted } }
+        let isOnlyFull = { (view: NodeView) in Obstacle.first(to: job, on: view)?.shortage.map { $0.total >= $0.wanted }
+        }
         guard !classes.isEmpty, !present.contains(where: { isOnlyFull($0) == true }) else { return nil }
         let news = classes.compactMap { progress[$0] }.prefix(3)
         return (["Waits for a node: it needs a machine of class \(classes.joined(separator: " or "))."] + news)
