@@ -2,15 +2,18 @@ internal import COpenSSL
 internal import Glibc
 package import LinuxSystem
 
-/// SHA-256 of bytes that come piece by piece.
+/// The digest of bytes that come piece by piece; SHA-256 unless another is named.
 @safe package final class RunningDigest {
+    /// MD5 only detects damage, where a protocol asks for it.
+    package enum Algorithm { case sha256, md5 }
+
     private let context: OpaquePointer
 
     /// Has seen no bytes yet.
-    package init() throws(SystemError) {
+    package init(_ algorithm: Algorithm = .sha256) throws(SystemError) {
         guard let context = unsafe EVP_MD_CTX_new() else { throw SystemError("begin", "a digest", code: ENOMEM) }
         unsafe self.context = context
-        guard unsafe EVP_DigestInit_ex(context, EVP_sha256(), nil) == 1 else {
+        guard unsafe EVP_DigestInit_ex(context, algorithm == .md5 ? EVP_md5() : EVP_sha256(), nil) == 1 else {
             throw SystemError("begin", "a digest", code: ENOTSUP)
         }
     }
@@ -22,11 +25,17 @@ package import LinuxSystem
         unsafe bytes.withUnsafeBytes { _ = unsafe EVP_DigestUpdate(context, $0.baseAddress, $0.count) }
     }
 
-    /// In lower-case hexadecimal digits; nothing more may be added after it.
-    package func text() -> String {
+    /// The digest; nothing more may be added after it.
+    package func bytes() -> [UInt8] {
         var hash = [UInt8](repeating: 0, count: 32)
         var count: UInt32 = 0
         _ = unsafe EVP_DigestFinal_ex(context, &hash, &count)
+        return Array(hash.prefix(Int(count)))
+    }
+
+    /// The same in lower-case hexadecimal digits.
+    package func text() -> String {
+        let hash = bytes()
         let digits = Array("0123456789abcdef".utf8)
         return String(decoding: hash.flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] }, as: UTF8.self)
     }

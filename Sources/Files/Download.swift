@@ -54,6 +54,7 @@ struct Download: Sendable {
         _ plain: HTTPRequest,
         into entry: FileStore.Entry,
         unless: String?,
+        isRedirected: Bool = false,
         _ progress: Progress
     ) async throws -> Bool {
         var request = plain
@@ -87,6 +88,9 @@ struct Download: Sendable {
         if offset > 0, [412, 416].contains(answer.status) {
             try FileSystem.removeAll(entry.part)
             return try await ask(plain, into: entry, unless: nil, progress)
+        }
+        if !isRedirected, let again = ObjectStorage.redirect(plain, after: answer) {
+            return try await ask(again, into: entry, unless: unless, isRedirected: true, progress)
         }
         guard answer.isSuccess else { throw FileProblem(answer) }
         // An empty file has no piece.
@@ -125,14 +129,21 @@ extension FileProblem {
 
     /// Of an answer that is no success.
     init(_ answer: HTTPAnswer) {
-        let code = answer.element("Code").map { " (\($0.prefix(60)))" } ?? ""
+        let name = answer.element("Code") ?? ""
+        let code = name.isEmpty ? "" : " (\(name.prefix(60)))"
         let remedy =
-            switch answer.status {
-            case 401, 403: "; see to `login` and its secret"
-            case 404: "; see to its name"
+            switch (answer.status, name) {
+            case (_, "NoSuchBucket"): "; check the name of the bucket"
+            case (_, "RequestTimeTooSkewed"): "; set the clock of the node"
+            case (301, "PermanentRedirect"), (_, "AuthorizationHeaderMalformed"):
+                "; set AWS_REGION and AWS_ENDPOINT_URL in the secret of `login` to those of the bucket"
+            case (401, _), (403, _), (_, "ExpiredToken"): "; check `login`, its secret and what its key may do"
+            case (404, _): "; check its name"
             default: ""
             }
-        let mayPass = [408, 429].contains(answer.status) || answer.status >= 500 || answer.isSuccess
+        let mayPass =
+            [408, 429].contains(answer.status) || answer.status >= 500 && answer.status != 501 || answer.isSuccess
+            || ObjectStorage.transientCodes.contains(name)
         self.init("the server answered with status \(answer.status)\(code)\(remedy)", mayPass: mayPass)
     }
 }

@@ -50,8 +50,21 @@ extension FileService: JobSupplier {
             environment.append(.init(name: name, value: text))
         }
         // Before hours of work, whose result it could not store.
-        if let name = job.specification.files.output?.login {
-            _ = try ObjectStorage(secret: values[name] ?? [], named: name)
+        if let output = job.specification.files.output, case .storage(let bucket) = output.destination {
+            let (name, place) = (output.login ?? "", bucket.appending(job.outputSubfolders.joined(separator: "/")))
+            do {
+                try await ObjectStorage(secret: values[name] ?? [], named: name).probe(
+                    place,
+                    through: http,
+                    persistence
+                )
+            } catch let problem as FileProblem {
+                throw ContainerError(
+                    .settingInvalid,
+                    "Its output cannot be stored in \(place): \(problem).",
+                    remedy: ""
+                )
+            }
         }
         let variables = Dictionary(environment.map { ($0.name, $0.value) }) { $1 }
         var files: [ContainerFile] = []
@@ -79,7 +92,16 @@ extension FileService: JobSupplier {
                 throw FileProblem(failure.message, mayPass: failure.code == .unavailable)
             }
         }
-        let storage = try ObjectStorage(secret: login, named: name)
+        return try await upload(folder, to: place, in: ObjectStorage(secret: login, named: name), for: id)
+    }
+
+    /// Puts the files of a folder into storage, and gives the links among them.
+    func upload(
+        _ folder: String,
+        to place: StoragePlace,
+        in storage: ObjectStorage,
+        for id: JobID
+    ) async throws -> [String] {
         let all = try await tryOnThread { try FileSystem.tree(at: folder) }
         let files = all.filter { $0.status.kind == .file }
         let total = files.reduce(0) { min($0 + min($1.status.size.rawValue, 1 << 60), 1 << 60) }

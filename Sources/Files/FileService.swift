@@ -28,7 +28,9 @@ package final class FileService: Service {
     let http: any HTTPClient = CurlClient(timeLimit: .seconds(86400), answerLimitBytes: 1 << 20)
     let registries = RegistryProbe()
     let persistence = Persistence()
-    private let logger: Logger
+    let logger: Logger
+    /// The kept output that a command is storing or discarding.
+    let busyOutputs = Mutex<Set<String>>([])
 
     package init(
         node: NodeID,
@@ -113,7 +115,10 @@ extension Capability {
             routes: [
                 Route(exchanging: .fileUpload, service.receive), Route(.fileFind, service.find),
                 Route(streaming: .fileFetch, service.send), Route(.imageFind, service.findImage),
-                Route(.imageOffer, service.offer),
+                Route(.imageOffer, service.offer), Route(.keptList, service.listKept),
+                Route(streaming: .keptFetch, service.fetchKept), Route(.keptRetry, service.retryKept),
+                Route(.keptDiscard, service.discardKept), Route(.keptOrder, service.answer),
+                Route(streaming: .keptRead, service.readKept),
             ],
             services: [service],
             problems: { [service.host?.keptOutputProblem].compactMap(\.self) }

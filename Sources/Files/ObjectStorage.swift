@@ -1,4 +1,6 @@
 import ClusterModel
+import Digests
+import FoundationEssentials
 import Glibc
 import LinuxSystem
 import Providers
@@ -9,9 +11,18 @@ struct ObjectStorage: Sendable {
     /// A larger file goes in parts of at least this size, and a break costs one of them.
     var partBytes: Int64 = 64 << 20
 
+    /// The error codes with a status below 500 that AWS's clients retry.
+    static let transientCodes: Set = [
+        "RequestTimeout", "RequestTimeoutException", "PriorRequestNotComplete", "BadDigest", "SlowDown", "Throttling",
+        "ThrottlingException", "ThrottledException", "RequestThrottled", "RequestThrottledException",
+        "TooManyRequestsException", "RequestLimitExceeded", "BandwidthLimitExceeded",
+    ]
+
     private let key: AWSKey
     private let region: String
     private let endpoint: String
+    /// The answer that named the bucket's real region, so that later requests go there at once.
+    private let redirection = Shared<HTTPAnswer?>(nil)
 
     /// Reads lines `NAME=text` with the variables of AWS's programs.
     init(secret: [UInt8], named name: String) throws {
@@ -24,7 +35,7 @@ struct ObjectStorage: Sendable {
         region = values["AWS_REGION"] ?? values["AWS_DEFAULT_REGION"] ?? values["REGION"] ?? "us-east-1"
         let address = values["AWS_ENDPOINT_URL_S3"] ?? values["AWS_ENDPOINT_URL"] ?? values["ENDPOINT_URL"]
         guard let key = AWSKey(variables: values), isLabel(region.lowercased()),
-            let endpoint = baseURL(address ?? "https://s3.\(region).amazonaws.com")
+            let endpoint = baseURL(address ?? Self.awsEndpoint(of: region))
         else {
             throw FileProblem(
                 "the secret '\(name)' needs the lines AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=..., and may have "
@@ -42,7 +53,87 @@ struct ObjectStorage: Sendable {
         request.headers["x-amz-content-sha256"] = "UNSIGNED-PAYLOAD"
         request.headers["x-amz-security-token"] = key.sessionToken
         request.signature = .init(scope: "\(region):s3", key: key.id, secret: key.secret)
+        return redirection.value.withLock { $0 }.flatMap { Self.redirect(request, after: $0) } ?? request
+    }
+
+    private static func awsEndpoint(of region: String) -> String {
+        "https://s3.\(region).amazonaws.com\(region.hasPrefix("cn-") ? ".cn" : "")"
+    }
+
+    /// A request to S3, signed anew for the region that a refusal names; nil if that names no other.
+    ///
+    /// Only AWS's own endpoint changes with the region. An answer never chooses the host.
+    static func redirect(_ request: HTTPRequest, after answer: HTTPAnswer) -> HTTPRequest? {
+        guard [301, 302, 307, 400].contains(answer.status),
+            let old = request.signature?.scope.split(separator: ":").first,
+            let region = answer.headers["x-amz-bucket-region"] ?? answer.element("Region"), region != old,
+            isLabel(region.lowercased())
+        else { return nil }
+        var again = request
+        again.signature?.scope = "\(region):s3"
+        for endpoint in [awsEndpoint(of: String(old)), "https://s3.amazonaws.com"]
+        where request.url.hasPrefix(endpoint + "/") {
+            again.url = awsEndpoint(of: region) + request.url.dropFirst(endpoint.count)
+        }
+        return again
+    }
+
+    /// Sends the request that `make` gives, which is called for each try since a body can be read only once.
+    private func send(
+        through http: any HTTPClient,
+        _ persistence: Persistence,
+        accepting statuses: [Int] = [],
+        _ make: () throws -> HTTPRequest
+    ) async throws -> HTTPAnswer {
+        func ask(_ request: HTTPRequest) async throws -> HTTPAnswer {
+            do throws(ProviderError) { return try await http.send(request) } catch {
+                try Task.checkCancellation()
+                throw FileProblem(error)
+            }
+        }
+        return try await persistence.run {
+            let request = try make()
+            var answer = try await ask(request)
+            if Self.redirect(request, after: answer) != nil {
+                redirection.value.withLock { [answer] in $0 = answer }
+                answer = try await ask(make())
+            }
+            // The end of an upload can fail with status 200.
+            guard answer.isSuccess && answer.element("Code") == nil || statuses.contains(answer.status) else {
+                throw FileProblem(answer)
+            }
+            return answer
+        }
+    }
+
+    /// Throws unless objects can be written below a prefix.
+    ///
+    /// It begins an upload and aborts it, which leaves no object and needs no right to list or delete.
+    func probe(_ prefix: StoragePlace, through http: any HTTPClient, _ persistence: Persistence) async throws {
+        let place = prefix.appending(JobOutput.streamNames.output)
+        // Storage without multipart uploads may still take small files.
+        let answer = try await send(through: http, persistence, accepting: [405, 501]) { post(place, "uploads=", "") }
+        if let id = answer.element("UploadId") {
+            await abort("uploadId=" + percentEncoded(id), at: place, through: http)
+        }
+    }
+
+    private func post(_ place: StoragePlace, _ query: String, _ body: String) -> HTTPRequest {
+        var request = request("POST", place, query: query)
+        (request.body, request.headers["Content-Type"]) = (body, "application/octet-stream")
         return request
+    }
+
+    /// In a task of its own, so that it is sent after a cancellation too: parts are paid for.
+    private func abort(_ upload: String, at place: StoragePlace, through http: any HTTPClient) async {
+        let request = request("DELETE", place, query: upload)
+        let sending = Task(name: "storage.abort") { _ = try? await http.send(request) }
+        let limit = Task(name: "storage.abort.limit") {
+            try await Task.sleep(for: .seconds(5))
+            sending.cancel()
+        }
+        await sending.value
+        limit.cancel()
     }
 
     /// Stores a file; the object appears whole or not at all.
@@ -53,48 +144,47 @@ struct ObjectStorage: Sendable {
         _ persistence: Persistence,
         sent: (Int64) -> Void
     ) async throws {
-        func send(_ request: HTTPRequest, part: Range<Int64>? = nil) async throws -> HTTPAnswer {
-            try await persistence.run {
-                var request = request
-                if let part { request.source = try Self.source(path, part) }
-                let answer: HTTPAnswer
-                do throws(ProviderError) { answer = try await http.send(request) } catch {
-                    try Task.checkCancellation()
-                    throw FileProblem(error)
-                }
-                // The end of an upload can fail with status 200.
-                guard answer.isSuccess, answer.element("Code") == nil else { throw FileProblem(answer) }
-                sent(part.map { $0.upperBound - $0.lowerBound } ?? 0)
-                return answer
+        func put(_ part: Range<Int64>, query: String = "") async throws -> HTTPAnswer {
+            let checksum = try await tryOnThread { try Self.checksum(path, part) }
+            let answer = try await send(through: http, persistence) {
+                var request = request("PUT", place, query: query)
+                (request.source, request.headers["Content-MD5"]) = (try Self.source(path, part), checksum)
+                return request
             }
+            sent(part.upperBound - part.lowerBound)
+            return answer
         }
-        func post(_ query: String, _ body: String) -> HTTPRequest {
-            var request = request("POST", place, query: query)
-            (request.body, request.headers["Content-Type"]) = (body, "application/octet-stream")
-            return request
+        func post(_ query: String, _ body: String) async throws -> HTTPAnswer {
+            try await send(through: http, persistence) { self.post(place, query, body) }
         }
         let size = FileSystem.status(path)?.size.rawValue ?? 0
         guard size > partBytes else {
-            _ = try await send(request("PUT", place), part: 0..<size)
+            _ = try await put(0..<size)
             return
         }
         // The bounds of S3.
         guard size <= 5 << 40 else { throw FileProblem("an object has at most 5 TiB; write smaller files") }
         let length = max(partBytes, size / 10_000 + 1)
-        let upload = "uploadId=" + percentEncoded(try await send(post("uploads=", "")).element("UploadId") ?? "")
+        let upload = "uploadId=" + percentEncoded(try await post("uploads=", "").element("UploadId") ?? "")
         do {
             var parts = ""
             for (number, start) in zip(1..., stride(from: 0, to: size, by: Int(length))) {
-                let request = request("PUT", place, query: "partNumber=\(number)&\(upload)")
-                let tag = try await send(request, part: start..<min(start + length, size)).headers["etag"] ?? ""
+                let answer = try await put(start..<min(start + length, size), query: "partNumber=\(number)&\(upload)")
+                let tag = answer.headers["etag"] ?? ""
                 parts += "<Part><PartNumber>\(number)</PartNumber><ETag>\(tag)</ETag></Part>"
             }
-            _ = try await send(post(upload, "<CompleteMultipartUpload>\(parts)</CompleteMultipartUpload>"))
+            _ = try await post(upload, "<CompleteMultipartUpload>\(parts)</CompleteMultipartUpload>")
         } catch {
-            // Parts are paid for.
-            _ = try? await http.send(request("DELETE", place, query: upload))
+            await abort(upload, at: place, through: http)
             throw error
         }
+    }
+
+    /// `Content-MD5` is the one checksum that all S3-compatible servers know, and it satisfies Object Lock.
+    private static func checksum(_ path: String, _ part: Range<Int64>) throws -> String {
+        let (reader, digest) = (try PartReader(path, part), try RunningDigest(.md5))
+        while case let bytes = try reader.read(upTo: 1 << 20), !bytes.isEmpty { digest.update(bytes) }
+        return Data(digest.bytes()).base64EncodedString()
     }
 
     private static func source(

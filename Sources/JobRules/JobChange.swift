@@ -417,7 +417,7 @@ extension JobChange {
 
 extension JobChange {
     mutating func finish(_ state: JobState, _ message: String) {
-        let message = message + (record.outputWarning.map { " Warning: \($0)" } ?? "")
+        let message = message + (record.outputWarning.map { message.hasSuffix($0) ? "" : " Warning: \($0)" } ?? "")
         record.ended = time
         record.allocation = .zero
         record.pinnedAllocation = nil

@@ -106,11 +106,21 @@ struct MemoryLimitRefused: Error, CustomStringConvertible {
     var description: String
 }
 
-/// Output that could not be stored.
-package struct OutputKept: Error {
-    var reason: String
-    /// Where it stays on the node; nil when not even that could be done.
-    var folder: String?
+/// What became of a container's output.
+package struct OutputReport: Sendable {
+    /// The entries of `output.paths` that selected nothing.
+    var missing: [String] = []
+    /// What else is not stored as the job asked, one sentence each.
+    var warnings: [String] = []
+    /// Whether `stdout` and `stderr` have all that the job printed.
+    var hasWholeLog = true
+    /// Why it was not stored; nil when it was.
+    var failure: String?
+    /// Whether the node keeps it instead.
+    var isKept = false
+
+    /// Of output that was stored whole.
+    package init() {}
 }
 
 /// A container that an agent found when it started.
@@ -180,15 +190,8 @@ package protocol ContainerHost: CheckpointHost, MigrationHost, NetworkHost {
     /// Asks it to end, and makes it end after the grace; returns when it is gone, at once when it is gone already. A
     /// frozen container is thawed first.
     func stop(_ key: ContainerKey, grace: Duration) async throws
-    /// Stores the output of a container that has ended, in folders `names` of its destination; may be repeated.
-    ///
-    /// - Returns: a sentence for each thing that is missing in it.
-    func storeOutput(
-        of key: ContainerKey,
-        _ output: JobOutput,
-        below names: [String],
-        under confinement: Confinement?
-    ) async throws(OutputKept) -> [String]
+    /// Stores the output of a container that has ended, or keeps it; may be repeated.
+    func storeOutput(of key: ContainerKey, for job: JobRecord, under confinement: Confinement?) async -> OutputReport
     /// Deletes everything of a container that has ended, but not the job's logs.
     func remove(_ key: ContainerKey) async throws
     /// Deletes what is left of a job that is forgotten: its logs.

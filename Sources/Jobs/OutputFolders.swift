@@ -60,17 +60,14 @@ package struct OutputFolders: Sendable {
         from machine: NodeID,
         _ fetch: (@escaping @Sendable (WireOutputFetchReply) throws -> Void) async throws -> Void
     ) async throws {
-        // A fetch that was broken off may still be writing.
-        let arriving = "\(arrivals)/\(machine)-\(UInt64.random(in: .min ... .max))"
+        let arriving = newArrival(from: machine)
         defer { try? FileSystem.removeAll(arriving) }
         try FileSystem.createFolder(arriving, mode: 0o700)
         try await fetch { piece in
             guard [piece.job, piece.file].allSatisfy(Self.isPlain) else {
                 throw Problem(description: "\(machine) sent a file of no job")
             }
-            guard try FileSystem.space(at: arriving).available > Self.reserve else {
-                throw Problem(description: "less than \(Self.reserve) are free in \(stateFolder)")
-            }
+            try Self.requireRoom(at: arriving)
             let path = "\(arriving)/\(piece.job)/\(piece.incarnation)"
             try FileSystem.createFolder(path, mode: 0o700)
             let file = try OwnedDescriptor(opening: "\(path)/\(piece.file)", O_WRONLY | O_CREAT | O_APPEND)
@@ -85,7 +82,19 @@ package struct OutputFolders: Sendable {
         }
     }
 
-    private static func isPlain(_ name: String) -> Bool {
+    /// The output that could not be stored.
+    package var kept: KeptOutputs { KeptOutputs(stateFolder: stateFolder) }
+
+    /// A new path each time: a fetch that was broken off may still be writing.
+    func newArrival(from machine: NodeID) -> String { "\(arrivals)/\(machine)-\(UInt64.random(in: .min ... .max))" }
+
+    static func requireRoom(at folder: String) throws {
+        guard try FileSystem.space(at: folder).available > reserve else {
+            throw Problem(description: "less than \(reserve) are free in \(FileSystem.parent(of: folder))")
+        }
+    }
+
+    static func isPlain(_ name: String) -> Bool {
         (1...128).contains(name.utf8.count) && !name.hasPrefix(".")
             && !name.utf8.contains { $0 == 0 || $0 == UInt8(ascii: "/") }
     }

@@ -1,10 +1,11 @@
-package import ClusterModel
+import ClusterModel
 package import ClusterState
 package import Containers
 import ControlMessages
 import FoundationEssentials
 import Glibc
 import LinuxSystem
+import SwiftProtobuf
 import Synchronization
 
 // What containers are given, and what is kept of them.
@@ -48,32 +49,32 @@ extension SystemContainerHost {
     /// Where the output of a container lies until that is removed.
     func outputFolder(of key: ContainerKey) -> String { "\(runtime.configuration.stateFolder)/output/\(key)" }
 
-    private var keptFolder: String { runtime.configuration.stateFolder + "/kept-output" }
+    /// The output that could not be stored.
+    package var keptOutputs: KeptOutputs { KeptOutputs(stateFolder: runtime.configuration.stateFolder) }
 
-    /// What cannot be stored is moved to `kept-output`, from where a repetition takes it.
+    /// What cannot be stored is moved to ``keptOutputs``, from where a repetition takes it.
     package func storeOutput(
         of key: ContainerKey,
-        _ output: JobOutput,
-        below names: [String],
+        for job: JobRecord,
         under confinement: Confinement?
-    ) async throws(OutputKept) -> [String] {
-        let (folder, kept) = (outputFolder(of: key), "\(keptFolder)/\(key)")
-        var gaps: [String] = []
+    ) async -> OutputReport {
+        var report = OutputReport()
+        guard let output = job.specification.files.output else { return report }
+        let (folder, names, id) = (outputFolder(of: key), job.outputSubfolders, "\(key)")
         do {
             try FileSystem.createFolder(folder, mode: 0o700)
             // An agent before this one may have come so far.
-            if FileSystem.exists(kept) { try FileSystem.move(kept, to: folder) }
-            for path in output.paths {
-                let place = "\(folder)/\(path.split(separator: "/").last ?? "")"
-                guard FileSystem.status(place) == nil, try !runtime.takeOut(path, of: id(key), to: place) else {
-                    continue
-                }
-                gaps.append("It has written nothing at \(path).")
+            if case let kept = try keptOutputs.folder(of: id), FileSystem.exists(kept) {
+                try FileSystem.move(kept, to: folder)
+                try await keptOutputs.discard(id)
             }
+            let secrets = (job.specification.files.secrets ?? []).compactMap(\.target)
+            let plan = try await tryOnThread { [runtime, container = self.id(key)] in
+                try runtime.takeOut(output.paths, of: container, withholding: secrets, to: folder)
+            }
+            (report.missing, report.warnings) = (plan.missing, plan.warnings)
             try await writeStreams(of: key.job, into: folder)
-            if !archive.isWhole(upTo: key, in: runtime.logsFolder(of: id(key))) {
-                gaps.append("What it printed before it came to this node, or long before its end, is not in it.")
-            }
+            report.hasWholeLog = archive.isWhole(upTo: key, in: runtime.logsFolder(of: self.id(key)))
             switch output.destination {
             case .folder(let path): try await runtime.deliver(folder, to: path, below: names, under: confinement)
             case .storage(let place):
@@ -83,27 +84,39 @@ extension SystemContainerHost {
                     for: key.job
                 )
                 if let first = links.first {
-                    gaps.append("Storage has no links, such as \(first) (\(links.count) in all).")
+                    report.warnings.append(
+                        "Storage cannot hold links, such as \(first.prefix(200)) (\(links.count) are left out)."
+                    )
                 }
             }
-            return gaps
         } catch {
-            try? FileSystem.createFolder(keptFolder, mode: 0o700)
-            let isMoved = (try? FileSystem.move(folder, to: kept)) != nil || FileSystem.exists(kept)
-            throw OutputKept(
-                reason: error is CancellationError ? "it was cancelled meanwhile" : "\(error)",
-                folder: isMoved ? kept : nil
-            )
+            let reason = error is CancellationError ? "it was cancelled meanwhile" : "\(error)"
+            let description = WireKeptOutput.with {
+                ($0.id, $0.job, $0.incarnation) = (id, key.job.rawValue, key.incarnation.rawValue)
+                ($0.name, $0.user, $0.subfolders) = (job.specification.name, job.submitter.rawValue, names)
+                $0.destination = output.destination.appending(names.joined(separator: "/")).description
+                ($0.reason, $0.keptUnixSeconds) = (String(reason.prefix(400)), Date.now.timeIntervalSince1970)
+            }
+            await onThread { [keptOutputs] in try? keptOutputs.keep(folder, as: description) }
+            (report.failure, report.isKept) = (reason, keptOutputs.ids.contains(id))
         }
+        return report
     }
 
-    /// For `godwit status`: that output lies here which only an administrator can take away.
+    /// Copies kept output into a folder of this node, as the job's end would have.
+    package func deliverKept(
+        _ id: String,
+        to path: String,
+        below names: [String],
+        under confinement: Confinement?
+    ) async throws {
+        try await runtime.deliver(keptOutputs.folder(of: id), to: path, below: names, under: confinement)
+    }
+
+    /// For `godwit status`: that output is kept here.
     package var keptOutputProblem: String? {
-        guard FileSystem.exists(keptFolder), let count = try? FileSystem.list(keptFolder).count, count > 0 else {
-            return nil
-        }
-        return
-            "Output that could not be stored lies in \(keptFolder) (\(count)). Give it to the jobs' owners, and delete it there."
+        guard case let count = keptOutputs.ids.count, count > 0 else { return nil }
+        return "Output that could not be stored is kept here (\(count)). See `godwit output list`."
     }
 
     private func writeStreams(of job: JobID, into folder: String) async throws {

@@ -48,3 +48,75 @@ extension Method<WireImageFindRequest, WireImageFindReply> {
         repeated: { $0 }
     )
 }
+
+extension Method<WireKeptOutputRequest, WireKeptOutputReply> {
+    /// The output that nodes keep because it could not be stored.
+    package static let keptList = Self(
+        .keptList,
+        place: .leader,
+        right: .user(.submit),
+        on: .ownJob,
+        effect: .view,
+        since: 10,
+        repeated: { $0 }
+    )
+    /// Stores kept output.
+    package static let keptRetry = Self(
+        .keptRetry,
+        place: .leader,
+        right: .user(.submit),
+        on: .ownJob,
+        since: 10,
+        isEndless: { _ in true },
+        timeout: { _ in .seconds(86400) }
+    )
+    /// Deletes kept output.
+    package static let keptDiscard = Self(
+        .keptDiscard,
+        place: .leader,
+        right: .user(.submit),
+        on: .ownJob,
+        since: 10,
+        timeout: { _ in .seconds(900) }
+    )
+}
+
+extension Method<WireKeptOutputRequest, WireKeptOutputPiece> {
+    /// The files of kept output.
+    package static let keptFetch = Self(
+        .keptFetch,
+        place: .leader,
+        right: .user(.submit),
+        on: .ownJob,
+        flow: .replies,
+        since: 10,
+        isEndless: { _ in true }
+    )
+}
+
+extension Method<WireKeptOutputOrder, WireKeptOutputReply> {
+    /// Has a node list, deliver or delete the output that it keeps.
+    package static let keptOrder = Self(
+        .keptOrder,
+        place: .here,
+        right: .node,
+        on: .byVoters,
+        lineage: .field(\.lineage),
+        isEndless: { $0.step == .deliver },
+        timeout: { .seconds($0.step == .list ? 8 : 86400) }
+    )
+}
+
+extension Method<WireKeptOutputOrder, WireKeptOutputPiece> {
+    /// Has a node send output that it keeps.
+    package static let keptRead = Self(
+        .keptRead,
+        place: .here,
+        right: .node,
+        on: .byVoters,
+        flow: .replies,
+        lane: .copies,
+        lineage: .field(\.lineage),
+        isEndless: { _ in true }
+    )
+}

@@ -7,6 +7,8 @@ extension NodeRecord {
 
     /// Of an agent with output of jobs that could not be stored.
     package static let keptOutputLabel = JobSpecification.Label(key: "godwit-output", value: "kept")
+    /// The version of the state from which the leader takes that output off a machine that is to stop.
+    package static let keptOutputMovesSince = 10
 
     /// Of an agent that can call a provider.
     package static func label(provider: String) -> JobSpecification.Label {

@@ -120,7 +120,7 @@ actor ErrandService: Service {
                     break
                 } catch {
                     // Output is not worth a machine's price for ever.
-                    if record.power == .draining, attempt >= 3, .now > patienceEnd {
+                    if record.power == .draining, attempt >= 3, .now > patienceEnd, await !holdsResults(record) {
                         desk.with(term) { $0.reports[step] = .emptied(keeper: nil) }
                         break
                     }
@@ -137,6 +137,12 @@ actor ErrandService: Service {
             complain(nil, about: record.name.rawValue, in: term)
         }
         errands[record.name] = (step, record.power == .draining, task)
+    }
+
+    /// Results that exist nowhere else are worth a day of a machine, in which users can fetch them themselves.
+    private func holdsResults(_ record: MachineRecord) async -> Bool {
+        await means.replica.state.node(record.name)?.labels.contains(NodeRecord.keptOutputLabel) == true
+            && means.now() < (record.drained ?? record.since) + .seconds(86400)
     }
 
     private func isCurrent(_ step: MachineStep, in term: Term) async -> Bool {

@@ -26,6 +26,9 @@ struct OutputFetch: Sendable {
         let request = WireOutputFetchRequest.with { $0.sinceUnixSeconds = since.seconds }
         try await withThrowingTaskGroup { group in
             group.addTask(name: "scale.output") {
+                if await means.replica.state.version >= NodeRecord.keptOutputMovesSince {
+                    try await output.kept.takeAll(from: record.name, through: means.link)
+                }
                 try await output.keep(from: record.name) { take in
                     try await means.link.stream(.outputFetch, request, from: record.name) { try take($0) }
                 }

@@ -28,6 +28,16 @@ extension SecretKeeper {
         throw RPCFailure(.notFound, SecretTable.lack(of: lacking, owner: record.submitter))
     }
 
+    /// A user's secret, on a leader that acts for that user.
+    package func secret(_ name: String, of owner: UserID) async throws -> [UInt8] {
+        let state = try await leadersState()
+        guard let secret = state.secrets.secret(name, of: owner) else {
+            throw RPCFailure(.notFound, SecretTable.lack(of: name, owner: owner))
+        }
+        guard let value = keys.value(of: secret, in: state) else { throw await failure(toOpen: secret.key) }
+        return value
+    }
+
     func answer(_ request: WireJobSecretsRequest, of caller: NodeID) async throws -> WireJobSecretsReply {
         let state = try await leadersState()
         guard let record = state.job(JobID(rawValue: request.job)), record.needsSupplies(on: caller) else {

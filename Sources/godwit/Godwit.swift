@@ -49,6 +49,7 @@ struct Godwit: ParsableCommand {
             "job": JobGroup.self,
             "run": RunCommand.self,
             "secret": SecretGroup.self,
+            "output": OutputGroup.self,
             "checkpoint": CheckpointGroup.self,
             "node": NodeGroup.self,
             "site": SiteGroup.self,

@@ -50,6 +50,7 @@ struct MethodsTests {
         .checkpointExport, .checkpointImport, .checkpointRemove, .portOpen, .portConnect, .jobRestart, .jobTrigger,
         .jobExec,
         .secretSet, .secretList, .secretRemove, .fileUpload, .imageFind,
+        .keptList, .keptFetch, .keptRetry, .keptDiscard,
     ])
 
     @Test(arguments: UserRight.allCases)

@@ -585,12 +585,9 @@ extension ContainerHost {
     }
 
     /// Everything is here.
-    func storeOutput(
-        of key: ContainerKey,
-        _ output: JobOutput,
-        below names: [String],
-        under confinement: Confinement?
-    ) async throws(OutputKept) -> [String] { [] }
+    func storeOutput(of key: ContainerKey, for job: JobRecord, under confinement: Confinement?) async -> OutputReport {
+        OutputReport()
+    }
 
     func prepareArrival(
         _ specification: JobSpecification,

@@ -1,24 +1,52 @@
 package import AccessRules
 internal import ClusterModel
+internal import FoundationEssentials
 internal import Glibc
 internal import LinuxSystem
 
 // What a container has written, on its way to a folder of the user's.
 extension ContainerRuntime {
-    /// Moves what a container that has ended wrote at a path to another place on the same disk; false if it wrote
-    /// nothing there.
-    package func takeOut(_ path: String, of id: ContainerID, to place: String) throws -> Bool {
+    /// Moves what a container that has ended wrote at some paths and patterns into a folder on the same disk; may be
+    /// repeated.
+    ///
+    /// The files at `secrets` are deleted first, so that no pattern selects them.
+    package func takeOut(
+        _ paths: [String],
+        of id: ContainerID,
+        withholding secrets: [String],
+        to target: String
+    ) throws -> OutputPlan {
         let folder = try existingFolder(of: id)
         // After a restart of the machine only the writable layer is there.
         let root = try Mounts.isMountPoint(folder.rootMount) ? folder.rootMount : folder.upper
         // No link is left in it, and no process could make one.
         let files = ContainerFiles(root: root, mounts: [], user: .init(uid: 0, gid: 0))
-        guard let inner = files.place(of: path)?.dropFirst(root.count), !inner.isEmpty,
-            [.file, .folder].contains(FileSystem.status(folder.upper + inner)?.kind),
-            try HeldFile(folder.upper + inner).realPath == HeldFile(folder.upper).realPath.map({ $0 + inner })
-        else { return false }
-        try FileSystem.move(folder.upper + inner, to: place)
-        return true
+        func resolve(_ path: String) throws -> String? {
+            guard let inner = files.place(of: path)?.dropFirst(root.count),
+                [.file, .folder].contains(FileSystem.status(folder.upper + inner)?.kind),
+                try HeldFile(folder.upper + inner).realPath == HeldFile(folder.upper).realPath.map({ $0 + inner })
+            else { return nil }
+            return String(inner)
+        }
+        // A repetition would not find what has moved already, so it follows the first plan.
+        let saved = folder.path + "/output-plan.json"
+        let plan: OutputPlan
+        if let bytes = try? FileSystem.read(saved, limit: 1 << 30) {
+            plan = try JSONDecoder().decode(OutputPlan.self, from: Data(bytes))
+        } else {
+            for secret in try secrets.compactMap(resolve) where FileSystem.status(folder.upper + secret)?.kind == .file
+            {
+                try FileSystem.removeAll(folder.upper + secret)
+            }
+            plan = try OutputPlan(paths: paths, layer: folder.upper, resolve: resolve)
+            // A full disk is no reason to lose the output.
+            try? FileSystem.writeAtomically([UInt8](JSONEncoder().encode(plan)), to: saved, mode: 0o600)
+        }
+        for item in plan.items where FileSystem.status(folder.upper + item.source) != nil {
+            try FileSystem.createFolder(FileSystem.parent(of: "\(target)/\(item.name)"))
+            try FileSystem.move(folder.upper + item.source, to: "\(target)/\(item.name)")
+        }
+        return plan
     }
 
     /// Copies the content of a folder of the agent's into one of the user's; nil only makes that one.

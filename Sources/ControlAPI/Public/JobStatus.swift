@@ -35,6 +35,8 @@ public struct JobStatus: Sendable, Hashable, Identifiable {
     public let state: State
     /// Why it is in this state, in one sentence.
     public let message: String
+    /// What is missing in its stored output; for an array, schedule or workflow, the latest warning of its jobs.
+    public let outputWarning: String?
     /// What holds up its start, or what was asked of it; nil when nothing does.
     public let waitsFor: String?
     /// Where it runs or ran; nil when it has no node.
@@ -65,6 +67,7 @@ public struct JobStatus: Sendable, Hashable, Identifiable {
     init(_ wire: WireJobSummary) {
         (id, name, user, message) = (wire.id, wire.name, wire.user, wire.message)
         (waitsFor, node) = (wire.waitsFor.unlessEmpty, wire.node.unlessEmpty)
+        outputWarning = wire.outputWarning.unlessEmpty
         state = State(rawValue: wire.state) ?? .unknown
         condition = Condition(rawValue: wire.condition)
         submitted = Date(timeIntervalSince1970: wire.submittedUnixSeconds)

@@ -99,12 +99,12 @@ extension JobTable {
                 guard change.record.state.mayHaveContainer else {
                     throw Refusal(.stale, "Job \(job) has no container.")
                 }
+                if change.record.outputWarning != sentence { change.decide(.warned, sentence) }
                 if case .keepOutput = command {
                     change.record.keptOutput = sentence
                 } else {
                     change.record.outputWarning = sentence
                 }
-                change.decide(.warned, sentence)
             }
         }
     }

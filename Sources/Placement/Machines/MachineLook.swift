@@ -190,7 +190,8 @@ struct MachineLook {
         if let job = state.jobs(in: .checkpointOn(record.name)).first(where: { needsCheckpoint($0, on: record.name) }) {
             return hinder("a node that stays has a copy of the checkpoint of '\(job.specification.name)'")
         }
-        if state.node(record.name)?.labels.contains(NodeRecord.keptOutputLabel) == true {
+        let keepsOutput = state.node(record.name)?.labels.contains(NodeRecord.keptOutputLabel) == true
+        if keepsOutput, state.version < NodeRecord.keptOutputMovesSince {
             return hinder("the output that it could not store is taken from its folder kept-output")
         }
         guard case .emptied(let keeper) = sight.reports[MachineStep(record)] else {
@@ -198,6 +199,7 @@ struct MachineLook {
         }
         keepers.append(OutputKeeper(machine: record.name, keeper: keeper ?? record.name, until: now))
         if keeper == nil { sentences.append("The output of the jobs on \(record.name) could not be fetched.") }
+        if keeper == nil, keepsOutput { sentences.append("That includes results which could not be stored.") }
         return true
     }
 

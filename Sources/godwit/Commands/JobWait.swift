@@ -77,10 +77,17 @@ extension JobFollower {
             let job = known.hasEnded ? known : try await wait(for: known.id, in: surroundings) { $0.hasEnded }
             let failure = Self.failure(of: job)
             try options.print(job, in: surroundings) { _ in failure == nil ? ["\(printable(job.name)) completed"] : [] }
+            Self.warn(of: job, in: surroundings)
             failure?.tell(in: surroundings)
             status = failure?.status ?? status
         }
         return status
+    }
+
+    /// Tells what is missing in the output of a job that completed; that of any other is part of its failure.
+    static func warn(of job: WireJobSummary, in surroundings: Surroundings) {
+        guard job.state == JobState.completed.rawValue, !job.outputWarning.isEmpty else { return }
+        surroundings.diagnostics.write("godwit: warning: \(printable(job.name)): \(oneLine(job.outputWarning))\n")
     }
 
     /// The job, which is known to exist, as soon as it is as wanted; outlasts restarts of agents and elections.

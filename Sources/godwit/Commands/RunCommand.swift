@@ -88,6 +88,7 @@ struct RunCommand: GodwitCommand {
             }
             receiver.finish()
             if let status = await interruption { return status }
+            JobFollower.warn(of: end.job, in: surroundings)
             return try Self.status(of: end)
         }
     }

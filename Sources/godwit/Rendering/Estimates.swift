@@ -22,7 +22,9 @@ extension Presentation {
 extension WireJobSummary {
     /// What a list says at the end of its row.
     var note: String {
-        estimate.overtakenBy.isEmpty
+        // First, because a narrow table cuts the note.
+        if state == "completed", !outputWarning.isEmpty { return "Warning: \(outputWarning)" }
+        return estimate.overtakenBy.isEmpty
             ? message : "Overtaken by \(estimate.overtakenBy.joined(separator: ", ")). \(message)"
     }
 }

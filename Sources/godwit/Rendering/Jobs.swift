@@ -112,6 +112,7 @@ extension Presentation {
         // "running: Runs." says nothing twice.
         let says = job.message.isEmpty || job.message == "Runs." ? job.state : "\(job.stateText): \(job.message)"
         fields.add("state", says, job.stateTone)
+        fields.add("output", oneLine(job.outputWarning), .warning)
         fields.add("in line", estimateText(job.estimate))
         fields.add("node", job.node.isEmpty ? "" : job.node + dot + "incarnation \(job.incarnation)")
         if reply.hasMigration {

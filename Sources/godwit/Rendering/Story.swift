@@ -222,8 +222,9 @@ extension Presentation {
                 let spare = job.deadlineUnixSeconds - end
                 text += spare >= 0 ? ", \(length(spare)) before its deadline" : ", \(length(-spare)) after its deadline"
             }
-            let reason = oneLine(job.message)
-            return text + "." + (job.state == "completed" || reason.isEmpty ? "" : " \(reason)")
+            let warning = job.outputWarning.isEmpty ? "" : "Warning: \(job.outputWarning)"
+            let reason = oneLine(job.state == "completed" ? warning : job.message)
+            return text + "." + (reason.isEmpty ? "" : " \(reason)")
         }
         var text = job.state == "unknown" ? "Its state is unknown" : "It is \(printable(job.state))"
         if job.state == "running" { text += " with \(vcpus(job.allocationVcpus)) vCPUs" }

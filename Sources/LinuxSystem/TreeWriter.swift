@@ -1,0 +1,59 @@
+internal import Glibc
+
+/// Writes a tree of files that another machine sends, piece by piece, into an empty folder.
+///
+/// It writes only in folders that it has made itself and replaces nothing, so the sender cannot leave the tree.
+package struct TreeWriter: ~Copyable, Sendable {
+    private let root: String
+    private var folders: Set<[UInt8]> = [[]]
+    private var file: OwnedDescriptor?
+    private var filePath = ""
+
+    package init(root: String) { self.root = root }
+
+    /// Adds an entry at a relative path; `bytes` are the start of a file, or the target of a link.
+    package mutating func add(
+        _ kind: FileSystem.Status.Kind,
+        at path: String,
+        mode: UInt32,
+        bytes: [UInt8]
+    ) throws(SystemError) {
+        try closeFile()
+        let names = path.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false).map(Array.init)
+        let place = "\(root)/\(path)"
+        guard names.allSatisfy({ ![[], [46], [46, 46]].contains($0) && !$0.contains(0) }), kind != .other,
+            folders.contains(Array(names.dropLast().joined(separator: [UInt8(ascii: "/")])))
+        else { throw SystemError("write", place, code: EINVAL, remedy: "The sender named a path outside its tree.") }
+        switch kind {
+        case .folder:
+            _ = try retrying("create folder", place) { unsafe mkdir(place, mode & 0o755 | 0o700) }
+            folders.insert(Array(path.utf8))
+        case .symbolicLink:
+            _ = try retrying("create link", place) { unsafe symlink(String(decoding: bytes, as: UTF8.self), place) }
+        case .file, .other:
+            file = try FileSystem.create(place, mode: mode & 0o755 | 0o600)
+            filePath = place
+            try append(bytes)
+        }
+    }
+
+    /// Continues the file that was added last.
+    package mutating func append(_ bytes: [UInt8]) throws(SystemError) {
+        guard try file?.write(bytes, path: filePath) != nil else {
+            throw SystemError("write", root, code: EINVAL, remedy: "The sender continued a file that it had not begun.")
+        }
+    }
+
+    /// Returns when all of it would survive a power failure.
+    package mutating func finish() throws(SystemError) {
+        try closeFile()
+        for folder in folders {
+            try FileSystem.synchronizeFolder(of: "\(root)/\(String(decoding: folder, as: UTF8.self))/x")
+        }
+    }
+
+    private mutating func closeFile() throws(SystemError) {
+        try file?.synchronize(path: filePath)
+        file = nil
+    }
+}
