@@ -1,10 +1,11 @@
 import ClusterModel
 import ClusterState
-import Notifications
 import Providers
 import Replication
 import Synchronization
 import Testing
+
+@testable import Notifications
 
 /// Tries and their ends; the scenario `DayCommands` has a real server and a program for mail.
 @Suite(.timeLimit(.minutes(5)))
@@ -40,6 +41,17 @@ struct NotificationsTests {
         let unasked = server.statuses.withLock { $0 }
         #expect(unasked.isEmpty)
         await bench.stop()
+    }
+
+    @Test func `What a user wrote stays text in a mail and in a chat`() {
+        let text = "a \u{1B}[2J\u{7} <!channel> <https://a.invalid|b> & @all [c](https://a.invalid)\r\n\u{202E}d"
+        #expect(
+            NotificationText.line(text)
+                == #"a \u001b[2J\u0007 <!channel> <https://a.invalid|b> & @all [c](https://a.invalid)\u000d\n\u202ed"#
+        )
+        let chat = NotificationText.forChat(text)
+        #expect(chat.contains("&lt;!channel&gt; &lt;https://a.invalid|b&gt; &amp; @\u{200B}all [c]\u{200B}(https"))
+        #expect(NotificationText.line(String(repeating: "\u{FC}", count: 9999)).utf8.count <= 998)
     }
 
     @Test(arguments: [

@@ -400,6 +400,62 @@ struct SecretsTests {
         }
     }
 
+    private static func submitPrivate(to agent: ClusterAgent, text: String = "in-text") async throws -> JobID {
+        let document = """
+            {name: two, image: {rootfs: /r}, command: [work, "-p${A}"], expandCommand: true, env: {A: in-env},
+             files: [{text: \(text), to: /a}, {from: "https://a.invalid/b?in-query", to: /b}], constraints: {node: b}}
+            """
+        let request = WireJobSubmitRequest.with { ($0.document.content, $0.idempotencyKey) = (Data(document.utf8), "k") }
+        return JobID(rawValue: try await ClusterBench.oncePossible { try await agent.ask(.jobSubmit, request).id })
+    }
+
+    @Test func `Inline texts and queries are as private as the environment`() async throws {
+        try await Self.with { bench in
+            let (a, b) = (try await bench.agent("a"), try await bench.agent("b", seeds: ["a"]))
+            let job = try await Self.submitPrivate(to: a)
+            try await ClusterBench.until { await b.replica.state.job(job)?.state == .running }
+            let key = try #require(b.host.running.first)
+            #expect(b.host.container(key)?.plan.specification.command == ["work", "-pin-env"])
+            let log = String(decoding: try await b.store.load().entries.flatMap(\.command), as: UTF8.self)
+            let question = WireJobShowRequest.with { $0.job.nameOrID = "two" }
+            let own = try await a.ask(.jobShow, question).specificationJson
+            let others = try await a.ask(.jobShow, question, as: Self.user("bo", .submit)).specificationJson
+            for value in ["in-env", "in-text", "in-query"] {
+                #expect(own.contains(value) && !others.contains(value) && !log.contains(value))
+            }
+            #expect(log.contains("a.invalid") && others.contains("https://a.invalid/b?(hidden)"))
+            #expect(try await Self.submitPrivate(to: a) == job)
+            #expect(await failure { _ = try await Self.submitPrivate(to: a, text: "other") }?.code == .conflict)
+        }
+    }
+
+    @Test func `Texts that an earlier release left plain are encrypted and erased, and stay out of the archive`()
+        async throws
+    {
+        try await Self.with { bench in
+            let a = try await bench.agent("a", store: Self.disk("a", bench))
+            var job = JobSpecification(name: "old", kind: .batch, image: .rootFolder(path: "/r"))
+            job.files.inputs = [InputFile(.text(Self.value), target: "/a")]
+            let id = JobID(rawValue: "k3v9x2m4q7ab")
+            let owner = UserID(rawValue: "ada")
+            let submission = Submission(id: id, specification: job, submitter: owner, time: WallClock.now())
+            try await a.replica.propose(.job(.submit(submission)))
+            try await ClusterBench.until { try await a.store.lastErasure() > 0 }
+            #expect(try !Self.files(of: "a", bench, hold: Self.value))
+            var state = await a.replica.state
+            #expect(state.job(id).flatMap { a.base.keys.values(of: $0, in: state) } == [Self.value])
+
+            _ = try await a.ask(.jobCancel, .with { $0.job.nameOrID = "old" })
+            try await ClusterBench.until { await a.replica.state.job(id)?.state == .cancelled }
+            state = await a.replica.state
+            var limits = state.limits
+            limits.endedJobs = 0
+            _ = state.apply(.job(.configure(limits)))
+            let archived = state.apply(.job(.archive)).acceptance?.archived.first?.record as? JobRecord
+            #expect(archived?.hasLostParts == true && archived?.sealedEnvironment == nil)
+        }
+    }
+
     @Test func `What is sealed opens only unchanged, for its recipient, its purpose and its job`() throws {
         let (own, other) = (
             try SealingKey(secret: SecureRandom.bytes(32)), try SealingKey(secret: SecureRandom.bytes(32))
