@@ -16,7 +16,9 @@ struct LargeFilesTests {
     /// Jobs in two layers, each of the second behind all of the first.
     private static func layers(_ first: Int, _ second: Int, more: (Int) -> String = { _ in "" }) -> String {
         let names = (0..<first).map { "a\($0)" }
-        let jobs = names.enumerated().map { "- {name: \($1), image: \($0 == 0 ? "&i {rootfs: /r}" : "*i"), \(more($0))}\n" }
+        let jobs = names.enumerated().map {
+            "- {name: \($1), image: \($0 == 0 ? "&i {rootfs: /r}" : "*i"), \(more($0))}\n"
+        }
         let later = (0..<second).map { "- {name: b\($0), image: *i, after: [\(names.joined(separator: ","))]}\n" }
         return "workflow: w\njobs:\n" + (jobs + later).joined()
     }
@@ -38,7 +40,8 @@ struct LargeFilesTests {
             let texts: [String] = (0..<13).map { "- {to: /\($0), text: \(long.prefix(60 << 10))}\n" }
             return switch self {
             case .wide: layers(110, 110)
-            case .scripts: layers(500, 0) { "command: [sh, -c, '\(String(repeating: "echo step \($0); ", count: 110))']" }
+            case .scripts:
+                layers(500, 0) { "command: [sh, -c, '\(String(repeating: "echo step \($0); ", count: 110))']" }
             case .longArgument: job + "command: [echo, \(long)]"
             case .longVariable: job + "env: {A: \(long.dropLast(2))}"
             case .manyTexts: job + "files:\n" + texts.joined()
@@ -63,7 +66,9 @@ struct LargeFilesTests {
             let (agent, content) = (agents[0], Data(file.text.utf8))
             try await ClusterBench.until { await agent.replica.state.sealsParts }
             let planned = await failure { _ = try await agent.ask(.jobPlan, .with { $0.document.content = content }) }
-            let submitted = await failure { _ = try await agent.ask(.jobSubmit, .with { $0.document.content = content }) }
+            let submitted = await failure {
+                _ = try await agent.ask(.jobSubmit, .with { $0.document.content = content })
+            }
             #expect(planned?.message == submitted?.message)
             guard let refusal = file.refusal else {
                 #expect(submitted == nil)

@@ -405,7 +405,9 @@ struct SecretsTests {
             {name: two, image: {rootfs: /r}, command: [work, "-p${A}"], expandCommand: true, env: {A: in-env},
              files: [{text: \(text), to: /a}, {from: "https://a.invalid/b?in-query", to: /b}], constraints: {node: b}}
             """
-        let request = WireJobSubmitRequest.with { ($0.document.content, $0.idempotencyKey) = (Data(document.utf8), "k") }
+        let request = WireJobSubmitRequest.with {
+            ($0.document.content, $0.idempotencyKey) = (Data(document.utf8), "k")
+        }
         return JobID(rawValue: try await ClusterBench.oncePossible { try await agent.ask(.jobSubmit, request).id })
     }
 

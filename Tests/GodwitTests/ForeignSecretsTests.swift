@@ -34,7 +34,10 @@ struct ForeignSecretsTests {
         let variables = """
             {name: WORD, value: "\(value)"}, {name: BOTH, value: "$(WORD)/$(JOB_COMPLETION_INDEX)"}
             """
-        return ForeignJobTests.kubernetes(job: job, "env: [\(variables)], command: [printf, '%s|'], args: [\(arguments)]")
+        return ForeignJobTests.kubernetes(
+            job: job,
+            "env: [\(variables)], command: [printf, '%s|'], args: [\(arguments)]"
+        )
     }
 
     /// With what the program prints as task 7.
@@ -42,7 +45,12 @@ struct ForeignSecretsTests {
         (nomad(#"args = ["-p=${WORD}", "${NOMAD_TASK_DIR}", "${OTHER}"]"#), "-p=\(value)|/local|${OTHER}|"),
         (nomad(#"args = ["${WORD}${NOMAD_ALLOC_INDEX}"]"#, group: "count = 9"), "\(value)7|"),
         (nomad("", task: "template {\ndata = \"{{ env \\\"WORD\\\" }}\"\ndestination = \"secrets/a\"\n}"), "|"),
-        (nomad("", task: "artifact {\nsource = \"https://a.example/b?c=${NOMAD_META_K}\"\n}\nmeta { K = \"hunter2\" }"), "|"),
+        (
+            nomad(
+                "",
+                task: "artifact {\nsource = \"https://a.example/b?c=${NOMAD_META_K}\"\n}\nmeta { K = \"hunter2\" }"
+            ), "|"
+        ),
         (kubernetes("'$$$(WORD)', '${WORD}', $(WORD)$(WORD)"), "$\(value)|${WORD}|\(value)\(value)|"),
         (kubernetes("$(BOTH)", job: "completions: 9, completionMode: Indexed,"), "\(value)/7|"),
         (ForeignJobTests.compose(#"entrypoint: [printf, "%s|"], command: 'a "-p $WORD"'"#), "a|-p \(value)|"),

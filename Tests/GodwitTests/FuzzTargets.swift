@@ -33,7 +33,9 @@ enum FuzzTarget: String, CaseIterable, Sendable {
         case .jobFile:
             guard let document = try? YAMLDocument.read(bytes) else { return false }
             if (try? Workflow(document, folder: "/", now: Self.now)) != nil { return true }
-            guard let job = try? JobSpecificationParser.parse(document, folder: "/", now: Self.now) else { return false }
+            guard let job = try? JobSpecificationParser.parse(document, folder: "/", now: Self.now) else {
+                return false
+            }
             // `job edit` and `checkpoint export` write a job down and read it again.
             _ = try Self.job(job.document.jsonText)
         case .manifest, .hcl, .script:
@@ -49,10 +51,14 @@ enum FuzzTarget: String, CaseIterable, Sendable {
             if converted.utf8.count <= YAMLDocument.byteLimit { _ = try Self.job(converted) }
         case .schedule:
             guard let recurrence = try? Recurrence(text: String(decoding: bytes, as: UTF8.self)) else { return false }
-            for zone in [nil, ZoneRules(file: Self.zoneFile(Self.footers[0]))] { try Self.advance(recurrence, in: zone) }
+            for zone in [nil, ZoneRules(file: Self.zoneFile(Self.footers[0]))] {
+                try Self.advance(recurrence, in: zone)
+            }
         case .zone:
             guard let zone = ZoneRules(file: bytes) else { return false }
-            for text in ["30 2 * 3,10 0", "R/2027-01-31T02:30/P1M"] { try Self.advance(Recurrence(text: text), in: zone) }
+            for text in ["30 2 * 3,10 0", "R/2027-01-31T02:30/P1M"] {
+                try Self.advance(Recurrence(text: text), in: zone)
+            }
         }
         return true
     }
@@ -120,12 +126,14 @@ enum FuzzTarget: String, CaseIterable, Sendable {
     ]
 
     private static let schedules = [
-        "30 2 * * mon-fri", "*/15 0-6/2 1,15,31 jan-mar 5-sun", "0 0 29 2 */7", "@monthly", "R5/2027-01-31T02:30:00Z/P1M",
+        "30 2 * * mon-fri", "*/15 0-6/2 1,15,31 jan-mar 5-sun", "0 0 29 2 */7", "@monthly",
+        "R5/2027-01-31T02:30:00Z/P1M",
         "R//PT90S", "R/2027-03-28 02:30/P1Y2M3W4DT5H6M7S", "R/2027-01-01T00:00:00.5+01:00/2027-01-02T00:00:00Z",
     ]
 
     private static let footers = [
-        "CET-1CEST,M3.5.0,M10.5.0/3", "<-03>3<-02>,M3.5.0/-2,M10.5.0/-1", "<+1030>-10:30<+11>-11,M10.1.0,M4.1.0", "UTC0",
+        "CET-1CEST,M3.5.0,M10.5.0/3", "<-03>3<-02>,M3.5.0/-2,M10.5.0/-1", "<+1030>-10:30<+11>-11,M10.1.0,M4.1.0",
+        "UTC0",
     ]
 
     /// A TZif file of version 2 with two changes of the clocks, in 2026 and 2027.
@@ -139,7 +147,8 @@ enum FuzzTarget: String, CaseIterable, Sendable {
         }
         let parts: [[UInt8]] = [
             header(changes: 0, types: 1), number(0, 6), header(changes: 2, types: 2), number(1_792_890_000, 8),
-            number(1_806_195_600, 8), [0, 1], number(3600, 4), [0, 0], number(7200, 4), [1, 0], Array("\n\(footer)\n".utf8),
+            number(1_806_195_600, 8), [0, 1], number(3600, 4), [0, 0], number(7200, 4), [1, 0],
+            Array("\n\(footer)\n".utf8),
         ]
         return Array(parts.joined())
     }

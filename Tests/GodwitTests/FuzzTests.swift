@@ -65,7 +65,9 @@ struct FuzzTests {
         }
         // Inputs that all fail at the first byte would test nothing.
         try #require(accepted > count / 50)
-        try Data("seed \(seed), \(count) inputs, \(accepted) accepted".utf8).write(to: URL(filePath: "\(words[1])/summary"))
+        try Data("seed \(seed), \(count) inputs, \(accepted) accepted".utf8).write(
+            to: URL(filePath: "\(words[1])/summary")
+        )
     }
 }
 
@@ -81,8 +83,10 @@ private struct Mutator {
         99999999999999999999 1e308 1e-320 nan inf 0.0000000001 0x10 1970 2200 ٣ ½
         """.split(separator: " ").map { Array($0.utf8) }
     private static let tokens: [[UInt8]] = [
-        "\"", "'", "\\", "\n", "\r", "\t", " ", "\0", "{", "}", "[", "]", ",", ":", "-", "/", "*", "?", "=", "%", "#", "@",
-        ".", "$", "${", "$(", "{{", "}}", "<<", "<<-", "/*", "&a ", "*a", "~", "\"\"", "[]", "{}", "../", "://", "\u{301}",
+        "\"", "'", "\\", "\n", "\r", "\t", " ", "\0", "{", "}", "[", "]", ",", ":", "-", "/", "*", "?", "=", "%", "#",
+        "@",
+        ".", "$", "${", "$(", "{{", "}}", "<<", "<<-", "/*", "&a ", "*a", "~", "\"\"", "[]", "{}", "../", "://",
+        "\u{301}",
         "\u{FEFF}", "\u{1F426}", "\u{202E}", "---\n",
     ].map { (text: String) in Array(text.utf8) }
 
@@ -101,7 +105,10 @@ private struct Mutator {
         for _ in 0...below(3) { change(&bytes) }
         if mayGrow, below(200) == 0 {
             let range = span(of: bytes)
-            bytes.insert(contentsOf: repeatElement(bytes[range], count: 50_000 / (range.count + 1)).joined(), at: range.lowerBound)
+            bytes.insert(
+                contentsOf: repeatElement(bytes[range], count: 50_000 / (range.count + 1)).joined(),
+                at: range.lowerBound
+            )
         }
         return bytes
     }
@@ -117,12 +124,23 @@ private struct Mutator {
         case 4:
             let other = pool[below(pool.count)]
             bytes.insert(contentsOf: other[span(of: other)], at: range.lowerBound)
-        case 5: replace(in: &bytes, from: range.lowerBound, isOfWord, by: below(2) == 0 ? [] : Self.tokens[below(Self.tokens.count)])
+        case 5:
+            replace(
+                in: &bytes,
+                from: range.lowerBound,
+                isOfWord,
+                by: below(2) == 0 ? [] : Self.tokens[below(Self.tokens.count)]
+            )
         case 6:
             let extremes: [UInt8] = [0x7F, 0x80, 0xFF]
             bytes.replaceSubrange(range.prefix(8), with: repeatElement(extremes[below(3)], count: min(8, range.count)))
         default:
-            replace(in: &bytes, from: range.lowerBound, { (48...57).contains($0) }, by: Self.numbers[below(Self.numbers.count)])
+            replace(
+                in: &bytes,
+                from: range.lowerBound,
+                { (48...57).contains($0) },
+                by: Self.numbers[below(Self.numbers.count)]
+            )
         }
     }
 
