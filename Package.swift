@@ -301,7 +301,7 @@ let package = Package(
             path: "integration",
             exclude: [
                 "Benchmarks", "workloads", "LateTasks", "ThreadSanitizer", "late-tasks", "library", "providers",
-                "machines", "sites", "test", "traces",
+                "machines", "sites", "slurm", "test", "traces",
                 "README.md",
             ]
         ),

@@ -1,0 +1,126 @@
+"""Runs the same scripts under a real Slurm and under Godwit. Files, exit state and signals must agree."""
+
+import argparse
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from cases import CASES, Case
+from schedulers import Failure, Godwit, Scheduler, Slurm, as_user, wait_for
+
+
+def files_of(folder: Path) -> dict[str, tuple[str, bytes]]:
+    """Mode and content of each file, without what must differ: job numbers, the folder, and Slurm's own messages."""
+
+    def plain(data: bytes) -> bytes:
+        data = re.sub(rb"(?m)^slurmstepd[^\n]*\n", b"", data.replace(bytes(folder), b"FOLDER"))
+        return re.sub(rb"[1-9]\d{7,9}", b"NUMBER", data)
+
+    found = {}
+    for path in sorted(folder.rglob("*")):
+        if path.is_file() and path.name != "job.sh":
+            name = os.fsdecode(plain(bytes(path.relative_to(folder))))
+            found[name] = (f"{path.stat().st_mode & 0o777:o}", plain(path.read_bytes()))
+    return found
+
+
+def observe(case: Case, scheduler: Scheduler) -> dict:
+    """Runs a case in `work`, beside which it may make other folders."""
+    folder = scheduler.folder / "cases" / case.name
+    work = folder / "work"
+    as_user(["mkdir", "-p", work], check=True)
+    as_user(["sh", "-c", "cat >job.sh"], cwd=work, input=case.script, check=True)
+    as_user(["sh", "-ec", case.before], cwd=work, check=True)
+    job = scheduler.submit(case, work)
+    if job is None:
+        return {"end": "refused"}
+    if case.cancel:
+        wait_for((work / "ready").exists, "the script to begin")
+        scheduler.cancel(job)
+    end = wait_for(lambda: scheduler.end(job), "the end of the job", pause=3)
+    # Without cgroups, Slurm lets processes outlive the script that started them.
+    time.sleep(case.linger)
+    files = files_of(folder)
+    if case.sort:
+        files = {name: (mode, b"".join(sorted(data.splitlines(True)))) for name, (mode, data) in files.items()}
+    return {"end": end} | files
+
+
+def differences(case: Case, slurm: dict, godwit: dict) -> list[str]:
+    found = [
+        f"{key}: Slurm {slurm.get(key)!r}, Godwit {godwit.get(key)!r}"
+        for key in sorted(slurm.keys() | godwit.keys())
+        if slurm.get(key) != godwit.get(key)
+    ]
+    # Two schedulers that both fail to run a case would agree too.
+    written = b"".join(os.fsencode(name) + b"\n" + value[1] for name, value in slurm.items() if name != "end")
+    if slurm["end"] != case.end or case.shows not in written:
+        found.append(f"Slurm should end as {case.end!r} and write {case.shows!r}, but gave {slurm!r}")
+    return found
+
+
+def compare(cases: list[Case], programs: Path, folder: Path) -> int:
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    # With 127.0.0.1 alone, getaddrinfo tells Slurm that the machine has no IPv4.
+    subprocess.run(["ip", "address", "add", "127.0.0.2/8", "dev", "lo"], check=True)
+    schedulers = [Slurm(folder / "slurm"), Godwit(folder / "godwit", programs, cgroup=folder.name)]
+    failures = 0
+    # All at once, the slow ones first: Slurm's time limits are whole minutes.
+    with ThreadPoolExecutor(2 * len(cases)) as pool:
+        runs = [(case, [pool.submit(observe, case, scheduler) for scheduler in schedulers]) for case in cases]
+        for case, futures in reversed(runs):
+            try:
+                found = differences(case, *(future.result() for future in futures))
+            except (Failure, subprocess.SubprocessError) as error:
+                found = [str(error)]
+            print(f"{'FAILED' if found else 'agrees'}  {case.name}", *found, sep="\n        ", flush=True)
+            failures += bool(found)
+    print(f"{len(cases) - failures} of {len(cases)} scripts agree")
+    return 1 if failures else 0
+
+
+def remove_cgroups(name: str) -> None:
+    root = Path("/sys/fs/cgroup")
+    for top in [root / name, *root.glob(f"*/{name}")]:
+        for path, _, _ in os.walk(top, topdown=False):
+            os.rmdir(path)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="integration/slurm/run", description=__doc__)
+    parser.add_argument("--programs", type=Path, required=True, metavar="DIR", help="the folder with godwit and godwitd")
+    parser.add_argument("--inside", type=Path, help=argparse.SUPPRESS)
+    parser.add_argument("names", nargs="*", metavar="CASE", help="only these cases of cases.py")
+    arguments = parser.parse_args()
+    if unknown := set(arguments.names) - {case.name for case in CASES}:
+        parser.error(f"cases.py has no case {', '.join(sorted(unknown))}")
+    if os.geteuid() != 0 or not shutil.which("slurmctld", path="/usr/sbin"):
+        parser.error("needs root, and Slurm: run `agents/packaging/prerequisites slurm`")
+    if arguments.inside:
+        cases = [case for case in CASES if case.name in arguments.names or not arguments.names]
+        return compare(cases, arguments.programs.resolve(), arguments.inside)
+    folder = Path(tempfile.mkdtemp(prefix="godwit-slurm-", dir="/var/tmp"))
+    folder.chmod(0o755)
+    # The end of the namespaces ends every daemon and job and undoes every mount, and no port is the machine's.
+    isolated = ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
+    # A shell is the first process, because it reaps the orphans of jobs.
+    command = ["bash", "-c", '"$@"; exit', "-", sys.executable, "-B", __file__, "--inside", folder, *sys.argv[1:]]
+    try:
+        status = subprocess.run([*isolated, *command], check=False).returncode
+    finally:
+        remove_cgroups(folder.name)
+    if status == 0:
+        shutil.rmtree(folder)
+    else:
+        print(f"the logs and the folders of the cases are in {folder}")
+    return status
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,196 @@
+"""Starts Slurm and Godwit with one node each, and submits to them as the same ordinary user."""
+
+import json
+import os
+import re
+import shlex
+import shutil
+import signal
+import socket
+import subprocess
+import threading
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+from cases import Case
+
+USER, UID = "nobody", 65534
+CPUS = 256
+PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
+# Clients of all cases at once would take the processors from the jobs.
+CLIENTS = threading.Semaphore(4)
+
+
+class Failure(Exception):
+    pass
+
+
+def wait_for(probe: Callable, what: str, pause: float = 0.2, seconds: int = 400):
+    """Returns the first answer that is true."""
+    deadline = time.monotonic() + seconds
+    while not (answer := probe()):
+        if time.monotonic() > deadline:
+            raise Failure(f"waited {seconds} s for {what}")
+        time.sleep(pause)
+    return answer
+
+
+def as_user(command: list, variables: dict | None = None, check: bool = False, umask: int = 0o022, **more):
+    environment = {"PATH": PATH, "USER": USER, "LOGNAME": USER, "HOME": "/nonexistent"} | (variables or {})
+    identity = {"user": UID, "group": UID, "extra_groups": [], "umask": umask}
+    with CLIENTS:
+        return subprocess.run(command, env=environment, capture_output=True, timeout=120, check=check, **identity, **more)
+
+
+def summary(ends: list[str]) -> str:
+    """One end for all tasks of an array: the failures, if there are any."""
+    return ", ".join(sorted(set(ends) - {"completed"})) or "completed"
+
+
+class Scheduler:
+    """An end is `completed`, `exit 3`, `signal 6`, `timeout` or `cancelled`."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        self.variables: dict[str, str] = {}
+        (folder / "cases").mkdir(parents=True)
+        os.chown(folder / "cases", UID, UID)
+
+    def start(self, name: str, *command) -> None:
+        with open(self.folder / f"{name}.log", "wb") as log:
+            subprocess.Popen(command, env={"PATH": PATH} | self.variables, stdout=log, stderr=log, stdin=subprocess.DEVNULL)
+
+    def ask(self, *command) -> str:
+        return as_user(list(command), self.variables).stdout.decode(errors="replace")
+
+    def send(self, case: Case, work: Path, command: list) -> subprocess.CompletedProcess:
+        source = {"input": case.script} if case.on_standard_input else {"stdin": subprocess.DEVNULL}
+        result = as_user(command, self.variables | case.variables, umask=case.umask, cwd=work, **source)
+        (self.folder / f"submit-{case.name}.log").write_bytes(result.stdout + result.stderr)
+        return result
+
+
+class Slurm(Scheduler):
+    def __init__(self, folder: Path) -> None:
+        super().__init__(folder)
+        host = socket.gethostname().split(".")[0]
+        (folder / "slurm.conf").write_text(f"""
+            ClusterName=test
+            SlurmctldHost={host}(127.0.0.1)
+            SlurmUser=root
+            AuthInfo=socket={folder}/munge.socket
+            StateSaveLocation={folder}/state
+            SlurmdSpoolDir={folder}/spool
+            SlurmctldPidFile={folder}/slurmctld.pid
+            SlurmdPidFile={folder}/slurmd.pid
+            # Long enough to be told from other numbers in the output.
+            FirstJobId=10000000
+            MinJobAge=3600
+            ProctrackType=proctrack/linuxproc
+            TaskPlugin=task/none
+            MpiDefault=none
+            SelectType=select/cons_tres
+            SelectTypeParameters=CR_CPU
+            SchedulerParameters=batch_sched_delay=0
+            # The node claims more processors than the machine has, and a job too large for it is refused.
+            SlurmdParameters=config_overrides
+            EnforcePartLimits=ALL
+            NodeName=node NodeHostname={host} NodeAddr=127.0.0.1 CPUs={CPUS} RealMemory=4096
+            PartitionName=main Nodes=ALL Default=YES
+            """)
+        self.variables = {"SLURM_CONF": f"{folder}/slurm.conf"}
+        key = folder / "munge.key"
+        key.touch(0o600)
+        key.write_bytes(os.urandom(256))
+        files = [f"--{name}-file={folder}/munge.{name}" for name in ("key", "pid", "seed")]
+        self.start("munged", "munged", "--foreground", f"--socket={folder}/munge.socket", *files)
+        wait_for((folder / "munge.socket").exists, "munged", seconds=60)
+        self.start("slurmctld", "slurmctld", "-D")
+        self.start("slurmd", "slurmd", "-D", "-N", "node")
+        wait_for(lambda: self.ask("sinfo", "-h", "-t", "idle", "-o", "%N").strip(), "Slurm's node", seconds=60)
+
+    def submit(self, case: Case, work: Path) -> str | None:
+        script = [] if case.on_standard_input else ["job.sh", *case.arguments]
+        result = self.send(case, work, ["sbatch", "--parsable", *shlex.split(case.options), *script])
+        return result.stdout.decode().strip() if result.returncode == 0 else None
+
+    def cancel(self, job: str) -> None:
+        self.ask("scancel", job)
+
+    def end(self, job: str) -> str | None:
+        text = self.ask("scontrol", "--oneliner", "show", "job", job)
+        ends = []
+        for state, code, number in re.findall(r"JobState=(\w+) .*? ExitCode=(\d+):(\d+)", text):
+            if state == "FAILED":
+                ends.append(f"signal {number}" if number != "0" else f"exit {code}")
+            elif state in ("COMPLETED", "TIMEOUT", "CANCELLED"):
+                ends.append(state.lower())
+            else:
+                return None
+        return summary(ends) if ends else None
+
+
+class Godwit(Scheduler):
+    """Scripts run among the node's own programs, which are those that Slurm's jobs find."""
+
+    def __init__(self, folder: Path, programs: Path, cgroup: str) -> None:
+        super().__init__(folder)
+        # The user may be unable to enter the folder of the programs.
+        self.godwit = shutil.copy(programs / "godwit", folder)
+        self.variables = {"GODWIT_AGENT": "127.0.0.1:7420", "GODWIT_IDENTITY": f"{folder}/user.pem"}
+        self.administer(f"ca init --cluster test --folder {folder}/ca")
+        for name, holder in [
+            ("node", "--node node --site here"),
+            ("admin", "--user admin --right admin"),
+            ("user", f"--user {USER} --right submit"),
+        ]:
+            self.administer(f"ca issue --folder {folder}/ca {holder} --out {folder}/{name}.pem")
+        os.chown(folder / "user.pem", UID, UID)
+        configuration = {
+            "identity": {"bundle": f"{folder}/node.pem"},
+            "listen": {"address": "127.0.0.1", "port": 7420},
+            "folders": {"state": f"{folder}/state", "runtime": f"{folder}/runtime"},
+            "cgroup": {"parent": f"/{cgroup}"},
+            "checkpoints": {"tmpfs": f"{folder}/runtime/images"},
+            "qos": {"capacity": CPUS},
+        }
+        (folder / "agent.yaml").write_text(json.dumps(configuration))
+        self.start("godwitd", programs / "godwitd", "run", "--config", folder / "agent.yaml")
+        wait_for(lambda: self.ask(self.godwit, "job", "list", "-o", "json"), "the agent", pause=0.5, seconds=60)
+        self.administer(f"access accounts set {USER} {UID}:{UID}")
+        self.administer(f"access paths add {folder}/cases --writable")
+        self.administer("access close paths")
+        self.administer("access scripts --on-nodes")
+
+    def administer(self, words: str) -> None:
+        environment = self.variables | {"GODWIT_IDENTITY": f"{self.folder}/admin.pem"}
+        subprocess.run([self.godwit, *words.split()], env=environment, stdout=subprocess.DEVNULL, timeout=120, check=True)
+
+    def submit(self, case: Case, work: Path) -> str | None:
+        command = [self.godwit, "job", "submit", "-" if case.on_standard_input else "job.sh", "-o", "json"]
+        command += ["--sbatch", case.options] if case.options else []
+        result = self.send(case, work, [*command, "--", *case.arguments])
+        if result.returncode not in (0, 1, 4):
+            raise Failure(f"godwit ended with status {result.returncode}: {result.stderr!r}")
+        return json.loads(result.stdout)["id"] if result.returncode == 0 else None
+
+    def cancel(self, job: str) -> None:
+        self.ask(self.godwit, "job", "cancel", job)
+
+    def end(self, job: str) -> str | None:
+        reply = json.loads(self.ask(self.godwit, "job", "show", job, "-o", "json") or "{}")
+        state, message = (reply.get("job", {}).get(key, "") for key in ("state", "message"))
+        if state != "failed":
+            return state if state in ("completed", "cancelled") else None
+        messages = [tasks["end"] for tasks in reply.get("failedTasks", [])] or [message]
+        return summary([self.failure(message) for message in messages])
+
+    @staticmethod
+    def failure(message: str) -> str:
+        if "ran out of time" in message:
+            return "timeout"
+        if found := re.search(r"exit code (\d+)", message):
+            return f"exit {found[1]}"
+        found = re.search(r"ended by (SIG\w+)", message)
+        return f"signal {signal.Signals[found[1]].value}" if found else message
