@@ -107,6 +107,8 @@ package struct Submitter {
 
     /// The file's name without its folder.
     package var fileName = ""
+    /// Whether the file came on standard input, so that it has no name of its own.
+    package var isStandardInput = false
     /// The absolute path of the folder that holds the file.
     package var fileFolder = "/"
     /// The absolute path of the folder in which the user stands.

@@ -107,8 +107,8 @@ struct SlurmScript {
         if !script.lines[0].hasPrefix("#!") {
             draft.refuse(DocumentPlace(line: 1, column: 1), "", "the first line names no interpreter; add #!/bin/bash")
         }
-        let name = options["job-name"]?.value ?? submitter.fileName
-        draft.name = options["job-name"]?.value ?? name.cut(at: ".").head
+        let name = options["job-name"]?.value ?? (submitter.isStandardInput ? "sbatch" : submitter.fileName)
+        draft.name = options["job-name"]?.value ?? submitter.fileName.cut(at: ".").head
         if let folder = options["chdir"] { script.folder = absolute(folder.value, from: submitter.folder) }
         script.see(script.folder)
         let exports = options["export"]?.value.parts(between: ",") ?? ["ALL"]
@@ -119,7 +119,10 @@ struct SlurmScript {
         script.set("SLURM_SUBMIT_DIR", to: submitter.folder)
         script.set("SLURM_SUBMIT_HOST", to: submitter.host)
         script.set("SLURM_JOB_NUM_NODES SLURM_NNODES", to: 1)
-        script.set("SLURM_PROCID SLURM_LOCALID SLURM_NODEID", to: 0)
+        script.set("SLURM_PROCID SLURM_LOCALID SLURM_NODEID SLURM_GTIDS", to: 0)
+        // Only the node knows as whom the script runs.
+        script.setLate("SLURM_JOB_UID", to: "\"$(id -u 2>/dev/null)\"")
+        script.setLate("SLURM_JOB_GID", to: "\"$(id -g 2>/dev/null)\"")
         script.setLate("SLURMD_NODENAME SLURM_JOB_NODELIST SLURM_NODELIST", to: "\"$HOSTNAME\"")
         readArray()
         OneTaskRun(script: script, taskCount: readResources()).provide()

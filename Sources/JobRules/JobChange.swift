@@ -241,7 +241,7 @@ extension JobChange {
             record.request = nil
             moved(by: user, cause: cause)
         case .checkpoint, nil:
-            if let sentence = stoppedAtTimeLimit() {
+            if let sentence = stoppedAtTimeLimit(exit) {
                 finish(.failed, sentence)
             } else if exit.isSuccess, let keptOutput {
                 // No retry: the work is done, and those that wait for it would not find its result.

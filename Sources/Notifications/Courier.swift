@@ -85,6 +85,8 @@ package struct Courier: Sendable {
     }
 
     private func mail(to address: String, about job: JobRecord, key: String) async -> Outcome {
+        let file = job.specification.logFile(ofTask: job.index)
+        let output = file.map { NotificationText.line($0) } ?? "`godwit job logs \(job.id)`"
         let text = """
             To: \(address)
             Subject: \(headline(of: job))
@@ -97,7 +99,7 @@ package struct Courier: Sendable {
             \(NotificationText.line(job.message))
 
             Submitted by \(job.submitter) at \(job.submitted.secondsText), ended at \(job.ended?.secondsText ?? "").
-            See `godwit job explain \(job.id)` and `godwit job logs \(job.id)`.
+            See `godwit job explain \(job.id)` and \(output).
 
             """
         do {

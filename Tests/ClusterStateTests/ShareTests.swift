@@ -58,6 +58,26 @@ struct ShareTests {
         }
     }
 
+    @Test func aJobThatIsStoppedAtItsTimeLimitFailsWhateverItsExitCode() {
+        let cases: [(ContainerExit, Double, JobState, String)] = [
+            (.exited(code: 0), 101, .completed, ""), (.exited(code: 0), 102, .failed, "out of time"),
+            (.signalled(number: 9, isOutOfMemory: false), 132, .failed, "Its output is in /work/out."),
+            (.exited(code: 127), 50, .failed, "see /work/out"), (.lost, 200, .queued, ""),
+        ]
+        for (exit, seconds, state, said) in cases {
+            var bench = Bench.running {
+                ($0.terms.longestRun, $0.container.stopsAtTimeLimit) = (.seconds(100), true)
+                $0.container.logFile = "/work/out"
+            }
+            bench.exited(exit, at: seconds)
+            #expect(
+                bench.job.state == state && (said.isEmpty || bench.job.message.contains(said)),
+                "\(bench.job.message)"
+            )
+            #expect(!bench.job.message.contains("job logs"))
+        }
+    }
+
     @Test func pausesWaitsAndLostWorkDoNotCount() {
         var bench = limited()
         for (isFrozen, seconds) in [(true, 12.0), (false, 512)] {

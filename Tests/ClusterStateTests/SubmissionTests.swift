@@ -13,6 +13,20 @@ struct SubmissionTests {
         )
     }
 
+    @Test func theKeysOfBatchScriptsWaitForNodesThatKnowThem() {
+        var bench = Bench()
+        bench.apply(.node(.registerNode(Bench.registration(1) { $0.speaks = 9 })))
+        let changes: [(inout JobSpecification) -> Void] = [
+            { $0.container.stopsAllProcesses = true }, { $0.container.stopsAtTimeLimit = true },
+            { $0.container.requiresCPUs = true }, { $0.container.logFile = "/out" },
+        ]
+        for change in changes {
+            let job = Bench.specification(change)
+            let submission = Submission(id: Bench.id(1), specification: job, submitter: Bench.user, time: Bench.at(1))
+            #expect(bench.state.objection(to: .job(.submit(submission))) != nil)
+        }
+    }
+
     @Test func argumentsWaitForNodesThatKnowThem() {
         var bench = Bench()
         bench.apply(.node(.registerNode(Bench.registration(1) { $0.speaks = 6 })))

@@ -43,6 +43,28 @@ struct ChoiceTests {
         )
     }
 
+    @Test func aJobThatRequiresItsCPUsWaitsForANodeThatHasThem() {
+        var bench = Bench()
+        for (number, vcpus) in [(1, 0.5), (2, 2), (3, 0.5)] { bench.node(number) { $0.vcpus = VCPUCount(vcpus) } }
+        for number in 1...2 { bench.job(number) { ($0.resources.cpus, $0.container.requiresCPUs) = (2, true) } }
+        bench.plan()
+        #expect([1, 2].map(bench.place) == [Bench.node(2), nil])
+        let choice = bench.choice { ($0.resources.cpus, $0.container.requiresCPUs) = (28, true) }
+        #expect(choice.node == nil && !choice.mayPass)
+        #expect(choice.reason.hasPrefix("Waits for vCPUs: it needs 28.00; the largest node, node2, has 2.00."))
+    }
+
+    @Test(arguments: [0, 1]) func otherJobsPreferALargeEnoughNodeWhileItHasRoom(priority: Int) {
+        for large in 1...3 {
+            var bench = Bench()
+            for number in 1...3 { bench.node(number) { $0.vcpus = number == large ? 4 : 0.5 } }
+            for number in 1...3 { bench.job(number) { ($0.resources.cpus, $0.terms.priority) = (2, -priority) } }
+            bench.plan()
+            let places = (1...3).compactMap(bench.place)
+            #expect(places.count == 3 && places.count { $0 == Bench.node(large) } == 2, "\(places)")
+        }
+    }
+
     @Test func labelsRolesNamesAndDevicesAreAsked() {
         var bench = Bench()
         bench.node(1) { $0.labels = [.init(key: "disk", value: "hdd")] }

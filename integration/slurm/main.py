@@ -94,7 +94,7 @@ def remove_cgroups(name: str) -> None:
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="integration/slurm/run", description=__doc__)
-    parser.add_argument("--programs", type=Path, required=True, metavar="DIR", help="the folder with godwit and godwitd")
+    parser.add_argument("--programs", type=Path, required=True, metavar="DIR", help="where godwit and godwitd are")
     parser.add_argument("--inside", type=Path, help=argparse.SUPPRESS)
     parser.add_argument("names", nargs="*", metavar="CASE", help="only these cases of cases.py")
     arguments = parser.parse_args()

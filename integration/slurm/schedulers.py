@@ -40,7 +40,9 @@ def as_user(command: list, variables: dict | None = None, check: bool = False, u
     environment = {"PATH": PATH, "USER": USER, "LOGNAME": USER, "HOME": "/nonexistent"} | (variables or {})
     identity = {"user": UID, "group": UID, "extra_groups": [], "umask": umask}
     with CLIENTS:
-        return subprocess.run(command, env=environment, capture_output=True, timeout=120, check=check, **identity, **more)
+        return subprocess.run(
+            command, env=environment, capture_output=True, timeout=120, check=check, **identity, **more
+        )
 
 
 def summary(ends: list[str]) -> str:
@@ -59,7 +61,8 @@ class Scheduler:
 
     def start(self, name: str, *command) -> None:
         with open(self.folder / f"{name}.log", "wb") as log:
-            subprocess.Popen(command, env={"PATH": PATH} | self.variables, stdout=log, stderr=log, stdin=subprocess.DEVNULL)
+            environment = {"PATH": PATH} | self.variables
+            subprocess.Popen(command, env=environment, stdout=log, stderr=log, stdin=subprocess.DEVNULL)
 
     def ask(self, *command) -> str:
         return as_user(list(command), self.variables).stdout.decode(errors="replace")
@@ -165,7 +168,8 @@ class Godwit(Scheduler):
 
     def administer(self, words: str) -> None:
         environment = self.variables | {"GODWIT_IDENTITY": f"{self.folder}/admin.pem"}
-        subprocess.run([self.godwit, *words.split()], env=environment, stdout=subprocess.DEVNULL, timeout=120, check=True)
+        command = [self.godwit, *words.split()]
+        subprocess.run(command, env=environment, stdout=subprocess.DEVNULL, timeout=120, check=True)
 
     def submit(self, case: Case, work: Path) -> str | None:
         command = [self.godwit, "job", "submit", "-" if case.on_standard_input else "job.sh", "-o", "json"]

@@ -83,9 +83,12 @@ extension JobChange {
     }
 
     /// The sentence for a job that was told to stop at its time limit; its exit code does not count then.
-    func stoppedAtTimeLimit() -> String? {
+    func stoppedAtTimeLimit(_ exit: ContainerExit) -> String? {
         let job = record.specification
-        guard job.overtime != nil, let limit = job.terms.longestRun, record.runTime(at: time) >= limit else {
+        // A lost container may have ended long before anybody noticed.
+        guard job.overtime != nil, !exit.isInterruption, let limit = job.terms.longestRun,
+            record.runTime(at: time) >= limit
+        else {
             return nil
         }
         let output = job.logFile(ofTask: record.index).map { " Its output is in \($0)." } ?? ""

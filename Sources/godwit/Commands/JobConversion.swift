@@ -192,7 +192,7 @@ extension DocumentArgument {
     private func submitter(of source: WireDocument, in surroundings: Surroundings) -> Submitter {
         var submitter = Submitter()
         submitter.fileName = file == "-" ? "script" : String(file.split(separator: "/").last ?? "")
-        submitter.fileFolder = source.workingDirectory
+        (submitter.fileFolder, submitter.isStandardInput) = (source.workingDirectory, file == "-")
         submitter.folder = (try? File.workingDirectory()) ?? source.workingDirectory
         (submitter.arguments, submitter.environment) = (arguments, surroundings.environment)
         (submitter.sbatchOptions, submitter.qsubOptions) = (sbatch, qsub)
