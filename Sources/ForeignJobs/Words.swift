@@ -8,14 +8,19 @@ func shellWord(_ text: String) -> String {
 
 /// Splits a line as a shell does, without expanding anything; nil when a quote is not closed.
 ///
-/// In a directive `#` begins a comment even inside a word, and a backslash is text.
+/// In a directive, as sbatch reads it, `#` begins a comment even inside a word, and a backslash protects any character
+/// but a space, also inside quotes.
 func splitWords(_ line: String, isDirective: Bool) -> [String]? {
     var words: [String] = []
     var word: String?
     var quote: Character?
     var rest = line[...]
     while let character = rest.popFirst() {
-        if character == "\\", !isDirective, quote == nil || quote == "\"" && "\"\\".contains(rest.first ?? " ") {
+        if character == "\\", isDirective {
+            if quote != nil || rest.first?.isWhitespace == false {
+                word = (word ?? "") + (rest.popFirst().map(String.init) ?? "")
+            }
+        } else if character == "\\", quote == nil || quote == "\"" && "\"\\".contains(rest.first ?? " ") {
             word = (word ?? "") + (rest.popFirst().map(String.init) ?? "")
         } else if character == quote {
             quote = nil

@@ -21,7 +21,7 @@ struct SubmissionTests {
             { $0.container.requiresCPUs = true }, { $0.container.logFile = "/out" },
         ]
         for change in changes {
-            let job = Bench.specification(change)
+            let job = Bench.specification("job", change)
             let submission = Submission(id: Bench.id(1), specification: job, submitter: Bench.user, time: Bench.at(1))
             #expect(bench.state.objection(to: .job(.submit(submission))) != nil)
         }

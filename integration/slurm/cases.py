@@ -76,7 +76,7 @@ SIGNALS = [
         "cancelled",
         cancel=True,
     ),
-    Case("no-signal-ignored", "", "grep -E '^Sig(Blk|Ign)' /proc/self/status; yes | head -n 1", b"SigBlk"),
+    Case("no-signal-ignored", "", "trap -p; grep ^SigBlk /proc/self/status; yes | head -n 1", b"SigBlk"),
 ]
 
 ENDS = [
@@ -95,7 +95,8 @@ FILES = [
     Case("same-file-twice", "-o both -e ./both", "echo out; echo error >&2; echo out", b"out\nerror\nout"),
     Case("patterns", "-J name -o %x-%u-%j-%A-%n-%t-%s-%%", "echo a", b"name-nobody-NUMBER-NUMBER-0-0-batch-%"),
     Case("padding", "-a 7 -o %3a-%2t", "echo a", b"007-00"),
-    Case("backslash", r"-o 'a\%j'", "echo a", b"a%j"),
+    Case("backslash", r"-o 'a\%j' -J b\#c\\d", "echo $SLURM_JOB_NAME", b"aNUMBER\nb#c\\d"),
+    Case("patterns-off", r"-o a\\%j", "echo a", b"a%j"),
     Case("space-in-name", '-o "two words"', "echo a", b"two words"),
     Case("truncated", "-o out", "echo new", b"out\nnew", before="echo older and longer >out"),
     Case("appended", "-o out --open-mode=append", "echo new", b"old\nnew", before="echo old >out"),
@@ -154,7 +155,7 @@ NAME = "echo $SLURM_JOB_NAME"
 
 SUBMISSIONS = [
     Case("arguments", "", 'printf "[%s]" "$@"', b"[a b][][$c][-d]", arguments=("a b", "", "$c", "-d")),
-    Case("standard-input", "", NAME, b"sbatch", on_standard_input=True),
+    Case("standard-input", "-o %x.out", "echo a", b"sbatch.out", on_standard_input=True),
     Case("python", "-o out", "print(6 * 7)", b"42", first_line="#!/usr/bin/env python3"),
     Case("login-shell", "", "srun echo step", b"step", first_line="#!/bin/bash -l"),
     Case("srun", "-c 2", "srun -c 2 sh -c 'echo $SLURM_NTASKS; exit 4' 2>/dev/null; echo $?", b"1\n4"),
