@@ -54,10 +54,9 @@ extension ControlService {
         let ids = Set(jobs.map(\.id))
         // A parent takes its children along.
         let waiting = jobs.filter { !$0.state.mayHaveContainer && $0.parent.map(ids.contains) != true }
-        _ = try await carryOut(
-            Steering(.hold, by: user(call), isAdministrator: true, time: now()),
-            for: waiting.map(\.id)
-        )
+        let hold = Steering(.hold, by: user(call), isAdministrator: true, time: now())
+        // It is refused when all of them have begun or ended meanwhile.
+        do { _ = try await carryOut(hold, for: waiting.map(\.id)) } catch is Refusal {}
         let state = await replica.state
         let held = waiting.filter { state.job($0.id)?.hold != nil }.map(\.specification.name)
         return (held, jobs.count { state.job($0.id)?.state.mayHaveContainer == true })

@@ -13,7 +13,8 @@ extension JobTable {
         guard let number = run.index else { return [] }
         return templates.map { template in
             var step = template.child(number, id: template.id.child(number), variables: [])
-            (step.submitted, step.stateSince, step.admission) = (time, time, nil)
+            (step.submitted, step.stateSince) = (time, time)
+            step.admission?.reason = "It belongs to \(run.specification.name)."
             step.flow?.parent = run.id
             step.flow?.variables = run.flow?.variables
             step.flow?.isThrottled = true
