@@ -389,7 +389,7 @@ let package = Package(
             name: "GodwitTests",
             dependencies: [
                 "YAML", "godwit", "godwitd", "Methods", "AgentConfiguration", "ClusterModel", "ControlMessages",
-                "ForeignJobs", "Transport",
+                "ForeignJobs", "Transport", "LinuxSystem",
                 protobuf,
                 argumentParser,
             ],

@@ -45,6 +45,16 @@ struct RealStorageTests {
         #expect(try await get(place, with: storage) == [1], "the node's copy is outdated")
     }
 
+    @Test func `A probe leaves neither an object nor an upload`() async throws {
+        let storage = try ObjectStorage(secret: login, named: "s3")
+        let bucket = try #require(StoragePlace(text: "s3://results"))
+        try await storage.probe(bucket.appending("probed"), through: http, Persistence(pauses: []))
+        for query in ["list-type=2", "uploads="] {
+            let answer = try await http.send(storage.request("GET", bucket, query: query))
+            #expect(answer.isSuccess && !answer.text.contains("probed"), "\(answer.text)")
+        }
+    }
+
     @Test func `A refusal is told with its code`() async throws {
         for (line, text, code) in [
             ("AWS_SECRET_ACCESS_KEY=wrong", "s3://results/a", "SignatureDoesNotMatch"),
@@ -54,6 +64,10 @@ struct RealStorageTests {
             let place = try #require(StoragePlace(text: text))
             let problem = await #expect(throws: FileProblem.self) { try await put([1], at: place, with: storage) }
             #expect(problem?.description.contains(code) == true)
+            let early = await #expect(throws: FileProblem.self) {
+                try await storage.probe(place, through: http, Persistence(pauses: []))
+            }
+            #expect(early?.description.contains(code) == true)
         }
     }
 }

@@ -18,7 +18,9 @@ struct JobFilesTests {
             ["text": "${A}", "to": "/etc/conf", "template": true],
         ],
         "secrets": ["word", ["name": "db", "env": "PGPASSWORD"], ["name": "key", "to": "/key"]],
-        "output": ["to": "s3://bucket/out/", "paths": ["/work"], "login": "s3"],
+        "output": [
+            "to": "s3://bucket/out/", "paths": ["/work", ["path": "/r/*.csv", "required": true]], "login": "s3",
+        ],
     ]
 
     private func parse(_ node: DocumentNode) throws -> JobSpecification {
@@ -31,6 +33,7 @@ struct JobFilesTests {
         #expect(job.files.secrets?.map(\.target) == ["/run/secrets/word", nil, "/key"])
         #expect(job.files.inputs?.first?.source == .upload(path: "/home/ada/tool"))
         #expect(job.files.output?.destination.appending("3").description == "s3://bucket/out/3")
+        #expect(job.files.output?.paths == ["/work", "/r/*.csv"] && job.files.output?.requiredPaths == ["/r/*.csv"])
         #expect(try parse(job.document) == job)
         let plain: Sketch = ["name": "a", "image": "/i", "pull": "newer", "files": .list([])]
         #expect(try !parse(plain.node).hasFiles, "an older agent can run it")
@@ -52,6 +55,7 @@ struct JobFilesTests {
             ("secrets", [["name": "a", "to": "/work/key"]], "stored in the open"),
             ("output", ["to": "out", "paths": ["/a/x", "/b/x"]], "two would be stored"),
             ("output", ["to": "out", "paths": ["/a", "/a/b"]], "leave it out"),
+            ("output", ["to": "out", "paths": [["required": true]]], "name the path"),
             ("output", "https://example.org", "write a folder"), ("pull", "sometimes", "missing"),
         ]
         for (key, value, words) in cases {

@@ -20,6 +20,29 @@ struct KeptOutputTests {
         #expect(bench.refusal(.flow(keep(bench.job.incarnation))) != nil)
     }
 
+    private func warn(_ bench: inout Bench, _ sentence: String) {
+        let incarnation = bench.job.incarnation
+        bench.apply(
+            .flow(.warnOfOutput(job: Bench.id(1), incarnation: incarnation, sentence: sentence, time: Bench.at(9)))
+        )
+    }
+
+    @Test(arguments: [Int32(0), 1])
+    func aWarningIsPartOfTheEnd(code: Int32) {
+        var bench = Bench.running { $0.retries.limit = 0 }
+        warn(&bench, "No /r.")
+        bench.exited(.exited(code: code), at: 10)
+        #expect(bench.job.state == (code == 0 ? .completed : .failed))
+        #expect(bench.job.outputWarning == "No /r." && bench.job.message.hasSuffix(" Warning: No /r."))
+    }
+
+    @Test func aWarningEndsWithItsTry() {
+        var bench = Bench.running { $0.retries.limit = 1 }
+        warn(&bench, "No /r.")
+        bench.exited(.exited(code: 1), at: 10)
+        #expect(bench.job.state == .queued && bench.job.outputWarning == nil)
+    }
+
     @Test func aTryThatFailedDoesNotSpoilTheNext() {
         var bench = ended(with: 1)
         bench.begin(at: 100)

@@ -1,0 +1,92 @@
+import ClusterModel
+import Providers
+import Synchronization
+import Testing
+
+@testable import Files
+
+struct ObjectStorageTests {
+    /// Gives its answers in order, then successes.
+    private final class Server: HTTPClient {
+        let requests = Mutex<[HTTPRequest]>([])
+        private let answers: Mutex<[HTTPAnswer]>
+
+        init(_ answers: HTTPAnswer...) { self.answers = Mutex(answers.reversed()) }
+
+        func send(_ request: HTTPRequest) async throws(ProviderError) -> HTTPAnswer {
+            requests.withLock { $0.append(request) }
+            return answers.withLock { $0.popLast() } ?? HTTPAnswer(status: 200)
+        }
+
+        var seen: [String] { requests.withLock { $0.map { "\($0.method) \($0.url) \($0.signature?.scope ?? "")" } } }
+    }
+
+    private let scratch = ScratchStore()
+    private let place: StoragePlace
+    private let tries = Persistence(pauses: [.zero, .zero])
+    private let moved = HTTPAnswer(status: 301, headers: ["x-amz-bucket-region": "eu-west-1"])
+
+    init() throws { place = try #require(StoragePlace(text: "s3://b/k")) }
+
+    private func storage(_ more: String = "") throws -> ObjectStorage {
+        try ObjectStorage(secret: Array("AWS_ACCESS_KEY_ID=K\nAWS_SECRET_ACCESS_KEY=S\n\(more)".utf8), named: "s3")
+    }
+
+    private func refusal(_ status: Int, _ code: String, more: String = "") -> HTTPAnswer {
+        HTTPAnswer(status: status, body: Array("<Error><Code>\(code)</Code>\(more)</Error>".utf8))
+    }
+
+    private func put(_ storage: ObjectStorage, through server: Server) async throws {
+        try await storage.put(scratch.add(Array("abc".utf8)).content, at: place, through: server, tries) { _ in }
+    }
+
+    @Test func `The region that S3 names is followed and remembered`() async throws {
+        let (server, storage) = (Server(moved), try storage())
+        for _ in 0..<2 { try await put(storage, through: server) }
+        let there = "PUT https://s3.eu-west-1.amazonaws.com/b/k eu-west-1:s3"
+        #expect(server.seen == ["PUT https://s3.us-east-1.amazonaws.com/b/k us-east-1:s3", there, there])
+        #expect(server.requests.withLock { $0.last?.source?.read(10) } == Array("abc".utf8))
+    }
+
+    @Test func `Another endpoint keeps its host`() async throws {
+        let server = Server(refusal(400, "AuthorizationHeaderMalformed", more: "<Region>lab</Region>"))
+        try await put(storage("AWS_ENDPOINT_URL=https://minio.example"), through: server)
+        #expect(server.seen.last == "PUT https://minio.example/b/k lab:s3")
+        let odd = HTTPAnswer(status: 301, headers: ["x-amz-bucket-region": "x.example/"])
+        #expect(try ObjectStorage.redirect(storage().request("GET", place), after: odd) == nil)
+    }
+
+    @Test func `A download follows the region too`() async throws {
+        let server = Server(moved)
+        let download = Download(store: scratch.store, http: server, persistence: tries)
+        _ = try await download.fetch("k", for: ScratchStore.owner, expecting: nil, Progress()) {
+            try storage().request("GET", place)
+        }
+        #expect(server.seen.last == "GET https://s3.eu-west-1.amazonaws.com/b/k eu-west-1:s3")
+    }
+
+    @Test(arguments: [
+        (400, "RequestTimeout", 2), (400, "BadDigest", 2), (503, "SlowDown", 2), (200, "InternalError", 2),
+        (403, "AccessDenied", 1), (404, "NoSuchBucket", 1), (501, "NotImplemented", 1),
+    ])
+    func `Only what may pass is retried, with its checksum`(status: Int, code: String, count: Int) async throws {
+        let server = Server(refusal(status, code))
+        #expect((try? await put(storage(), through: server)).map { 2 } ?? 1 == count)
+        // RFC 1321 has the digest of "abc".
+        let checksums = server.requests.withLock { $0.map { $0.headers["Content-MD5"] } }
+        #expect(checksums == Array(repeating: "kAFQmDzST7DWlj99KOF/cg==", count: count))
+    }
+
+    @Test func `A probe begins an upload and aborts it`() async throws {
+        let begun = HTTPAnswer(status: 200, body: Array("<UploadId>7</UploadId>".utf8))
+        let server = Server(begun, refusal(403, "AccessDenied"))
+        try await storage("AWS_ENDPOINT_URL=https://s.example").probe(place, through: server, tries)
+        #expect(
+            server.seen == [
+                "POST https://s.example/b/k/stdout?uploads= us-east-1:s3",
+                "DELETE https://s.example/b/k/stdout?uploadId=7 us-east-1:s3",
+            ]
+        )
+        try await storage().probe(place, through: Server(refusal(501, "NotImplemented")), tries)
+    }
+}
