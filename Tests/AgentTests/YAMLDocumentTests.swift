@@ -119,6 +119,7 @@ struct YAMLProblemTests {
     @Test func whatCameFromAPageIsNamed() {
         #expect(problem("```yaml\na: 1\n```\n")?.message.contains("remove them") == true)
         #expect(problem("{\n  // mine\n  \"a\": 1\n}\n")?.message == "line 2 begins with //; comments begin with #")
+        #expect(problem("// mine\n{\n  \"a\": 1\n}\n")?.message.hasPrefix("line 1 begins with //") == true)
         #expect(problem("a: \u{201C}x\u{201D}\n")?.message.contains("type straight quotes") == true)
         #expect(problem("a: \u{201C}x\u{201D} y\nb: \u{2019}s-Hertogenbosch\n") == nil)
     }
