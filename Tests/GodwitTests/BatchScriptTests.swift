@@ -1,6 +1,7 @@
 import ClusterModel
 import ControlMessages
 import ForeignJobs
+import Foundation
 import Testing
 import YAML
 
@@ -33,13 +34,15 @@ struct BatchScriptTests {
         variables: [String: String] = [:],
         to agent: ScriptedAgent = ScriptedAgent()
     ) async throws -> (run: Run, sent: [JobSpecification]) {
+        var reply = WireJobSubmitReply()
+        reply.id = "abc"
         let run = await execute(
             ["job", "submit", "-", "--image", "a"] + words,
-            agent: agent.answer(WireJobSubmitReply.with { $0.id = "abc" }),
+            agent: agent.answer(reply),
             input: "#!/bin/sh\n#SBATCH -J a -t 1 -c 1 --mem=1G\ntrue\n",
             variables: variables
         )
-        let documents = try agent.requests(WireJobSubmitRequest.self).map(\.document.content)
+        let documents = agent.requests(WireJobSubmitRequest.self).map(\.document.content)
         return (run, try documents.map { try job(String(decoding: $0, as: UTF8.self)) })
     }
 
