@@ -101,9 +101,8 @@ extension ImageCache {
         _ options: [String]
     ) async throws -> String {
         let manifest = try await runSkopeo(["inspect", "--raw"] + options + [reference], for: name)
-        try FileSystem.writePlain(Array(manifest.utf8), to: folder + "/manifest")
-        let digest = try await runSkopeo(["manifest-digest", folder + "/manifest"], for: name)
-        return String(digest.prefix { !$0.isWhitespace })
+        try FileSystem.writePlain(manifest.output, to: folder + "/manifest")
+        return try await runSkopeo(["manifest-digest", folder + "/manifest"], for: name).outputText
     }
 
     /// Keeps what the registry calls an image with it; one that cannot be kept is found out again by the next who asks.
@@ -130,16 +129,15 @@ extension ImageCache {
         return "\(remedy) If it is a file or folder, write ./\(name)."
     }
 
-    /// Returns what it prints.
     @discardableResult
-    private func runSkopeo(_ arguments: [String], for name: String) async throws -> String {
+    private func runSkopeo(_ arguments: [String], for name: String) async throws -> ProgramResult {
         let result = try await Tool(skopeo, package: "skopeo").run(
             arguments,
             // Proxies, certificates and credential helpers are set there.
             environment: ProcessRunner.environment,
             timeout: timeout
         )
-        if result.isSuccess { return result.outputText }
+        if result.isSuccess { return result }
         let complaint = result.complaint
         if saysDiskIsFull(complaint) { throw diskFull("fetching \(name)") }
         var error = ContainerError(

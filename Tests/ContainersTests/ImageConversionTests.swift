@@ -212,6 +212,7 @@ import Testing
             let first = try node("first")
             let red = try await first.prepare(source)
             #expect(red.environment.contains("COLOUR=red"))
+            #expect(FileSystem.exists("\(folder)/registry/\(red.registryDigest?.dropFirst(7) ?? "none")"))
             #expect(red.pin.digests.count == (format == "oci" ? 1 : 2), "skopeo makes another manifest of Docker's")
             _ = try await shell(
                 "\(Self.registry.replacing("mkdir registry", with: ""))\npush blue \(format)",
