@@ -15,16 +15,20 @@ extension NodeController {
         return "Waits for a node: \(node) \(obstacle.text).\(hint)"
     }
 
-    /// Says so when every node that may run a job has fewer vCPUs than it asks for, and it would run all the same.
+    /// Says so when every node that may run a job, and every machine class, has fewer vCPUs than it asks for.
     package nonisolated func sizeWarning(_ job: JobSpecification, _ state: ClusterState) -> String? {
+        var anySize = job
+        anySize.container.requiresCPUs = nil
         let usable = state.nodes.filter {
-            $0.state.isLive && Obstacle.constraint(of: job, on: $0) == nil && !Obstacle.isRefused(job, by: $0)
+            $0.state.isLive && Obstacle.constraint(of: anySize, on: $0) == nil && !Obstacle.isRefused(job, by: $0)
         }
-        let largest = state.nodes.isEmpty ? settings.capacity : usable.map(\.vcpus).max()
+        let (wanted, isRequired) = (job.resources.cpus, job.requiredCPUs != nil)
         // A job that names no number has 1, which says nothing about its needs.
-        guard let largest, job.requiredCPUs == nil, job.resources.cpus > max(largest, 1) else { return nil }
-        return "\(job.name) asks for \(job.resources.cpus) vCPUs, but the largest node that may run it has \(largest); "
-            + "it runs with fewer, unless it has `resources.requireCpus: true`"
+        guard isRequired || wanted > 1, !state.machines.classes.contains(where: { $0.vcpus >= wanted }),
+            let largest = state.nodes.isEmpty ? settings.capacity : usable.map(\.vcpus).max(), wanted > largest
+        else { return nil }
+        return "\(job.name) asks for \(wanted) vCPUs, but the largest node that may run it has \(largest); "
+            + (isRequired ? "it cannot start until a larger node joins" : "it runs with fewer")
     }
 
     private nonisolated func misfit(_ job: JobSpecification, _ shares: ShareTable) -> Obstacle? {

@@ -107,6 +107,9 @@ extension NodeController {
         if let memory = specification.resources.memory, memory > settings.memory {
             return "it asks for \(memory) of memory, and the node has \(settings.memory) for jobs; ask for less"
         }
+        if let wanted = specification.requiredCPUs, wanted > settings.capacity {
+            return "it requires \(wanted) vCPUs, and the node has \(settings.capacity) for jobs; ask for fewer"
+        }
         if let wanted = specification.container.disk, let total = settings.disk, wanted > total {
             return "it asks for \(wanted) of disk, and the node has \(total) for jobs (`limits.disk`); ask for less"
         }

@@ -50,7 +50,9 @@ extension ControlService {
         guard let record else { throw Refusal(.conflict, "Not accepted.") }
         // An array's message only counts its tasks.
         let ofDeadline = record.tasks != nil && record.specification.objective != nil ? record.admission?.reason : nil
+        let warning = await sizeWarning(work)
         return .with {
+            $0.sizeWarning = warning
             ($0.id, $0.name) = (record.id.rawValue, record.specification.name)
             if let admission = record.admission { $0.admission = admission.wire }
             if let estimate { $0.estimate = estimate.wire }
@@ -87,10 +89,18 @@ extension ControlService {
             admission = AdmissionSummary(verdict: .infeasible, reason: reason)
         }
         let estimate = await estimate(ofArray: all[0], isThorough: true)
+        let warning = await sizeWarning(work)
         return .with {
+            $0.sizeWarning = warning
             ($0.name, $0.admission) = (all[0].specification.name, admission?.wire ?? WireAdmission())
             if let estimate { $0.estimate = estimate.wire }
         }
+    }
+
+    /// About the first job that is larger than every node; empty when none is.
+    private func sizeWarning(_ work: Work) async -> String {
+        let state = await replica.state
+        return work.jobs.compactMap { controller.sizeWarning($0, state) }.first ?? ""
     }
 
     /// Makes all durable or none, and returns the first.
