@@ -1,10 +1,12 @@
 """A web server that breaks off, a registry with a login, and a store of objects: files.py FOLDER writes its `address` there.
 
 It serves `served/` and the OCI layout `layout/`, keeps objects in `objects/`, and notes `requests`. The registry is
-down while the file `registry-down` exists, and objects are held back while `storage-slow` does.
+down while the file `registry-down` exists, and objects are held back while `storage-slow` does. The bucket `bucket` is
+in the region `north` and demands checksums; the bucket `full` begins uploads but takes no object.
 """
 
 import base64
+import hashlib
 import http.server
 import json
 import pathlib
@@ -31,6 +33,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return self.registry()
         if self.path.startswith("/moved/"):
             return self.answer(302, Location=self.path.removeprefix("/moved"))
+        if self.path.startswith("/bucket/") and self.is_refused("bucket"):
+            return None
         file = folder / ("objects" if self.path.startswith("/bucket/") else "served") / self.path[1:]
         if not file.is_file():
             return self.answer(404)
@@ -56,10 +60,28 @@ class Handler(http.server.BaseHTTPRequestHandler):
         body = blob.read_bytes() if blob.is_file() else b"{}"
         return self.answer(200, body, Content_Type="application/vnd.oci.image.manifest.v1+json")
 
+    def is_refused(self, *buckets: str) -> bool:
+        if self.path.split("/")[1] not in buckets or "Credential=KEY/" not in self.headers["Authorization"]:
+            self.answer(403, b"<Error><Code>AccessDenied</Code></Error>")
+        elif "/north/s3/" not in self.headers["Authorization"]:
+            self.answer(301, b"<Error><Code>PermanentRedirect</Code></Error>", x_amz_bucket_region="north")
+        else:
+            return False
+        return True
+
+    def do_POST(self) -> None:
+        if not self.is_refused("bucket", "full"):
+            self.answer(200, b"<UploadId>1</UploadId>")
+
+    def do_DELETE(self) -> None:
+        self.answer(204)
+
     def do_PUT(self) -> None:
         body = self.rfile.read(int(self.headers["Content-Length"]))
-        if not self.path.startswith("/bucket/") or "Credential=KEY/" not in self.headers["Authorization"]:
-            return self.answer(403, b"<Error><Code>AccessDenied</Code></Error>")
+        if self.is_refused("bucket"):
+            return None
+        if self.headers["Content-MD5"] != base64.b64encode(hashlib.md5(body).digest()).decode():
+            return self.answer(400, b"<Error><Code>InvalidDigest</Code></Error>")
         if (folder / "storage-slow").exists():
             (folder / "storage-waits").touch()
         while (folder / "storage-slow").exists():
