@@ -57,7 +57,7 @@ extension FlowTests {
         let folders = ["old": "/results", "new": "/results/", "other": "/elsewhere"]
         for name in ["old", "new", "other"] {
             try bench.submitSchedule(name, .init(when: "R//PT1H")) {
-                $0.files.output = .init(destination: .folder(folders[name] ?? ""))
+                $0.files.output = .init(.folder(path: folders[name] ?? ""))
             }
             takeRuns()
             if name == "old" {
