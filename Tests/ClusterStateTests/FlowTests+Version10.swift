@@ -117,7 +117,7 @@ extension FlowTests {
         var all = [try submission("w") { $0.schedule = schedule }]
         all.append(try submission("w.part") { $0.array = .init(indices: .init(count: 2)) })
         all.append(try submission("w.sum") { $0.after = [.init(job: "w.part[1]")] })
-        all[0].flow?.templates = [all[1].id, all[2].id]
+        all[0].flow?.templates = [Bench.id(2), Bench.id(3)]
         all[2].flow?.awaited = [Awaited(job: Bench.id(2), name: "w.part", index: 1, on: .success)]
         for position in 1...2 {
             all[position].flow?.parent = Bench.id(1)
