@@ -9,6 +9,7 @@ import SwiftProtobuf
 import Testing
 import Transport
 
+@testable import Agent
 @testable import Cluster
 @testable import Jobs
 @testable import Replication
