@@ -10,10 +10,11 @@ import TLS
 struct SecretsAreSealed: Scenario {
     static let name = "SecretsAreSealed"
     static let promise =
-        "a job's environment and its checkpoint key are in no file of a node that does not run it, also after an "
+        "a job's environment, inline texts and checkpoint key are in no file of a node that does not run it, also after an "
         + "upgrade; such nodes check its copies, and it is restored, exported and imported through them"
 
     private static let value = "hunter2-of-the-coast"
+    private static let text = "password-in-a-text"
 
     func run(_ run: ScenarioRun) async throws {
         let cluster = try AgentCluster(
@@ -37,10 +38,14 @@ struct SecretsAreSealed: Scenario {
              env: {TOKEN: \(Self.value)}, resources: {cpus: 0.2, memory: 64MiB}, checkpoint: {replicas: 2},
              constraints: {node: n2}}
             """
-        let job = try await n1.ask { try await $0.submit(document, folder: "/") }
-        try await expectValue(in: job, on: n2)
+        // Release 0.1.0 has no `files`.
+        let withText = document.dropLast() + ", files: [{text: \(Self.text), to: /app.conf}]}"
+        let version = ProgramCommand((run.options.programsBefore ?? run.programs) + "/godwit", ["--version"])
+        let hasText = try await !ProcessRunner.run(version, timeout: .seconds(40)).outputText.hasPrefix("0.1.")
+        let job = try await n1.ask { try await $0.submit(hasText ? String(withText) : document, folder: "/") }
+        try await expectValue(in: job, on: n2, hasText: hasText)
         try await checkpoint(cluster)
-        let secrets = [Self.value] + (run.options.programsBefore == nil ? [] : try await upgrade(cluster))
+        let secrets = [Self.value, Self.text] + (run.options.programsBefore == nil ? [] : try await upgrade(cluster))
         try await expectShown(cluster, asking: n3)
         try await cluster.done("checkpoint verify keeper", asking: n3)
         try await cluster.done("job restore keeper", asking: n3)
@@ -50,7 +55,7 @@ struct SecretsAreSealed: Scenario {
         try await cluster.done("checkpoint import \(run.folder)/keeper.tar --name twin", asking: n3)
         try await cluster.done("job restore twin", asking: n3)
         try await cluster.done("job restore twin --from-beginning", asking: n3)
-        try await expectValue(in: try await n1.ask { try await $0.job("twin").job.id }, on: n2)
+        try await expectValue(in: try await n1.ask { try await $0.job("twin").job.id }, on: n2, hasText: hasText)
         try await cluster.done("job cancel twin --grace 100ms", asking: n3)
         try await cluster.done("job checkpoint keeper --stop", asking: n3)
         // The node that ran it has them in the folder of a container, as long as there is one.
@@ -95,12 +100,14 @@ struct SecretsAreSealed: Scenario {
         )
     }
 
-    private func expectValue(in job: String, on agent: AgentProcess) async throws {
+    private func expectValue(in job: String, on agent: AgentProcess, hasText: Bool) async throws {
         _ = try await agent.run.eventually("the start of \(job)", within: .seconds(60)) {
             try await agent.ask { try await $0.job(job).job.runs() } ? true : nil
         }
         let texts = try await agent.counting(job).compactMap { try? FileSystem.readText("/proc/\($0)/environ") }
         try expect(texts.contains { $0.contains("TOKEN=" + Self.value) }, "the container lacks its variable")
+        let files = try await agent.counting(job).compactMap { try? FileSystem.readText("/proc/\($0)/root/app.conf") }
+        try expect(files.contains(Self.text) == hasText, "the container's file holds \(files)")
     }
 
     private func expectShown(_ cluster: AgentCluster, asking agent: AgentProcess) async throws {
@@ -111,7 +118,8 @@ struct SecretsAreSealed: Scenario {
         for identity in [reader, nil] {
             let text = try await cluster.godwitInTime("job show keeper -o json", asking: agent, identity: identity).text
             try expect(
-                text.contains("TOKEN") && text.contains(Self.value) == (identity == nil),
+                text.contains("TOKEN") && text.contains(Self.value) == (identity == nil)
+                    && text.contains(Self.text) == (identity == nil && text.contains("app.conf")),
                 "\(identity ?? "an administrator") is shown \(text)"
             )
         }
