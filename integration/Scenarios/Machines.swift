@@ -140,12 +140,22 @@ private struct Story {
         try await cluster.expectWords("Machine burst-1 may go in", from: "scale plan", asking: desk)
         // A job that comes first calls the going off.
         try FileSystem.replace(work + "/hold-", with: "")
-        try await submit("name: late, command: [/ends, task, /work], mounts: [{source: \(work), target: /work}]")
+        try FileSystem.createFolder(work + "/results")
+        try await submit(
+            "name: late, command: [/ends, task, /work], mounts: [{source: \(work), target: /work}], "
+                + "output: \(work)/results/late"
+        )
         try await node(of: "late")
+        // Its output cannot be stored, and must neither hold the machine nor go with it.
+        try FileSystem.removeAll(work + "/results")
         try await done("scale set burst --idle 1s")
         try await cluster.expectMachines(["on"], of: "burst", asking: desk)
         try FileSystem.removeAll(work + "/hold-")
         try await cluster.expectMachines([], of: "burst", asking: desk)
+        try FileSystem.createFolder(work + "/results")
+        try await done("output retry late")
+        let printed = try FileSystem.readText(work + "/results/late/stdout")
+        try expect(printed.contains("task"), "the kept output is '\(printed)'")
         let starts = try FileSystem.readText(work + "/starts").split(separator: "\n")
         try expect(starts.count == 7 && Set(starts).count == 7, "these started: \(starts)")
         _ = try await run.eventually("a refusal of the certificate of burst-3") {
