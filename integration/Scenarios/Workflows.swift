@@ -86,7 +86,7 @@ struct Workflows: Scenario {
         try await cluster.refused("job restart w --failed", asking: agent, because: "--env-from")
         for mark in ["fail-3", "fail-17"] { try FileSystem.removeAll("\(folder)/\(mark)") }
         try await cluster.done("job restart w --failed --env-from \(file)", asking: agent)
-        try await says("job show w", "5 done, 0 failed, 0 left")
+        try await says("job show w", "4 done, 0 failed, 1 skipped, 0 left")
         try await says("job logs w.part[16]", "task 16")
         try FileSystem.replace(file, with: "{name: late, after: [w.first, 'w.part[16]'], \(job)}")
         try await cluster.done("job submit \(file) --wait", asking: agent)
