@@ -20,7 +20,7 @@ let scenarios: [any Scenario.Type] = [
     MigrationUnderFaults.self, KillNine.self, Partitions.self,
     QueueOrder.self, QueueTraces.self, MachinesComeAndGo.self, ProvidersFail.self,
     EverythingAtOnce.self, LeastRights.self, RulesNamesGuests.self, OtherSystemsFiles.self, DayCommands.self,
-    FilesInAndOut.self, MachineShutdown.self, LeaseLoss.self,
+    FilesInAndOut.self, RegistryRequests.self, MachineShutdown.self, LeaseLoss.self,
 ]
 
 let usage = """

@@ -104,7 +104,10 @@ actor AgentProcess {
     /// Uses the programs of another build from its next start on, with settings that not every build knows.
     func use(programs: String, settings: [String] = []) { (self.programs, buildSettings) = (programs, settings) }
 
-    /// Has its clock go wrong from its next start in a namespace on.
+    /// Has it and the programs that it runs read their configuration from this folder, from its next start on.
+    func use(home: String) { environment = ["HOME=\(home)"] }
+
+    /// Has its clock go wrong from its next start on.
     func putClockAhead() async throws {
         try await ScenarioNetwork.mustRun(
             "cc",
@@ -129,8 +132,9 @@ actor AgentProcess {
     func launch() throws {
         let log = try OwnedDescriptor(opening: folder + "/agent.log", O_WRONLY | O_CREAT | O_APPEND)
         // nsenter(1) becomes the agent; ip-netns(8) would also make a mount namespace, which CRIU refuses.
-        let enter = namespace.map { ["nsenter", "--net=/run/netns/\($0)", "env"] + environment } ?? []
-        let words = enter + [programs + "/godwitd"] + arguments + buildSettings.flatMap { ["--set", $0] }
+        let enter = namespace.map { ["nsenter", "--net=/run/netns/\($0)"] } ?? []
+        let variables = environment.isEmpty ? [] : ["env"] + environment
+        let words = enter + variables + [programs + "/godwitd"] + arguments + buildSettings.flatMap { ["--set", $0] }
         let started = try ProcessRunner.spawn(
             try ServiceManager.command(words, folder: folder),
             standardOutput: log.rawValue,
