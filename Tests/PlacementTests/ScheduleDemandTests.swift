@@ -11,6 +11,6 @@ struct ScheduleDemandTests {
             $0.schedule = .init(when: "R//PT300S")
             $0.schedule?.overlap = overlap
         }
-        cloud.run(590, overlap == .allow ? "a-1 on" : "")
+        cloud.run(590, overlap == .allow ? "a-1 booting" : "")
     }
 }
