@@ -43,7 +43,7 @@ def observe(case: Case, scheduler: Scheduler) -> dict:
     if case.cancel:
         wait_for((work / "ready").exists, "the script to begin")
         scheduler.cancel(job)
-    end = wait_for(lambda: scheduler.end(job), "the end of the job", pause=3)
+    end = wait_for(lambda: scheduler.end(job), "the end of the job", pause=1)
     # Without cgroups, Slurm lets processes outlive the script that started them.
     time.sleep(case.linger)
     files = files_of(folder)

@@ -56,6 +56,7 @@ class Scheduler:
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         self.variables: dict[str, str] = {}
+        self.listing, self.listed, self.lock = "", 0.0, threading.Lock()
         (folder / "cases").mkdir(parents=True)
         os.chown(folder / "cases", UID, UID)
 
@@ -66,6 +67,13 @@ class Scheduler:
 
     def ask(self, *command) -> str:
         return as_user(list(command), self.variables).stdout.decode(errors="replace")
+
+    def list_jobs(self, *command) -> str:
+        """One recent answer for all cases, which would otherwise keep the processors busy with asking."""
+        with self.lock:
+            if time.monotonic() > self.listed + 2:
+                self.listing, self.listed = self.ask(*command), time.monotonic()
+            return self.listing
 
     def send(self, case: Case, work: Path, command: list) -> subprocess.CompletedProcess:
         source = {"input": case.script} if case.on_standard_input else {"stdin": subprocess.DEVNULL}
@@ -122,7 +130,8 @@ class Slurm(Scheduler):
         self.ask("scancel", job)
 
     def end(self, job: str) -> str | None:
-        text = self.ask("scontrol", "--oneliner", "show", "job", job)
+        lines = self.list_jobs("scontrol", "--oneliner", "show", "job").splitlines()
+        text = "\n".join(line for line in lines if f"JobId={job} " in line)
         ends = []
         for state, code, number in re.findall(r"JobState=(\w+) .*? ExitCode=(\d+):(\d+)", text):
             if state == "FAILED":
@@ -183,11 +192,12 @@ class Godwit(Scheduler):
         self.ask(self.godwit, "job", "cancel", job)
 
     def end(self, job: str) -> str | None:
-        reply = json.loads(self.ask(self.godwit, "job", "show", job, "-o", "json") or "{}")
-        state, message = (reply.get("job", {}).get(key, "") for key in ("state", "message"))
+        jobs = json.loads(self.list_jobs(self.godwit, "job", "list", "--all", "-o", "json") or "{}").get("jobs", [])
+        state = next((entry["state"] for entry in jobs if entry["id"] == job), None)
         if state != "failed":
             return state if state in ("completed", "cancelled") else None
-        messages = [tasks["end"] for tasks in reply.get("failedTasks", [])] or [message]
+        reply = json.loads(self.ask(self.godwit, "job", "show", job, "-o", "json"))
+        messages = [tasks["end"] for tasks in reply.get("failedTasks", [])] or [reply["job"]["message"]]
         return summary([self.failure(message) for message in messages])
 
     @staticmethod
