@@ -7,7 +7,8 @@ struct OtherSystemsFiles: Scenario {
     static let name = "OtherSystemsFiles"
     static let promise =
         "a Slurm array and a Kubernetes job find their variables and output files; a second submission gets the next "
-        + "name; what differs is refused until it is accepted or mended"
+        + "name; what differs is refused until it is accepted or mended; at its time limit all processes of a script "
+        + "are told, and it fails"
 
     /// Its tasks stay until the file `go` is there.
     private static let script = """
@@ -16,6 +17,16 @@ struct OtherSystemsFiles: Scenario {
         module load gcc
         srun echo "$SLURM_JOB_NAME $SLURM_ARRAY_TASK_ID $SLURM_SUBMIT_DIR $1"
         while [ ! -e go ]; do sleep 0.1; done
+
+        """
+
+    /// The shell ends well at once, while its child still has work to do behind a link.
+    private static let limited = """
+        #!/bin/sh
+        #PBS -l walltime=3 -j oe -o limited.out -d .
+        trap 'exit 0' TERM
+        sh -c 'trap "sleep 1; echo saved >results/saved; exit" TERM; sleep 600 & wait' &
+        wait
 
         """
 
@@ -99,6 +110,13 @@ struct OtherSystemsFiles: Scenario {
             try await cluster.done("job show \(name)", asking: agent)
         }
         try FileSystem.replace(folder + "/go", with: "")
+        try FileSystem.replace(folder + "/limited.pbs", with: Self.limited)
+        try await shell("mkdir ../scratch; ln -s ../scratch results")
+        let submit = "\"\(program)/godwit\" job submit limited.pbs \(image) \"$@\""
+        let large = try await shell("! \(submit) --qsub '-l ncpus=4000' 2>&1", words)
+        try expect(large.contains("4000") && large.contains("can never run"), "too many CPUs gave: \(large)")
+        let end = try await shell("! \(submit) --wait 2>&1; cat ../scratch/saved", words)
+        try expect(["out of time", "/limited.out.", "saved"].allSatisfy(end.contains), "at its time limit: \(end)")
         for name in ["train", "train-2"] { try await cluster.done("job watch \(name)", asking: agent) }
         let place = try await shell("pwd -P")
         for index in [3, 4] {
