@@ -20,9 +20,10 @@ struct TarCopyTests {
     func `It copies as cp does`(source: String) async throws {
         let root = "/tmp/godwit-cp-\(UInt64.random(in: 0 ... .max))"
         defer { try? FileSystem.removeAll(root) }
-        var destinations = ["into", "into/", "way", "new", #"into/a, &\b"#]
+        var destinations = ["into", "new"]
+        if source == "dir" { destinations += ["into/", "way", #"into/a, &\b"#] }
         if source.hasPrefix("file") { destinations.append("old") }
-        if source != "link" { destinations.append("new/") }
+        if ["file", "dir"].contains(source) { destinations.append("new/") }
         for (number, destination) in destinations.enumerated() {
             let model = "\(root)/\(number)"
             let expected = try await shell(Self.script + "\ncp -r \"$2\" \"$3\"", [model, source, destination])

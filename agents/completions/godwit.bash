@@ -173,13 +173,13 @@ _godwit() {
     unset 'unparsed_words[0]'
     unparsed_words=("${unparsed_words[@]}")
     case "${subcommand}" in
-    job|run|secret|checkpoint|node|site|cluster|status|top|account|queue|scale|ca|access|network|forward|completions|help)
+    job|run|secret|output|checkpoint|node|site|cluster|status|top|account|queue|scale|ca|access|network|forward|completions|help)
         # Offer subcommand argument completions
         "_godwit_${subcommand}"
         ;;
     *)
         # Offer subcommand completions
-        COMPREPLY+=($(compgen -W 'job run secret checkpoint node site cluster status top account queue scale ca access network forward completions help' -- "${cur}"))
+        COMPREPLY+=($(compgen -W 'job run secret output checkpoint node site cluster status top account queue scale ca access network forward completions help' -- "${cur}"))
         ;;
     esac
 }
@@ -196,13 +196,13 @@ _godwit_job() {
     unset 'unparsed_words[0]'
     unparsed_words=("${unparsed_words[@]}")
     case "${subcommand}" in
-    submit|plan|list|show|watch|wait|explain|logs|exec|cp|hold|release|pause|resume|update|edit|checkpoint|restore|resize|migrate|cancel|restart|graph|convert)
+    submit|plan|list|show|watch|wait|explain|logs|exec|cp|hold|release|pause|resume|update|edit|checkpoint|restore|resize|migrate|cancel|restart|trigger|graph|convert)
         # Offer subcommand argument completions
         "_godwit_job_${subcommand}"
         ;;
     *)
         # Offer subcommand completions
-        COMPREPLY+=($(compgen -W 'submit plan list show watch wait explain logs exec cp hold release pause resume update edit checkpoint restore resize migrate cancel restart graph convert' -- "${cur}"))
+        COMPREPLY+=($(compgen -W 'submit plan list show watch wait explain logs exec cp hold release pause resume update edit checkpoint restore resize migrate cancel restart trigger graph convert' -- "${cur}"))
         ;;
     esac
 }
@@ -210,7 +210,7 @@ _godwit_job() {
 _godwit_job_submit() {
     repeating_flags=()
     non_repeating_flags=(--allow-infeasible --wait --raw --version -h --help)
-    repeating_options=(--volume --accept --agent)
+    repeating_options=(--volume --sbatch --qsub --accept --agent)
     non_repeating_options=(--image --identity --timeout -o --output --color)
     __godwit_offer_flags_options -1
 
@@ -220,6 +220,12 @@ _godwit_job_submit() {
         return
         ;;
     '--volume')
+        return
+        ;;
+    '--sbatch')
+        return
+        ;;
+    '--qsub')
         return
         ;;
     '--accept')
@@ -258,7 +264,7 @@ _godwit_job_submit() {
 _godwit_job_plan() {
     repeating_flags=()
     non_repeating_flags=(--raw --version -h --help)
-    repeating_options=(--volume --accept --agent)
+    repeating_options=(--volume --sbatch --qsub --accept --agent)
     non_repeating_options=(--image --identity --timeout -o --output --color)
     __godwit_offer_flags_options -1
 
@@ -268,6 +274,12 @@ _godwit_job_plan() {
         return
         ;;
     '--volume')
+        return
+        ;;
+    '--sbatch')
+        return
+        ;;
+    '--qsub')
         return
         ;;
     '--accept')
@@ -818,7 +830,7 @@ _godwit_job_update() {
     repeating_flags=()
     non_repeating_flags=(--raw --version -h --help)
     repeating_options=(--label --state --agent)
-    non_repeating_options=(--user --priority --account --queue --reservation --longest-run --identity --timeout -o --output --color)
+    non_repeating_options=(--user --priority --at-once --account --queue --reservation --longest-run --identity --timeout -o --output --color)
     __godwit_offer_flags_options -1
 
     # Offer option value completions
@@ -833,6 +845,9 @@ _godwit_job_update() {
         return
         ;;
     '--priority')
+        return
+        ;;
+    '--at-once')
         return
         ;;
     '--account')
@@ -1173,6 +1188,44 @@ _godwit_job_restart() {
     esac
 }
 
+_godwit_job_trigger() {
+    repeating_flags=()
+    non_repeating_flags=(--wait --raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+
+    # Offer positional completions
+    case "${positional_number}" in
+    1)
+        __godwit_add_completions -W "$(eval 'godwit completions jobs 2>/dev/null')"
+        return
+        ;;
+    esac
+}
+
 _godwit_job_graph() {
     repeating_flags=()
     non_repeating_flags=(--dot --raw --version -h --help)
@@ -1218,7 +1271,7 @@ _godwit_job_graph() {
 _godwit_job_convert() {
     repeating_flags=()
     non_repeating_flags=(--version -h --help)
-    repeating_options=(--volume)
+    repeating_options=(--volume --sbatch --qsub)
     non_repeating_options=(--image)
     __godwit_offer_flags_options -1
 
@@ -1228,6 +1281,12 @@ _godwit_job_convert() {
         return
         ;;
     '--volume')
+        return
+        ;;
+    '--sbatch')
+        return
+        ;;
+    '--qsub')
         return
         ;;
     esac
@@ -1431,6 +1490,163 @@ _godwit_secret_remove() {
     '--user')
         return
         ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_output() {
+    repeating_flags=()
+    non_repeating_flags=(--version -h --help)
+    repeating_options=()
+    non_repeating_options=()
+    __godwit_offer_flags_options 0
+
+    # Offer subcommand / subcommand argument completions
+    local -r subcommand="${unparsed_words[0]}"
+    unset 'unparsed_words[0]'
+    unparsed_words=("${unparsed_words[@]}")
+    case "${subcommand}" in
+    list|fetch|retry|discard)
+        # Offer subcommand argument completions
+        "_godwit_output_${subcommand}"
+        ;;
+    *)
+        # Offer subcommand completions
+        COMPREPLY+=($(compgen -W 'list fetch retry discard' -- "${cur}"))
+        ;;
+    esac
+}
+
+_godwit_output_list() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_output_fetch() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options 2
+
+    # Offer option value completions
+    case "${prev}" in
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+
+    # Offer positional completions
+    case "${positional_number}" in
+    2)
+        __godwit_add_completions -d
+        return
+        ;;
+    esac
+}
+
+_godwit_output_retry() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--to --login --identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
+    '--to')
+        return
+        ;;
+    '--login')
+        return
+        ;;
+    '--agent')
+        return
+        ;;
+    '--identity')
+        __godwit_add_completions -f
+        return
+        ;;
+    '--timeout')
+        return
+        ;;
+    '-o'|'--output')
+        __godwit_add_completions -W 'table'$'\n''json'
+        return
+        ;;
+    '--color')
+        __godwit_add_completions -W 'auto'$'\n''always'$'\n''never'
+        return
+        ;;
+    esac
+}
+
+_godwit_output_discard() {
+    repeating_flags=()
+    non_repeating_flags=(--raw --version -h --help)
+    repeating_options=(--agent)
+    non_repeating_options=(--identity --timeout -o --output --color)
+    __godwit_offer_flags_options 1
+
+    # Offer option value completions
+    case "${prev}" in
     '--agent')
         return
         ;;
