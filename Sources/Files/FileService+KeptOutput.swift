@@ -60,7 +60,7 @@ extension FileService {
     }
 
     func discardKept(_ request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
-        try await change(request, call) { kept in
+        try await change(request, call, verb: "discard") { kept in
             _ = try await carryOut(.with { ($0.step, $0.id) = (.discard, kept.id) }, on: NodeID(rawValue: kept.node))
             return "discarded its kept output"
         }
@@ -71,7 +71,7 @@ extension FileService {
         guard request.to.isEmpty || StoragePlace(text: request.to) != nil else {
             throw RPCFailure(.invalid, "write --to s3://BUCKET/PREFIX; for a folder use `godwit output fetch`")
         }
-        return try await change(request, call) { kept in
+        return try await change(request, call, verb: "store") { kept in
             try await store(&kept, as: request)
             _ = try await carryOut(.with { ($0.step, $0.id) = (.discard, kept.id) }, on: NodeID(rawValue: kept.node))
             return "stored its kept output in \(kept.destination)"
@@ -136,6 +136,7 @@ extension FileService {
     private func change(
         _ request: WireKeptOutputRequest,
         _ call: RPCCall,
+        verb: String,
         _ body: (inout WireKeptOutput) async throws -> String
     ) async throws -> WireKeptOutputReply {
         var reply = try await named(by: request, call)
@@ -153,6 +154,17 @@ extension FileService {
             busy.formUnion(ids)
         }
         defer { busyOutputs.withLock { $0.subtract(ids) } }
+        // Nothing else of this changes the replicated state, so the audit log would not see it.
+        if let act = RunningAct.present, let first = reply.outputs.first {
+            let subject = ActSubject.job(
+                id: JobID(rawValue: first.job),
+                name: first.name,
+                node: NodeID(rawValue: first.node)
+            )
+            let what = "Asked to \(verb) the kept output of '\(request.job.prefix(200))'."
+            let command = Command.attributed(.handedOn(act: act, subject: subject, what: what))
+            if let refusal = try await replica.propose(command).refusal { throw refusal }
+        }
         for index in reply.outputs.indices {
             var kept = reply.outputs[index]
             do {
