@@ -42,7 +42,7 @@ struct ScalingPlanTests {
     @Test mutating func aJobIsToldThatItsProviderRefuses() {
         cloud.fault = .refuses
         let job = cloud.submit()
-        cloud.run(20, "")
+        cloud.run(4, step: 1, "")
         check(cloud.state.job(job)?.message, has: "Class a tries again after a pause. The provider refuses a-1")
     }
 
