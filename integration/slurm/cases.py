@@ -45,8 +45,10 @@ def refused(name: str, directives: str, **more) -> Case:
 
 # Whether a shell reports a child that a signal ended depends on which of the two is told first.
 QUIET = "exec 2>/dev/null\n"
-CHILD = """bash -c 'trap "sleep 1; echo saved; exit 1" TERM; echo begun; touch ready; sleep 600 & wait'"""
-IDLE = "touch ready; while :; do sleep 600 & wait; done"
+# A loop, because Slurm may end the `sleep` before it tells the shell.
+WAIT = "while :; do sleep 600 & wait; done"
+IDLE = f"touch ready; {WAIT}"
+CHILD = f"""bash -c 'trap "sleep 1; echo saved; exit 1" TERM; echo begun; {IDLE}'"""
 # It outlives TERM by 20 s, which the grace of 30 s allows, and would go on for much longer than that.
 STUBBORN = f"trap 'echo told; sleep 20; echo alive; sleep 100; echo too late' TERM; {IDLE}"
 
@@ -71,7 +73,7 @@ SIGNALS = [
     Case(
         "cancel-stopped",
         "",
-        f"{QUIET}trap 'echo told; exit' TERM; (sleep 2; touch ready) & kill -STOP $$; sleep 600 & wait",
+        f"{QUIET}trap 'echo told; exit' TERM; (sleep 2; touch ready) & kill -STOP $$; {WAIT}",
         b"told",
         "cancelled",
         cancel=True,
@@ -155,7 +157,7 @@ NAME = "echo $SLURM_JOB_NAME"
 
 SUBMISSIONS = [
     Case("arguments", "", 'printf "[%s]" "$@"', b"[a b][][$c][-d]", arguments=("a b", "", "$c", "-d")),
-    Case("standard-input", "-o %x.out", "echo a", b"sbatch.out", on_standard_input=True),
+    Case("standard-input", "-J name -o %x.out", "echo a", b"name.out", on_standard_input=True),
     Case("python", "-o out", "print(6 * 7)", b"42", first_line="#!/usr/bin/env python3"),
     Case("login-shell", "", "srun echo step", b"step", first_line="#!/bin/bash -l"),
     Case("srun", "-c 2", "srun -c 2 sh -c 'echo $SLURM_NTASKS; exit 4' 2>/dev/null; echo $?", b"1\n4"),
@@ -169,7 +171,7 @@ SUBMISSIONS = [
     Case("quotes", """-J 'say "$USER"'""", NAME, b'say "$USER"'),
     Case("command-line", "-J a -o a -c 1", f"{NAME} $SLURM_CPUS_PER_TASK", b"b\nb c 2", options="-J 'b c' -ob -c2"),
     Case("command-line-array", "-a 1-3", "echo a", b"_5.out", options="--array=5"),
-    Case("command-line-memory", "--mem=100", SIZES, b"PER_CPU=60", options="--mem-per-cpu=60"),
+    Case("command-line-memory", "--mem=100", SIZES, b"PER_NODE=60", options="--mem=60"),
     Case("option-variable", "-J a", NAME, b"\nb", variables={"SBATCH_JOB_NAME": "b"}),
     Case("command-line-over-variable", "-J a", NAME, b"\nc", variables={"SBATCH_JOB_NAME": "b"}, options="-J c"),
     refused("no-interpreter", "-J a", first_line="# nothing"),
