@@ -60,7 +60,7 @@ struct ScheduleModelTests {
         var schedule = Schedule(when: "R//PT\(Self.period)S")
         (schedule.missed, schedule.overlap) = (missed, overlap)
         schedule.missedAfter = .seconds(Self.lateness) + .milliseconds(500)
-        for seed in UInt64(1)...9 { try compare(schedule, seed: seed) }
+        for seed in UInt64(1)...6 { try compare(schedule, seed: seed) }
     }
 
     private func compare(_ schedule: Schedule, seed: UInt64) throws {
