@@ -41,7 +41,7 @@ enum FuzzTarget: String, CaseIterable, Sendable {
         case .manifest, .hcl, .script:
             var submitter = Submitter()
             submitter.defaultImage = .named("alpine")
-            submitter.bytes = bytes
+            (submitter.folder, submitter.fileFolder, submitter.bytes) = ("/work", "/work", bytes)
             submitter.environment = { "/" + $0 }
             guard let text = ForeignJob.text(ofScript: bytes) ?? (try? SavedText.read(bytes)),
                 let job = try? ForeignJob(text: text, by: submitter, reader: Self.yaml)
