@@ -74,12 +74,12 @@ extension Placement {
         let isLate = job.deadline != nil && job.pinned == nil && job.demand == nil
         let asked = allowed ?? Array(nodes.indices)
         let packs = job.spread != .sites && asked.contains { nodes[$0].means.machineRank != nil }
-        let hasSmall = asked.contains { nodes[$0].means.vcpus < job.width }
+        let size = preferredSize(for: job, among: asked.lazy.map { nodes[$0].means })
         for index in asked where canTake(job, index, of: nodes) {
             possible.append(index)
             guard !isLate, nodes[index].means.keepsDeadlineSurely(of: job) else { continue }
             keepingCount += 1
-            let ranked = Ranked(job, index, of: nodes, sites: sites, packs: packs, hasSmall: hasSmall)
+            let ranked = Ranked(job, index, of: nodes, sites: sites, packs: packs, size: size)
             if best.map({ ranked.isBetter(than: $0) }) ?? true { best = ranked }
         }
         guard !possible.isEmpty else { return nil }
@@ -92,8 +92,7 @@ extension Placement {
             )
         }
         // No node keeps it surely. Where the schedule can be tight it is asked exactly, in the order of preference.
-        let ranked = possible.map { Ranked(job, $0, of: nodes, sites: sites, packs: packs, hasSmall: hasSmall) }.sorted
-        {
+        let ranked = possible.map { Ranked(job, $0, of: nodes, sites: sites, packs: packs, size: size) }.sorted {
             $0.isBetter(than: $1)
         }
         if !isLate {
@@ -112,6 +111,15 @@ extension Placement {
         // It will be late wherever it is: where it disturbs least it is least late.
         let least = ranked.min { ($0.load, $0.tie) < ($1.load, $1.tie) } ?? ranked[0]
         return Selection(index: least.index, keepsDeadline: false, possibleCount: possible.count, keepingCount: 0)
+    }
+
+    /// The vCPUs that a job asks for, or those of the largest node; nil when no node is smaller than that.
+    private static func preferredSize(for job: PlacementCandidate, among nodes: some Sequence<NodeMeans>) -> Double? {
+        var (least, most) = (job.width, 0.0)
+        for node in nodes where node.isOpen && node.takesJobs {
+            (least, most) = (min(least, node.vcpus), max(most, node.vcpus))
+        }
+        return least < min(job.width, most) ? min(job.width, most) : nil
     }
 
     /// The same as having no obstacle, but quick where there is one of the node's own or the job asks for nothing
@@ -144,7 +152,7 @@ private struct Ranked {
     private let distance: Double
     /// Where machines come and go: nodes that stay, then machines in their order, as long as they have room.
     private let turn: Int
-    /// Where some nodes are smaller than the job: whether this one is large enough, and has room.
+    /// Where nodes differ in what they can give the job: whether this one gives the most, and has room.
     private let isLargeEnough: Bool
     /// Smaller is better; compared from the first.
     private let keys: (Double, Double, Double)
@@ -155,7 +163,7 @@ private struct Ranked {
         of nodes: [NodeView],
         sites: [SiteID: Int],
         packs: Bool,
-        hasSmall: Bool
+        size: Double?
     ) {
         self.index = index
         let means = nodes[index].means
@@ -167,7 +175,7 @@ private struct Ranked {
         let (wanted, capacity) = (job.isBestEffort ? job.width : job.rate, max(0.01, means.vcpus))
         let hasRoom = load + min(wanted, capacity) / capacity <= 1 + 1e-9
         turn = !packs ? 0 : hasRoom || job.holdsCPU ? means.machineRank ?? -1 : .max
-        isLargeEnough = hasSmall && means.vcpus >= job.width && hasRoom
+        isLargeEnough = means.vcpus >= size ?? .infinity && hasRoom
         switch job.spread {
         case .nodes: keys = (alike, load, 0)
         case .sites: keys = (sites.isEmpty ? 0 : Double(sites[nodes[index].record.site] ?? 0), alike, load)
@@ -209,10 +217,8 @@ extension Placement {
             why = "where it will be least late: none of \(count) nodes can keep its deadline"
         } else if record.machineRank != nil, job.spread != .sites {
             why = "since nodes that stay are filled first, and then one machine after the other"
-        } else if node.means.vcpus >= job.width,
-            nodes.indices.contains(where: { nodes[$0].means.vcpus < job.width && canTake(job, $0, of: nodes) })
-        {
-            why = "which has the \(job.specification.resources.cpus) vCPUs that it asks for, unlike some other nodes"
+        } else if let size = preferredSize(for: job, among: nodes.lazy.map(\.means)), node.means.vcpus >= size {
+            why = "which has more of the vCPUs that it asks for than some other nodes"
         } else {
             let what = job.deadline == nil || job.pinned != nil ? "can run it" : "keep its deadline"
             switch job.spread {

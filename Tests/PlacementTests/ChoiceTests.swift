@@ -58,6 +58,7 @@ struct ChoiceTests {
         for large in 1...3 {
             var bench = Bench()
             for number in 1...3 { bench.node(number) { $0.vcpus = number == large ? 4 : 0.5 } }
+            #expect(bench.choice { $0.resources.cpus = 28 }.node == Bench.node(large))
             for number in 1...3 { bench.job(number) { ($0.resources.cpus, $0.terms.priority) = (2, -priority) } }
             bench.plan()
             let places = (1...3).compactMap(bench.place)
