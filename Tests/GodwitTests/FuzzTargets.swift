@@ -137,7 +137,7 @@ enum FuzzTarget: String, CaseIterable, Sendable {
     ]
 
     /// A TZif file of version 2 with two changes of the clocks, in 2026 and 2027.
-    private static func zoneFile(_ footer: String) -> [UInt8] {
+    static func zoneFile(_ footer: String) -> [UInt8] {
         func number(_ value: Int, _ size: Int) -> [UInt8] {
             (0..<size).reversed().map { UInt8(truncatingIfNeeded: value >> (8 * $0)) }
         }

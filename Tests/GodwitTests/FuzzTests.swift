@@ -45,6 +45,11 @@ struct FuzzTests {
         Issue.record("\(target) \(what) on these \(input.count) bytes, kept in \(kept):\n\(shown)\n\(said)")
     }
 
+    @Test func aZoneWithAnOffsetOfDaysIsRefused() {
+        #expect(ZoneRules(file: FuzzTarget.zoneFile("A-1B,M3.5.0,M10.5.0")) != nil)
+        #expect(ZoneRules(file: FuzzTarget.zoneFile("A-999B,M3.5.0,M10.5.0")) == nil)
+    }
+
     @Test(.enabled(if: environment(key) != nil, "runs in the process that parserSurvives starts"))
     func worker() throws {
         let words: [String] = (environment(Self.key) ?? "").split(separator: " ", maxSplits: 1).map(String.init)

@@ -58,6 +58,9 @@ package struct ZoneRules: Sendable, Codable, Equatable {
             return nil
         }
         yearly = rule
+        // Searches look one day around a moment; with a larger offset a schedule would not advance.
+        let offsets = [firstOffset] + changes.map(\.offset) + rule.map(\.offset)
+        guard offsets.allSatisfy({ abs($0) < 86400 }) else { return nil }
     }
 
     /// Reads `CET-1CEST,M3.5.0,M10.5.0/3`, whose offsets count to the west.
