@@ -20,7 +20,7 @@ struct ForeignScheduleTests {
     }
 
     static func chronos(_ schedule: String, _ zone: String) -> String {
-        #"{"name": "a", "command": "date", "epsilon": "PT1M", "schedule": "\#(schedule)", "scheduleTimeZone": "\#(zone)"}"#
+        #"{"name": "a", "command": "date", "container": {"image": "alpine"}, "schedule": "\#(schedule)", "scheduleTimeZone": "\#(zone)"}"#
     }
 
     /// The first runs after noon on Saturday, 2026-11-21, in UTC.
