@@ -9,6 +9,8 @@ import Methods
 /// it is lost.
 struct Migration: Scenario {
     static let name = "Migration"
+    /// Beside others, copying its memory takes five times as long and delays their writes to disk.
+    static let needsWholeMachine = true
     static let promise =
         "a job moves between nodes with its memory, which follows it, files, deleted files, pipes, threads and timers; what fails or is killed on the way "
         + "leaves it running somewhere, once, or it goes on from its checkpoint"
