@@ -8,7 +8,7 @@ extension JobChange {
         let tries = record.restoreObstacle?.tries ?? 0
         let waited = (0..<tries).reduce(Duration.zero) { $0 + RestoreObstacle(reason: "", tries: $1 + 1).pause }
         let limit = record.startTimeout
-        if hasFlowRules10, waited >= limit {
+        if usesVersion10Rules, waited >= limit {
             return finish(
                 .failed,
                 "\(reason) It failed to start \(tries + 1) times in \(waited.text), and is given up."
@@ -18,7 +18,7 @@ extension JobChange {
             record.specification.kind == .iterative
             ? "Waits to start iteration \(record.completedIterations + 1) of \(record.totalIterations)."
             : "Waits to start again."
-        let bound = hasFlowRules10 ? ", and fails after \(limit.text)" : ""
+        let bound = usesVersion10Rules ? ", and fails after \(limit.text)" : ""
         waitOut(reason, "\(next) \(reason) It is tried again by itself, at least once a minute\(bound).")
     }
 }

@@ -11,7 +11,7 @@ struct JobChange {
     /// See `JobSurroundings.keepsWaitingRestores`.
     let keepsWaitingRestores: Bool
     let countsUsage: Bool
-    let hasFlowRules10: Bool
+    let usesVersion10Rules: Bool
     private(set) var decisions: [Decision] = []
 
     init(_ record: JobRecord, at time: Timestamp, in cluster: JobSurroundings) {
@@ -19,7 +19,7 @@ struct JobChange {
         self.time = time
         nodes = cluster.nodes
         countsUsage = cluster.countsUsage
-        hasFlowRules10 = cluster.hasFlowRules10
+        usesVersion10Rules = cluster.usesVersion10Rules
         keepsWaitingRestores = cluster.keepsWaitingRestores
     }
 

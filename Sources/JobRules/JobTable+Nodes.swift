@@ -105,7 +105,7 @@ extension JobTable {
         into acceptance: inout Acceptance
     ) throws(Refusal) {
         // Earlier releases store every active job here, which starts the run time of one from before version 9.
-        for job in jobs(in: cluster.boundsCommands ? .on(node) : .active) {
+        for job in jobs(in: cluster.usesVersion10Rules ? .on(node) : .active) {
             var change = JobChange(job, at: time, in: cluster)
             if job.state == .queued, job.assignedNode == node {
                 try change.unassign(because: "Waits for another node, because \(user) drains \(node).")

@@ -12,10 +12,9 @@ package struct JobSurroundings: Sendable {
     package let keepsWaitingRestores: Bool
     /// Whether every node has an archive.
     let archivesJobs: Bool
-    /// Whether every node applies the rules that version 10 changed for schedules, dependencies and failed starts.
-    let hasFlowRules10: Bool
-    /// Whether every node counts inline files towards the state's size, and visits only the jobs a command concerns.
-    let boundsCommands: Bool
+    /// Whether every node applies the rules that version 10 changed: for schedules, dependencies, failed starts, the
+    /// state's size, and which jobs a command visits.
+    let usesVersion10Rules: Bool
 
     /// Of a cluster with these nodes, all of which know this version of the state.
     package init(nodes: NodeTable, version: Int) {
@@ -23,8 +22,7 @@ package struct JobSurroundings: Sendable {
         countsUsage = version >= 9
         keepsWaitingRestores = nodes.all.isEmpty || version >= 7
         archivesJobs = version >= 9
-        hasFlowRules10 = version >= 10
-        boundsCommands = version >= 10
+        usesVersion10Rules = version >= 10
     }
 }
 
@@ -232,7 +230,7 @@ extension JobTable {
         }
         if let network = submission.specification.network { try requireFree(network) }
         // Half of the largest snapshot that a member takes.
-        let byteCount = records.textByteCount + (cluster.boundsCommands ? records.listByteCount : 0)
+        let byteCount = records.textByteCount + (cluster.usesVersion10Rules ? records.listByteCount : 0)
         guard !cluster.archivesJobs || byteCount < Self.textLimit else {
             throw Refusal(
                 .exhausted,

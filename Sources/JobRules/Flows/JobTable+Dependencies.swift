@@ -67,7 +67,7 @@ extension JobTable {
             for position in steps.indices where steps[position].cause == name { steps[position].isSkipped = false }
             change.record.flow?.steps = steps
             take(change, into: &acceptance)
-            if cluster.hasFlowRules10 {
+            if cluster.usesVersion10Rules {
                 rearmSiblings(of: job, in: workflow.id, at: time, in: cluster, into: &acceptance)
             }
         }
@@ -149,7 +149,9 @@ extension JobChange {
             guard record.specification.ifNever == .wait else {
                 record.flow?.tasks?.cancel { $0.end == nil }
                 record.flow?.turns?.due = nil
-                if hasFlowRules10, !awaited.contains(where: record.inheritsFailure) { record.flow?.isSkipped = true }
+                if usesVersion10Rules, !awaited.contains(where: record.inheritsFailure) {
+                    record.flow?.isSkipped = true
+                }
                 return finish(.cancelled, "\(what), so it does not run.")
             }
             let failed = end == .completed ? "" : " --failed"
