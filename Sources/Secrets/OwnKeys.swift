@@ -49,8 +49,8 @@ package struct OwnKeys: Sendable {
         return nil
     }
 
-    /// The values of a job's environment, then its private parts if they are sealed too; nil when this node cannot
-    /// open them.
+    /// The values of a job's environment, then its private parts if they are encrypted too; nil when this node
+    /// cannot open them.
     func values(of record: JobRecord, in state: ClusterState) -> [String]? {
         guard let sealed = record.sealedEnvironment else { return record.specification.environment.map(\.value) }
         return open(state.checkpointKey(sealed.key))?.values(in: sealed, of: sealed.job ?? record.id)

@@ -82,7 +82,7 @@ struct SealingPlan: Sendable {
         }
     }
 
-    /// Seals the next environments and private parts that are plain, or sealed under an older key.
+    /// Encrypts the next environments and private parts that are plain, or encrypted under an older key.
     func environments(_ state: ClusterState) throws -> [SealingCommand] {
         guard let newest = state.checkpointKeys.last else { return [] }
         var jobs = state.jobs(notSealedUnder: newest.number)

@@ -44,7 +44,7 @@ extension JobRecord {
         specification.terms.longestRun.map { max(.zero, $0 - runTime(at: time)) }
     }
 
-    /// When its time is over; nil without a longest run, and while it does not run.
+    /// When its time is over; nil without a time limit, and while it does not run.
     package var latestEnd: Timestamp? {
         guard let limit = specification.terms.longestRun, let clock, let since = clock.since else { return nil }
         return since + (limit - clock.spent)
