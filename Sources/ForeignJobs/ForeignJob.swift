@@ -96,6 +96,7 @@ package struct Submitter {
     package struct Files {
         /// What a folder holds.
         package var names: (String) -> [String] = { _ in [] }
+        /// Whether a folder is there.
         package var isFolder: (String) -> Bool = { _ in true }
         /// What a symbolic link says, and where it leads in the end; nil for anything else, and for a dangling one.
         package var link: (String) -> (text: String, destination: String)? = { _ in nil }
@@ -127,8 +128,9 @@ package struct Submitter {
     package var allowedFolders: [(path: String, isWritable: Bool)]?
     /// The file as it was read, which a script keeps byte for byte.
     package var bytes: [UInt8] = []
-    /// Options of `sbatch` and of `qsub` from the command line; each text is split as a shell would.
+    /// Options of `sbatch` from the command line; each text is split as a shell would.
     package var sbatchOptions: [String] = []
+    /// The same for `qsub`.
     package var qsubOptions: [String] = []
     /// Whether the job is printed instead of submitted, so that it must not hold the whole environment.
     package var isPrinted = false

@@ -41,8 +41,10 @@ extension SystemContainerHost {
         }
     }
 
+    /// Jobs that keep an image in the cache.
     package func jobsWithImages() -> [JobID] { Array(jobImages.jobs) }
 
+    /// Releases the images of jobs that have ended, and shrinks the cache to its limit.
     package func releaseImages(of jobs: [JobID]) async {
         // On a node that was cut off, the container of an ended job may still run.
         for job in Set(jobs).subtracting(jobsWithContainers) {

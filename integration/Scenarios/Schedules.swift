@@ -15,7 +15,7 @@ struct Schedules: Scenario {
         try await agent.start()
         for user in ["admin", "ada"] { try agent.credentials(user).identity.save(to: "\(folder)/\(user).pem") }
         let words = ["integration/workloads/schedules", run.programs, folder, "\(agent.host):\(agent.port)"]
-        let result = try await ProcessRunner.run(ProgramCommand("/bin/sh", words), timeout: .seconds(120))
+        let result = try await ProcessRunner.run(ProgramCommand("bash", words), timeout: .seconds(120))
         try expectInTime(!result.hasTimedOut, "the commands did not end within 120 s: \(result.complaint)")
         try expect(result.isSuccess, "a command went wrong: \(result.complaint)")
     }
