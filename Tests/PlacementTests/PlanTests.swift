@@ -258,14 +258,17 @@ struct PlanTests {
                     && nodes.contains { $0.node == other.assignedNode }
             }
         }
+        let sizes = state.nodes.filter { $0.state == .active && !$0.isCordoned && !$0.isDraining && $0.takesJobs }
+            .map(\.vcpus.rawValue)
+        let size = min(job.specification.resources.cpus.rawValue, sizes.max() ?? 0)
         func keys(_ option: Option) -> [Double] {
+            let capacity = option.node.vcpus.rawValue
+            let hasRoom = option.load + min(option.wanted, capacity) / capacity <= 1 + 1e-9
+            let small: Double = sizes.contains { $0 < size } && capacity >= size && hasRoom ? 0 : 1
             switch job.specification.spread {
-            case .nodes: return [Double(option.alike), option.load]
-            case .sites: return [Double(sites[option.node.site] ?? 0), Double(option.alike), option.load]
-            case .pack:
-                let capacity = option.node.vcpus.rawValue
-                let hasRoom = option.load + min(option.wanted, capacity) / capacity <= 1 + 1e-9
-                return hasRoom ? [0, -option.load] : [1, option.load]
+            case .nodes: return [small, Double(option.alike), option.load]
+            case .sites: return [small, Double(sites[option.node.site] ?? 0), Double(option.alike), option.load]
+            case .pack: return hasRoom ? [small, 0, -option.load] : [small, 1, option.load]
             }
         }
         let best = keeping.map(keys).min { $0.lexicographicallyPrecedes($1) }
