@@ -33,6 +33,10 @@ struct JobKeyTests {
             "schedule": ["when": "@daily", "zone": "UTC", "missed": "all", "missedAfter": "1h", "overlap": "wait"],
             "after": [["job": "b[1]", "on": "end"]], "ifNever": "wait",
         ],
+        [
+            "name": "a", "image": "/i", "expandCommand": true, "logFile": "/work/out",
+            "resources": ["requireCpus": true], "stop": ["allProcesses": true, "atTimeLimit": true],
+        ],
     ]
 
     @Test func everyKeyOfTheListIsRead() throws {

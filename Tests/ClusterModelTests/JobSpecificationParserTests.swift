@@ -336,7 +336,7 @@ struct JobContentTests {
         expectProblem(resources(["gpus": 0.5]), at: "resources.gpus", "whole number")
         expectProblem(resources(["cpus": "5000"]), at: "resources.cpus", "5000 is not between 0.01 and 4096")
         expectProblem(resources(["cores": 4]), at: "resources.cores", "did you mean 'cpus'?")
-        expectProblem(resources(["colour": 4]), at: "resources.colour", "known keys here: cpus, cpuLimit")
+        expectProblem(resources(["colour": 4]), at: "resources.colour", "known keys here: cpus, requireCpus")
         expectProblem(resources(["processes": 0]), at: "resources.processes", "0 is not between")
     }
 
