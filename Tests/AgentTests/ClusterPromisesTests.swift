@@ -113,6 +113,7 @@ struct ClusterPromisesTests {
             let voter = try await bench.agent("a", store: store)
             let worker = try await bench.agent("b", seeds: ["a"])
             try await ClusterBench.until { await worker.replica.state.node(worker.node)?.state == .active }
+            try await ClusterBench.until { worker.fence.mayRun && voter.fence.mayRun }
             var outdated = await worker.assembly.cluster.registration(
                 isReady: true,
                 version: voter.replica.state.version

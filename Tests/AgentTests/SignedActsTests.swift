@@ -174,14 +174,19 @@ struct SignedActsTests {
             _ = try await rights.running("theirs", on: rights.leader)
             let methods = WireMethod.allCases.compactMap { try? rights.leader.assembly.routes.route(of: $0).method }
             // These name their job in field 1. Two others make one, and the scenario Forwarding tries the ports;
-            // SharesTests tries the acts on several jobs.
+            // SharesTests tries the acts on several jobs. The list of kept output leaves out that of other users.
             let naming = methods.filter {
                 $0.scope == .ownJob
-                    && ![.jobSubmit, .checkpointImport, .portOpen, .portConnect, .jobSteer].contains($0.number)
+                    && ![.jobSubmit, .checkpointImport, .portOpen, .portConnect, .jobSteer, .keptList].contains(
+                        $0.number
+                    )
             }
             #expect(naming.count >= 8)
             for method in naming {
-                let job = ByteBuffer(message: WireJobShowRequest.with { $0.job = .named("theirs") })
+                let job =
+                    [.keptFetch, .keptRetry, .keptDiscard].contains(method.number)
+                    ? ByteBuffer(message: WireKeptOutputRequest.with { $0.job = "theirs" })
+                    : ByteBuffer(message: WireJobShowRequest.with { $0.job = .named("theirs") })
                 let payload = try SignedRequest.sign(job, of: method.number, by: PlainSignatory(identity: bo))
                 #expect(
                     await rights.pass(method, payload, as: bo)?.message.contains("belongs to ada") == true,
