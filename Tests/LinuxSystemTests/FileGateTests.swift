@@ -5,7 +5,9 @@ struct FileGateTests {
     @Test func `a program that opens the file waits until the gate is opened`() async throws {
         let folder = try TemporaryFolder()
         let path = folder.path + "/options"
-        try FileSystem.writeAtomically("before", to: path)
+        // A child that another test starts would hold this process's descriptor for a moment, and prevent the lease.
+        let writer = ProgramCommand("sh", ["-c", #"echo before >"$0""#, path])
+        try #require(await ProcessRunner.run(writer, timeout: .seconds(60)).isSuccess)
         let gate = try #require(FileGate(path))
         #expect(!gate.waitForSomebody(within: .milliseconds(2)))
         let reader = ProgramCommand("sh", ["-c", #"exec <"$0" && cat "$0.mark""#, path])
