@@ -113,7 +113,8 @@ struct QueueOrder: Scenario {
 /// The simulator and real agents, given the same jobs.
 struct QueueTraces: Scenario {
     static let name = "QueueTraces"
-    static let isUrgent = true
+    /// The order depends on how long starts take.
+    static let needsWholeMachine = true
     static let promise = "the jobs of three traces start on real agents in the order in which godwit-sim starts them"
 
     /// With the options for the whole, and for a few seconds of it in which jobs wait.
