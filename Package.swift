@@ -113,14 +113,14 @@ let package = Package(
             ]
         ),
         .target(
-            name: "Capabilities",
+            name: "SubsystemCore",
             dependencies: ["ClusterModel", "ClusterState", "Raft", "TLS", "Methods", "Replication", lifecycle, logging]
         ),
         .target(
             name: "Peers",
             dependencies: [
                 "ClusterModel", "ClusterState", "Raft", "AgentConfiguration", "TLS", "ControlMessages", "Transport",
-                "Storage", "Containers", "Methods", "Telemetry", "Replication", "Capabilities", metrics, nio, protobuf,
+                "Storage", "Containers", "Methods", "Telemetry", "Replication", "SubsystemCore", metrics, nio, protobuf,
             ]
         ),
 
@@ -129,7 +129,7 @@ let package = Package(
             name: "Gossip",
             dependencies: [
                 "ClusterModel", "WireFormat", "ClusterState", "SWIM", "ResourceSamples", "AgentConfiguration", "TLS",
-                "ControlMessages", "Transport", "Methods", "Telemetry", "Replication", "Capabilities", "Peers",
+                "ControlMessages", "Transport", "Methods", "Telemetry", "Replication", "SubsystemCore", "Peers",
                 lifecycle, logging, metrics, nio, protobuf,
             ]
         ),
@@ -137,14 +137,14 @@ let package = Package(
             name: "Secrets",
             dependencies: [
                 "ClusterModel", "ClusterState", "Raft", "LinuxSystem", "TLS", "ControlMessages", "Transport", "Storage",
-                "Methods", "Replication", "Capabilities", "Peers", lifecycle, logging, protobuf,
+                "Methods", "Replication", "SubsystemCore", "Peers", lifecycle, logging, protobuf,
             ]
         ),
         .target(
             name: "Sites",
             dependencies: [
                 "ClusterModel", "ClusterState", "Raft", "Overlay", "AgentConfiguration", "LinuxSystem", "TLS",
-                "ControlMessages", "Transport", "Methods", "Replication", "Capabilities", "Peers", logging, nio,
+                "ControlMessages", "Transport", "Methods", "Replication", "SubsystemCore", "Peers", logging, nio,
                 protobuf,
             ]
         ),
@@ -152,7 +152,7 @@ let package = Package(
             name: "Network",
             dependencies: [
                 "ClusterModel", "ClusterState", "LinuxSystem", "TLS", "ControlMessages", "Transport", "Tunnels",
-                "Methods", "Replication", "Capabilities", "Peers", "WireFormat", "Overlay", "AgentConfiguration",
+                "Methods", "Replication", "SubsystemCore", "Peers", "WireFormat", "Overlay", "AgentConfiguration",
                 "Sites", lifecycle, logging, protobuf,
             ]
         ),
@@ -160,7 +160,7 @@ let package = Package(
             name: "Copies",
             dependencies: [
                 "ClusterModel", "Checkpointing", "ClusterState", "Placement", "LinuxSystem", "ControlMessages",
-                "Transport", "ImageStore", "Methods", "Telemetry", "Replication", "Capabilities", "Peers", "Secrets",
+                "Transport", "ImageStore", "Methods", "Telemetry", "Replication", "SubsystemCore", "Peers", "Secrets",
                 lifecycle,
                 logging, metrics, protobuf,
             ]
@@ -171,7 +171,7 @@ let package = Package(
                 "ClusterModel", "QoS", "Checkpointing", "ClusterState", "Placement", "Queueing", "Raft",
                 "ResourceSamples",
                 "AgentConfiguration", "LinuxSystem", "ControlMessages", "Transport", "Storage", "Containers",
-                "ImageStore", "GPU", "Methods", "Telemetry", "Replication", "Capabilities", "Peers", "Copies",
+                "ImageStore", "GPU", "Methods", "Telemetry", "Replication", "SubsystemCore", "Peers", "Copies",
                 lifecycle, logging, metrics, protobuf,
             ]
         ),
@@ -179,7 +179,7 @@ let package = Package(
             name: "Cluster",
             dependencies: [
                 "ClusterModel", "ClusterState", "Placement", "Raft", "AgentConfiguration", "LinuxSystem", "TLS",
-                "ControlMessages", "Transport", "Containers", "Methods", "Replication", "Capabilities", "Peers",
+                "ControlMessages", "Transport", "Containers", "Methods", "Replication", "SubsystemCore", "Peers",
                 "Gossip", "Secrets", "Jobs", lifecycle, logging,
             ]
         ),
@@ -187,7 +187,7 @@ let package = Package(
             name: "Certificates",
             dependencies: [
                 "ClusterModel", "ClusterState", "TLS", "ControlMessages", "Transport", "Methods", "Telemetry",
-                "Raft", "AgentConfiguration", "Replication", "Capabilities", "Peers", lifecycle, logging,
+                "Raft", "AgentConfiguration", "Replication", "SubsystemCore", "Peers", lifecycle, logging,
                 metrics, nio, protobuf,
             ]
         ),
@@ -195,28 +195,28 @@ let package = Package(
             name: "Ports",
             dependencies: [
                 "ClusterModel", "ClusterState", "LinuxSystem", "TLS", "ControlMessages", "Transport", "Containers",
-                "Methods", "Replication", "Capabilities", "Peers", nio, protobuf,
+                "Methods", "Replication", "SubsystemCore", "Peers", nio, protobuf,
             ]
         ),
         .target(
             name: "Scaling",
             dependencies: [
                 "ClusterModel", "ClusterState", "Placement", "Raft", "AgentConfiguration", "LinuxSystem", "TLS",
-                "ControlMessages", "Transport", "Providers", "Methods", "Replication", "Capabilities", "Peers", "Jobs",
+                "ControlMessages", "Transport", "Providers", "Methods", "Replication", "SubsystemCore", "Peers", "Jobs",
                 lifecycle, logging, nio, protobuf,
             ]
         ),
         .target(
             name: "Notifications",
             dependencies: [
-                "ClusterModel", "ClusterState", "LinuxSystem", "Providers", "Replication", "Capabilities", lifecycle,
+                "ClusterModel", "ClusterState", "LinuxSystem", "Providers", "Replication", "SubsystemCore", lifecycle,
             ]
         ),
         .target(
             name: "Files",
             dependencies: [
                 "ClusterModel", "ClusterState", "Placement", "Raft", "LinuxSystem", "Digests", "TLS", "ControlMessages",
-                "Transport", "Containers", "Providers", "Methods", "Replication", "Capabilities", "Peers", "Secrets",
+                "Transport", "Containers", "Providers", "Methods", "Replication", "SubsystemCore", "Peers", "Secrets",
                 "Jobs", lifecycle, logging, protobuf,
             ]
         ),
@@ -226,7 +226,7 @@ let package = Package(
                 "ClusterModel", "Checkpointing", "ClusterState", "Placement", "Queueing", "SWIM", "Raft",
                 "ResourceSamples",
                 "LinuxSystem", "TLS", "ControlMessages", "Transport", "Storage", "ImageStore", "GPU", "Methods",
-                "Telemetry", "Replication", "Capabilities", "Peers", "Gossip", "Secrets", "Copies", "Jobs", "Cluster",
+                "Telemetry", "Replication", "SubsystemCore", "Peers", "Gossip", "Secrets", "Copies", "Jobs", "Cluster",
                 "Certificates", "YAML", lifecycle, logging, metrics, nio, protobuf,
             ]
         ),
@@ -237,7 +237,7 @@ let package = Package(
             dependencies: [
                 "ClusterModel", "QoS", "ClusterState", "Placement", "Raft", "ResourceSamples", "AgentConfiguration",
                 "LinuxSystem", "TLS", "Transport", "Storage", "Containers", "ImageStore", "GPU", "Telemetry",
-                "Replication", "Capabilities", "Peers", "Gossip", "Secrets", "Copies", "Jobs", "Cluster",
+                "Replication", "SubsystemCore", "Peers", "Gossip", "Secrets", "Copies", "Jobs", "Cluster",
                 "Certificates", "Sites", "Tunnels", "Network", "Providers", "Scaling",
                 "Ports", "Notifications", "Files", "Control", "YAML", lifecycle, logging, metrics, nio, unixSignals,
             ]
@@ -375,7 +375,7 @@ let package = Package(
             dependencies: [
                 "ClusterModel", "QoS", "Checkpointing", "ClusterState", "Placement", "SWIM", "Raft", "ResourceSamples",
                 "AgentConfiguration", "LinuxSystem", "TLS", "ControlMessages", "Transport", "Storage", "Containers",
-                "ImageStore", "GPU", "Methods", "Telemetry", "Replication", "Capabilities", "Peers", "Gossip",
+                "ImageStore", "GPU", "Methods", "Telemetry", "Replication", "SubsystemCore", "Peers", "Gossip",
                 "Secrets", "Copies",
                 "Jobs", "Cluster", "Certificates", "Ports", "Tunnels", "Network", "Providers", "Scaling", "Control",
                 "Notifications", "Files", "Digests", "Agent", "ControlAPI", "YAML", "COpenSSL",

@@ -2,7 +2,7 @@ package import ClusterModel
 import StateCore
 
 /// Changes what administrators allow.
-package enum AccessCommand: CapabilityCommand {
+package enum AccessCommand: SubsystemCommand {
     /// Closes gates, or opens them again; `by` is nil when a new cluster begins closed.
     case setGates([AccessGate], closed: Bool, by: UserID?, time: Timestamp)
     /// Allows a path, instead of what was said of it for the same user.

@@ -1,5 +1,5 @@
 import AgentConfiguration
-import Capabilities
+import SubsystemCore
 import Cluster
 import ClusterModel
 import ClusterState

@@ -1,5 +1,5 @@
 import AgentConfiguration
-import Capabilities
+import SubsystemCore
 import Certificates
 import Cluster
 import ClusterModel
@@ -70,12 +70,12 @@ struct SystemAgent: Sendable {
         )
         let lateServer = LateServer()
         let images = try AgentProgram.checkpointStore(configuration, base.replica, base.secrets(over: peers))
-        var boundaries = Boundaries(
+        var dependencies = AgentDependencies(
             host: host,
             output: host,
             images: images,
             link: peers,
-            signatory: tls.server,
+            signer: tls.server,
             lease: LeaseFile(configuration),
             monitor: monitor,
             group: group,
@@ -91,18 +91,18 @@ struct SystemAgent: Sendable {
             tls: (tls, lateServer, peers),
             relay: relay
         )
-        boundaries.hostFirewall = SystemHostFirewall()
-        boundaries.providers = try AgentProgram.providers(configuration)
+        dependencies.hostFirewall = SystemHostFirewall()
+        dependencies.providers = try AgentProgram.providers(configuration)
         if let notice = configuration.machines.noticeAddress.map(SpotNotice.init(address:)) {
-            boundaries.reclaimNotice = { try await notice.read() != nil }
+            dependencies.reclaimNotice = { try await notice.read() != nil }
         }
-        boundaries.outputFolders = OutputFolders(stateFolder: configuration.folders.state)
-        boundaries.fileStore = FileStore(
+        dependencies.outputFolders = OutputFolders(stateFolder: configuration.folders.state)
+        dependencies.fileStore = FileStore(
             folder: configuration.folders.state + "/files",
             limit: configuration.limits.fileCache
         )
-        boundaries.systemHost = host
-        assembly = try await Assembly(base, boundaries)
+        dependencies.systemHost = host
+        assembly = try await Assembly(base, dependencies)
         var serving = AgentProgram.serverConfiguration(configuration, handler: assembly.handler, logger: base.logger)
         serving.prelude = { [relay] in relay.greetingReader() }
         server = RPCServer(configuration: serving, tls: tls.server, group: group, handler: assembly.handler)

@@ -1,4 +1,4 @@
-import Capabilities
+import SubsystemCore
 package import ClusterModel
 import ClusterState
 import CoreMetrics
@@ -64,7 +64,7 @@ package final class RenewalService: Service {
     }
 
     package func run() async throws {
-        await repeatUntilShutdown(every: period, unless: replica.calm) { [self] in
+        await repeatUntilShutdown(every: period, unless: replica.idleBackoff) { [self] in
             await look()
             return tls.certificate.notAfter - now() > .seconds(600) ? .cluster : nil
         }

@@ -62,16 +62,16 @@ package actor TrustService: Service {
             group.addTask(name: "trust.ask") {
                 for turn in 0... {
                     await self.ask(turn: turn)
-                    do { try await self.replica.calm.wait(self.period, minding: .cluster) } catch { return }
+                    do { try await self.replica.idleBackoff.wait(self.period, minding: .cluster) } catch { return }
                 }
             }
             // Files and the clock tell nobody that they have changed.
             group.addTask(name: "trust.glance") {
-                while (try? await Beat.wait(self.period)) != nil { await self.glance() }
+                while (try? await Ticker.wait(self.period)) != nil { await self.glance() }
             }
             while !Task.isCancelled {
                 await look()
-                try? await replica.calm.wait(period, minding: .cluster)
+                try? await replica.idleBackoff.wait(period, minding: .cluster)
             }
         }
     }

@@ -1,5 +1,5 @@
 import AgentConfiguration
-import Capabilities
+import SubsystemCore
 package import ClusterModel
 import ClusterState
 import struct Containers.HeldFrames
@@ -21,7 +21,7 @@ extension ClusterNode: PeerDelegate {
     }
 
     package func renewRightToRun(of node: NodeID, keeping revision: UInt64, pause: Duration) async -> LogIndex? {
-        await reign.renew(node, keeping: revision, pause: pause)
+        await leadership.renew(node, keeping: revision, pause: pause)
     }
 
     package func propose(_ commands: [[UInt8]], of identity: PeerIdentity) async throws -> ProposeAnswer {
@@ -54,7 +54,7 @@ extension ClusterNode: PeerDelegate {
             )
         }
         // A newcomer's silence counts from now, not from the beginning of the reign: over a long line it asks late.
-        if await replica.state.node(node)?.state.isLive != true { _ = await reign.renew(node) }
+        if await replica.state.node(node)?.state.isLive != true { _ = await leadership.renew(node) }
         // Until the first other node comes, an agent alone needs no list of nodes.
         try await enlist()
         try await accepted(
@@ -133,9 +133,9 @@ extension ClusterNode: PeerDelegate {
 
     package func hasLeft(_ node: NodeID, member: RaftMemberID) -> Bool { view.withLock { $0.departed[node] == member } }
 
-    package func standing() -> PeerStanding {
+    package func standing() -> PeerRuntimeStatus {
         view.withLock(\.standing)
-            ?? PeerStanding(
+            ?? PeerRuntimeStatus(
                 member: nil,
                 term: 0,
                 leads: false,

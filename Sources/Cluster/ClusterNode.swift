@@ -1,5 +1,5 @@
 package import AgentConfiguration
-package import Capabilities
+package import SubsystemCore
 package import ClusterModel
 import ClusterState
 import struct Containers.HeldFrames
@@ -18,7 +18,7 @@ package final class ClusterNode: CallRouting, Service {
     let facts: OwnNode
     private let seeds: [PeerAddress]
     let replica: Replica
-    let reign: Reign
+    let leadership: Leadership
     let fence: LeaderFence
     let directory: PeerDirectory
     let peers: any PeerLink
@@ -34,7 +34,7 @@ package final class ClusterNode: CallRouting, Service {
 
     /// What other agents are told at once, without asking the replica.
     struct View {
-        var standing: PeerStanding?
+        var standing: PeerRuntimeStatus?
         var isAlone = true
         var obstacle: String?
         /// Whether the first other member is being taken in: from before that on, this one's right to run must end some
@@ -59,7 +59,7 @@ package final class ClusterNode: CallRouting, Service {
         facts: OwnNode,
         seeds: [PeerAddress],
         replica: Replica,
-        reign: Reign,
+        leadership: Leadership,
         fence: LeaderFence,
         directory: PeerDirectory,
         peers: any PeerLink,
@@ -71,7 +71,7 @@ package final class ClusterNode: CallRouting, Service {
         self.facts = facts
         self.seeds = seeds
         self.replica = replica
-        self.reign = reign
+        self.leadership = leadership
         self.fence = fence
         self.directory = directory
         self.peers = peers
@@ -201,7 +201,7 @@ package final class ClusterNode: CallRouting, Service {
     }
 
     package func run() async throws {
-        await repeatUntilShutdown(every: fence.configuration.period, unless: replica.calm) {
+        await repeatUntilShutdown(every: fence.configuration.period, unless: replica.idleBackoff) {
             let isPausing = await self.look()
             await self.registerInBackground()
             return await self.replica.state.nodes.isEmpty ? .cluster : isPausing ? .jobs : nil
@@ -233,7 +233,7 @@ package final class ClusterNode: CallRouting, Service {
         var answer: LogIndex?
         let grantor = await replica.leaseGrantor
         if grantor == replica.member {
-            answer = await reign.renew(facts.node, keeping: revision, pause: pause)
+            answer = await leadership.renew(facts.node, keeping: revision, pause: pause)
         } else if let member = grantor, let leader = directory.node(of: member) {
             answer = try? await peers.renewRightToRun(
                 from: leader,
@@ -264,9 +264,9 @@ package final class ClusterNode: CallRouting, Service {
 
     /// By how much the next look may come later than usual.
     private func pause(under leader: NodeID?) async -> Duration {
-        let (calm, state) = (replica.calm, await replica.state)
-        guard let leader, calm.isCalm(minding: .jobs), state.mayPause(facts.node, under: leader) else { return .zero }
-        return fence.configuration.pause(askingEvery: calm.period)
+        let (idleBackoff, state) = (replica.idleBackoff, await replica.state)
+        guard let leader, idleBackoff.isCalm(minding: .jobs), state.mayPause(facts.node, under: leader) else { return .zero }
+        return fence.configuration.pause(askingEvery: idleBackoff.period)
     }
 
     /// Tells the fence the time of this node's site; gives the revision that may be confirmed to the leader, or 0.
@@ -301,7 +301,7 @@ package final class ClusterNode: CallRouting, Service {
     }
 
     private func tell(_ status: ReplicaStatus) async {
-        var standing = PeerStanding(
+        var standing = PeerRuntimeStatus(
             member: status.membership.contains(status.member) ? status.member : nil,
             term: status.term.rawValue,
             leads: status.isLeader,

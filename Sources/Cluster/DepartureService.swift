@@ -1,4 +1,4 @@
-import Capabilities
+import SubsystemCore
 package import ClusterModel
 package import ClusterState
 import LinuxSystem
@@ -220,7 +220,7 @@ package final class DepartureService: Service {
     }
 
     package func run() async throws {
-        await repeatUntilShutdown(every: period, unless: replica.calm) { [self] in
+        await repeatUntilShutdown(every: period, unless: replica.idleBackoff) { [self] in
             await look()
             return state.withLock { $0.departed.values.contains { $0 < looksUntilForgotten } } ? nil : .cluster
         }

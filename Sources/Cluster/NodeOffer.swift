@@ -49,7 +49,7 @@ package struct NodeOffer: Sendable {
 
     /// What of it the others see as labels, by key.
     var labels: [JobSpecification.Label] {
-        passingLabels() + (hasRoom() ? [] : [Obstacle.fullDiskLabel])
+        passingLabels() + (hasRoom() ? [] : [UnschedulableReason.fullDiskLabel])
             + Self.labels(isIssuer: isIssuer, mayVote: mayVote)
     }
 

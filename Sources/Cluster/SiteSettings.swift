@@ -1,4 +1,4 @@
-package import Capabilities
+package import SubsystemCore
 import ClusterModel
 import ClusterState
 import ControlMessages
@@ -10,15 +10,15 @@ import Replication
 import TLS
 import Transport
 
-extension Capability {
+extension Subsystem {
     /// Keeps what administrators set for sites, and tells the jobs of a site that is cut off.
-    package static func siteSettings(_ node: ClusterNode) -> Capability {
-        Capability("settings", routes: [Route(.siteSet, node.setSite)], duties: [SiteDuty()])
+    package static func siteSettings(_ node: ClusterNode) -> Subsystem {
+        Subsystem("settings", routes: [Route(.siteSet, node.setSite)], controllers: [SiteController()])
     }
 }
 
 /// Proposes what `SitePlan` concludes.
-struct SiteDuty: LeaderDuty {
+struct SiteController: LeaderController {
     let name = "sites"
     private var plan = SitePlan()
 
@@ -60,7 +60,7 @@ extension ClusterNode {
         }
         let state = await replica.state
         let fencing = fence.configuration.raised(to: state.sites[site].partitionTimeout.wanted)
-        let awaited = await reign.liveness.map { SitePlan.awaited(by: site, state, $0) } ?? []
+        let awaited = await leadership.liveness.map { SitePlan.awaited(by: site, state, $0) } ?? []
         var reply = WireSiteSetReply()
         reply.partitionTimeoutSeconds = fencing.partitionTimeout.inSeconds
         reply.lossDelaySeconds = fencing.lossDelay.inSeconds

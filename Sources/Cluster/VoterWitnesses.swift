@@ -74,7 +74,7 @@ final class VoterWitnesses: Sendable {
         if status.isLeader, await replica.isUpToDate() { return false }
         let voters = (status.membership.voters + status.membership.outgoingVoters).filter { $0 != status.member }
         let atJoin = state.withLock { status.applied < $0.atJoin.index ? $0.atJoin.voters : [] }
-        return await withTaskGroup(of: PeerStanding?.self) { [peers] group in
+        return await withTaskGroup(of: PeerRuntimeStatus?.self) { [peers] group in
             for witness in Set(voters.compactMap(directory.node(of:)) + atJoin + allowed) {
                 group.addTask { try? await peers.ping(witness, timeout: .seconds(1)) }
             }

@@ -106,7 +106,7 @@ extension GPUKind {
     }
 }
 
-extension JobTerms {
+extension SchedulingOptions {
     fileprivate var documentPairs: [(String, DocumentNode?)] {
         var run = longestRun.map(DocumentNode.duration)
         if let time = run, let warning {

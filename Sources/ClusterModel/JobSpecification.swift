@@ -47,7 +47,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     var partitionRule: PartitionRule?
     @Rare var givenConstraints: Constraints?
     var givenSpread: Spread?
-    @Rare var givenTerms: JobTerms?
+    @Rare var givenTerms: SchedulingOptions?
     var givenArguments: [String]?
     @Rare var givenContainer: ContainerSetup?
     @Rare var givenFiles: JobFiles?

@@ -1,11 +1,11 @@
 // A job's place in the queue, its longest run, and its GPUs.
 extension JobSpecificationParser {
-    mutating func terms(_ root: DocumentMapping) -> JobTerms {
-        var terms = JobTerms()
+    mutating func terms(_ root: DocumentMapping) -> SchedulingOptions {
+        var terms = SchedulingOptions()
         terms.account = identifier(root, "account")
         terms.queue = identifier(root, "queue")
         terms.reservation = identifier(root, "reservation")
-        terms.priority = root["priority"].flatMap { reader.integer($0, path: "priority", in: JobTerms.priorities) } ?? 0
+        terms.priority = root["priority"].flatMap { reader.integer($0, path: "priority", in: SchedulingOptions.priorities) } ?? 0
         if let node = root["longestRun"] { longestRun(node, into: &terms) }
         return terms
     }
@@ -18,19 +18,19 @@ extension JobSpecificationParser {
         return Name(rawValue: text)
     }
 
-    private mutating func longestRun(_ node: DocumentNode, into terms: inout JobTerms) {
+    private mutating func longestRun(_ node: DocumentNode, into terms: inout SchedulingOptions) {
         guard case .mapping = node.content, let mapping = reader.mapping(node, path: "longestRun") else {
-            terms.longestRun = reader.duration(node, path: "longestRun", in: JobTerms.runs)
+            terms.longestRun = reader.duration(node, path: "longestRun", in: SchedulingOptions.runs)
             return
         }
         guard let given = mapping["time"] else {
             return reader.report(node.place, "longestRun.time", "say how long the job may run; add time: 2h")
         }
-        terms.longestRun = reader.duration(given, path: "longestRun.time", in: JobTerms.runs)
+        terms.longestRun = reader.duration(given, path: "longestRun.time", in: SchedulingOptions.runs)
         guard let time = terms.longestRun, (mapping["signal"] ?? mapping["grace"]) != nil else { return }
-        var warning = JobTerms.Warning(signal: 15, grace: min(.seconds(30), .nanoseconds(time.nanoseconds / 2)))
+        var warning = SchedulingOptions.Warning(signal: 15, grace: min(.seconds(30), .nanoseconds(time.nanoseconds / 2)))
         if let node = mapping["signal"] {
-            warning.signal = signal(node, "longestRun.signal", among: JobTerms.Warning.signals) ?? warning.signal
+            warning.signal = signal(node, "longestRun.signal", among: SchedulingOptions.Warning.signals) ?? warning.signal
         }
         if let node = mapping["grace"],
             let grace = reader.duration(node, path: "longestRun.grace", in: .milliseconds(100) ... .seconds(86400))

@@ -12,7 +12,7 @@ extension ClusterState {
 
     /// What a leader proposes for the schedules that are due; `zone` reads its own files.
     package func dueTurns(at now: Timestamp, zone: (String) -> ZoneRules? = { _ in nil }) -> [Command] {
-        jobTable.dueTurns(at: now, in: surroundings, zone: zone).map(Command.flow)
+        jobTable.dueTurns(at: now, in: context, zone: zone).map(Command.flow)
     }
 
     /// The records that a run of a schedule is copied from: the schedule, or the jobs of its workflow.

@@ -2,7 +2,7 @@ package import ClusterModel
 
 // What can be read of jobs.
 extension ClusterState {
-    var surroundings: JobSurroundings { JobSurroundings(nodes: nodeTable, version: version) }
+    var context: JobContext { JobContext(nodes: nodeTable, version: version) }
 
     /// The same state with these records in the place of its own: a large one is stored in parts.
     package func replacingJobs(by jobs: [JobRecord]) -> ClusterState {
@@ -74,8 +74,8 @@ extension ClusterState {
     package var usedAddresses: Set<IPv4Address> { jobTable.usedAddresses }
 
     /// What of a node a job may use now; nil for one that is bound to no account.
-    package func confinement(of job: JobRecord) -> Confinement? {
-        job.account.map { access.confinement(of: job.submitter, boundTo: $0) }
+    package func securityContext(of job: JobRecord) -> SecurityContext? {
+        job.account.map { access.securityContext(of: job.submitter, boundTo: $0) }
     }
 
     /// Says so when no node allows the capabilities of a job; `labels` are those of an agent that is alone.
@@ -112,7 +112,7 @@ extension ClusterState {
 
     /// The nodes that alone have the checkpoint with which a queued job waits; empty when one of them is there, or it
     /// waits with none.
-    package func absentHolders(for job: JobRecord) -> [NodeID] { jobTable.absentHolders(for: job, in: surroundings) }
+    package func absentHolders(for job: JobRecord) -> [NodeID] { jobTable.absentHolders(for: job, in: context) }
 
     /// Why a job that has an address of its own cannot begin on a node that offers this; nil when it can, and for all
     /// other jobs.

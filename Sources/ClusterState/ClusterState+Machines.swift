@@ -53,9 +53,9 @@ extension ClusterState {
             guard machines.reclaim(name, at: time) else { break }
             auditLog.add(machines[name]?.reason ?? "", by: MachineTable.author, at: time)
         case .withdrawPromise(let job, let sentence, let end, let time):
-            return try jobTable.withdrawPromise(to: job, sentence, end: end, at: time, in: surroundings)
+            return try jobTable.withdrawPromise(to: job, sentence, end: end, at: time, in: context)
         case .admitDeadline(let job, let sentence, let end, let time):
-            return try jobTable.admitDeadline(of: job, sentence, end: end, at: time, in: surroundings)
+            return try jobTable.admitDeadline(of: job, sentence, end: end, at: time, in: context)
         }
         let changed = machines.changed(since: before)
         for name in changed {

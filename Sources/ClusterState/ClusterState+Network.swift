@@ -43,7 +43,7 @@ extension ClusterState {
             }
             concerned = [record]
         }
-        try network.apply(command, in: { [self] in networkSurroundings }, audit: &auditLog)
+        try network.apply(command, in: { [self] in networkContext }, audit: &auditLog)
         if network.settings == nil { perimeter.removeGuests() }
         var acceptance = Acceptance()
         acceptance.changedNodes = concerned.map(\.node).filter { nodeTable.offer(network.offer(of: $0), on: $0) }
@@ -59,8 +59,8 @@ extension ClusterState {
         return .begin(job: job, node: node, time: time, network: network.offer(of: node))
     }
 
-    var networkSurroundings: NetworkSurroundings {
-        var cluster = NetworkSurroundings()
+    var networkContext: NetworkContext {
+        var cluster = NetworkContext()
         cluster.sites = knownSites
         cluster.jobs = jobs(in: .addressed).compactMap { job in job.routedAddress.map { ($0, job.specification.name) } }
         for record in nodes where record.state != .left {

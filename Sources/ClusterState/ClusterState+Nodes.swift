@@ -48,7 +48,7 @@ extension ClusterState {
         if isFurtherSite, version >= 8 { sites.noteFurtherSite(at: registration.time) }
         var acceptance = Acceptance(changing: node)
         raiseVersion()
-        if wasLost { jobTable.nodeReturned(node, at: registration.time, in: surroundings, into: &acceptance) }
+        if wasLost { jobTable.nodeReturned(node, at: registration.time, in: context, into: &acceptance) }
         return acceptance
     }
 
@@ -63,13 +63,13 @@ extension ClusterState {
                     + "it is declared lost."
             )
         }
-        try jobTable.requireHarmless(departure, in: surroundings)
+        try jobTable.requireHarmless(departure, in: context)
         nodeTable.leave(departure, audit: &auditLog)
         shares.forget(node)
         if !isSettling { sites.keep(knownSites) }
-        if network.settings != nil { network.forget(node, in: networkSurroundings) }
+        if network.settings != nil { network.forget(node, in: networkContext) }
         var acceptance = Acceptance(changing: node)
-        jobTable.nodeLeft(node, at: departure.time, in: surroundings, into: &acceptance)
+        jobTable.nodeLeft(node, at: departure.time, in: context, into: &acceptance)
         raiseVersion()
         return acceptance
     }
@@ -77,7 +77,7 @@ extension ClusterState {
     private mutating func nodeLost(_ node: NodeID, reason: String, at time: Timestamp) throws(Refusal) -> Acceptance {
         let cause = try nodeTable.lose(node, reason: reason, at: time, audit: &auditLog)
         var acceptance = Acceptance(changing: node)
-        jobTable.nodeLost(node, cause: cause, at: time, in: surroundings, into: &acceptance)
+        jobTable.nodeLost(node, cause: cause, at: time, in: context, into: &acceptance)
         raiseVersion()
         return acceptance
     }
@@ -96,7 +96,7 @@ extension ClusterState {
     ) throws(Refusal) -> Acceptance {
         let isNew = try nodeTable.setDraining(node, true)
         var acceptance = isNew ? Acceptance(changing: node) : Acceptance()
-        try jobTable.drain(node, restartsJobs: restartsJobs, by: user, at: time, in: surroundings, into: &acceptance)
+        try jobTable.drain(node, restartsJobs: restartsJobs, by: user, at: time, in: context, into: &acceptance)
         let left = jobsLeft(on: node)
         if isNew || !acceptance.changed.isEmpty {
             let jobs =
@@ -117,7 +117,7 @@ extension ClusterState {
     private mutating func undrain(_ node: NodeID, by user: UserID, at time: Timestamp) throws(Refusal) -> Acceptance {
         guard try nodeTable.setDraining(node, false) else { return Acceptance() }
         var acceptance = Acceptance(changing: node)
-        jobTable.undrain(node, at: time, in: surroundings, into: &acceptance)
+        jobTable.undrain(node, at: time, in: context, into: &acceptance)
         auditLog.add("Node \(node) takes jobs again.", by: user.rawValue, at: time)
         return acceptance
     }

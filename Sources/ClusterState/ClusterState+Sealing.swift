@@ -1,7 +1,7 @@
 package import ClusterModel
 
 /// Seals what only voters may read; it concerns keys, nodes and jobs, and only a leader proposes it.
-package enum SealingCommand: CapabilityCommand {
+package enum SealingCommand: SubsystemCommand {
     /// Says which key secrets are sealed with for a node, should it vote.
     case publishSealingKey(node: NodeID, member: UInt64, publicKey: String)
     /// Adds the next checkpoint key.

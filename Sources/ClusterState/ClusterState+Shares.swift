@@ -6,8 +6,8 @@ extension ClusterState {
     package var usage: UsageLedger { jobTable.usage }
 
     /// Refuses what cannot be done to a job, as the command would.
-    package func check(_ steering: Steering, for record: JobRecord) throws(Refusal) {
-        try jobTable.check(steering, for: record, shares: shares, in: surroundings)
+    package func check(_ steering: JobControl, for record: JobRecord) throws(Refusal) {
+        try jobTable.check(steering, for: record, shares: shares, in: context)
     }
 
     mutating func accept(_ command: ShareCommand) throws(Refusal) -> Acceptance {

@@ -39,5 +39,5 @@ extension ClusterState {
     package var knowsShutdowns: Bool { objection(toVersion: 10) == nil }
 
     /// Whether every node knows jobs that wait for what is in the way of their restore.
-    package var keepsWaitingRestores: Bool { surroundings.keepsWaitingRestores }
+    package var keepsWaitingRestores: Bool { context.keepsWaitingRestores }
 }

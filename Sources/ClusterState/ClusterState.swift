@@ -27,7 +27,7 @@ package struct ClusterState: Sendable, Equatable {
     /// Who has which addresses in the cluster's network.
     package internal(set) var network = NetworkTable()
     /// Its rules and guests.
-    package internal(set) var perimeter = Perimeter()
+    package internal(set) var perimeter = NetworkPolicy()
     var trustRecords = TrustRecords()
     /// What administrators allow.
     package internal(set) var access = AccessPolicy()
@@ -56,7 +56,7 @@ package struct ClusterState: Sendable, Equatable {
         do throws(Refusal) {
             var acceptance = try accept(command)
             if case .attributed = command { return .accepted(acceptance) }
-            if version >= 9, let time = command.time { jobTable.settle(&acceptance, at: time, in: surroundings) }
+            if version >= 9, let time = command.time { jobTable.settle(&acceptance, at: time, in: context) }
             return .accepted(acceptance)
         } catch {
             version = before
@@ -68,13 +68,13 @@ package struct ClusterState: Sendable, Equatable {
         switch command {
         case .attributed(let command): try accept(command)
         case .job(let command): try accept(addressed(command))
-        case .flow(let command): try jobTable.apply(command, in: surroundings)
-        case .checkpoint(let command): try jobTable.apply(command, in: surroundings)
-        case .copy(let command): try jobTable.apply(command, in: surroundings)
-        case .steer(let command): try jobTable.apply(command, shares: shares, in: surroundings)
+        case .flow(let command): try jobTable.apply(command, in: context)
+        case .checkpoint(let command): try jobTable.apply(command, in: context)
+        case .copy(let command): try jobTable.apply(command, in: context)
+        case .steer(let command): try jobTable.apply(command, shares: shares, in: context)
         case .share(let command): try accept(command)
         case .machine(let command): try accept(command)
-        case .migration(let command): try jobTable.apply(command, in: surroundings)
+        case .migration(let command): try jobTable.apply(command, in: context)
         case .site(let command): try accept(command)
         case .network(let command): try accept(command)
         case .perimeter(let command): try accept(command)
@@ -93,7 +93,7 @@ package struct ClusterState: Sendable, Equatable {
     }
 
     private mutating func accept(_ command: JobCommand) throws(Refusal) -> Acceptance {
-        var acceptance = try jobTable.apply(command, in: surroundings)
+        var acceptance = try jobTable.apply(command, in: context)
         // What else is over is forgotten together with the jobs.
         if case .prune(let time) = command {
             spentStamps.prune(at: time)
@@ -154,7 +154,7 @@ extension ClusterState: Codable {
         )
         sites = try container.decodeIfPresent(SiteTable.self, forKey: .sites) ?? SiteTable()
         network = try container.decodeIfPresent(NetworkTable.self, forKey: .network) ?? NetworkTable()
-        perimeter = try container.decodeIfPresent(Perimeter.self, forKey: .perimeter) ?? Perimeter()
+        perimeter = try container.decodeIfPresent(NetworkPolicy.self, forKey: .perimeter) ?? NetworkPolicy()
         spentStamps = try container.decodeIfPresent(SpentStamps.self, forKey: .spentStamps) ?? SpentStamps()
         trustRecords = try container.decodeIfPresent(TrustRecords.self, forKey: .trust) ?? TrustRecords()
         access = try container.decodeIfPresent(AccessPolicy.self, forKey: .access) ?? AccessPolicy()
@@ -180,7 +180,7 @@ extension ClusterState: Codable {
         try container.encode(nodes, forKey: .nodes)
         if sites != SiteTable() { try container.encode(sites, forKey: .sites) }
         if network != NetworkTable() { try container.encode(network, forKey: .network) }
-        if perimeter != Perimeter() { try container.encode(perimeter, forKey: .perimeter) }
+        if perimeter != NetworkPolicy() { try container.encode(perimeter, forKey: .perimeter) }
         try container.encode(nodeTable.lastMember, forKey: .lastMember)
         if spentStamps != SpentStamps() { try container.encode(spentStamps, forKey: .spentStamps) }
         try container.encode(trustRecords, forKey: .trust)

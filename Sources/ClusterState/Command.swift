@@ -11,21 +11,21 @@ package indirect enum Command: Sendable, Equatable {
     case flow(FlowCommand)
     case checkpoint(CheckpointCommand)
     case copy(CopyCommand)
-    case steer(SteeringCommand)
+    case steer(JobControlCommand)
     case share(ShareCommand)
     case machine(MachineCommand)
     case migration(MigrationCommand)
     case node(NodeCommand)
     case site(SiteCommand)
     case network(NetworkCommand)
-    case perimeter(PerimeterCommand)
+    case perimeter(NetworkPolicyCommand)
     case trust(TrustCommand)
     case access(AccessCommand)
     case sealing(SealingCommand)
     case secret(SecretCommand)
 
     /// What the capability's own rules are given.
-    package var content: any CapabilityCommand {
+    package var content: any SubsystemCommand {
         switch self {
         case .attributed(let command): command
         case .job(let command): command
@@ -72,7 +72,7 @@ package indirect enum Command: Sendable, Equatable {
 extension Command: Codable {
     private typealias Reader = @Sendable (any Decoder) throws -> Command
 
-    private static func reading<Content: CapabilityCommand>(
+    private static func reading<Content: SubsystemCommand>(
         _ wrap: @escaping @Sendable (Content) -> Command
     ) -> [(String, Reader)] {
         let reader: Reader = { wrap(try Content(from: $0)) }

@@ -73,7 +73,7 @@ extension ContainerRuntime {
             withMemory: options.frozenMemory == nil
         )
         let cgroup = try cgroup(of: id)
-        let patience = Patience()
+        let patience = Interest()
         let masks = try await maskOptions(of: process.identity.pid)
         let work = Task(name: "checkpoint \(id)") { try await dump(id, folder, cgroup, options, masks, patience) }
         return try await withTaskCancellationHandler {
@@ -113,7 +113,7 @@ extension ContainerRuntime {
         _ cgroup: Cgroup,
         _ options: CheckpointOptions,
         _ maskOptions: String,
-        _ patience: Patience
+        _ patience: Interest
     ) async throws -> CheckpointDump {
         try explaining("preparing the checkpoint's folder") { () throws(SystemError) in
             for name in ["images", "work", "layer.tar", "container.json"] {
@@ -331,7 +331,7 @@ extension ContainerRuntime {
 }
 
 /// Whether anybody still wants a checkpoint, for one that cannot be stopped half-way.
-private final class Patience: Sendable {
+private final class Interest: Sendable {
     private let hasEnded = Atomic(false)
     func end() { hasEnded.store(true, ordering: .releasing) }
     func check() throws { if hasEnded.load(ordering: .acquiring) { throw CancellationError() } }

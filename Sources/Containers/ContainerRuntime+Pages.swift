@@ -17,7 +17,7 @@ struct PageFetch: Sendable {
 extension ContainerRuntime {
     /// The memory that a container still waits for, or waited for; nil when it never did, or an earlier agent restored
     /// it.
-    package func arrival(of id: ContainerID) -> PageArrival? { arrivals.withLock { $0[id] } }
+    package func arrival(of id: ContainerID) -> PostCopyServer? { arrivals.withLock { $0[id] } }
 
     /// Whether a container whose restore failed may have run for a moment; known until the container is removed.
     package func mayHaveRun(_ id: ContainerID) -> Bool { ranInVain.withLock { $0.contains(id) } }
@@ -81,7 +81,7 @@ extension ContainerRuntime {
         _ cgroup: Cgroup
     ) async throws -> RunningContainer {
         guard let criu = criu?.tool.path else { throw lazyImpossible(pages) }
-        let arrival = PageArrival(pages, idleLimit: configuration.pageTimeout)
+        let arrival = PostCopyServer(pages, idleLimit: configuration.pageTimeout)
         let theirs = try explaining("preparing to fetch the container's memory") { () throws(SystemError) in
             try OwnedDescriptor.streamPair().take { (ours, theirs) throws(SystemError) in
                 try arrival.begin(on: ours) {

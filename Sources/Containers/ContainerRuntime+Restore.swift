@@ -29,11 +29,11 @@ extension ContainerRuntime {
         // The others are those of its devices, which the node chose.
         let named = request.mounts.map(\.source)
         let mounts = specification.nodeMounts(beside: folder).filter {
-            request.confinement == nil || named.contains($0.source)
+            request.securityContext == nil || named.contains($0.source)
                 // A folder that was open to the user at the start, and may be no more.
                 || request.image.key.isOfNode && !NodeFiles.mounts.map(\.source).contains($0.source)
         }
-        let paths = try HeldPaths(image: request.image, mounts: mounts, by: pathGuard(request.confinement))
+        let paths = try HeldPaths(image: request.image, mounts: mounts, by: pathGuard(request.securityContext))
         return try await undoing(request.id) {
             try folder.create(
                 image: request.image,

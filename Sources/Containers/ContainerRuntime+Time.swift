@@ -6,11 +6,11 @@ internal import LinuxSystem
 package struct ContainerAlarm: Sendable, Equatable {
     /// When its time is over.
     package var end: Timestamp
-    package var warning: JobTerms.Warning?
+    package var warning: SchedulingOptions.Warning?
     /// How long it may go on after the stop signal that it gets at ``end``; nil kills it then.
     package var overtime: Duration?
 
-    package init(end: Timestamp, warning: JobTerms.Warning?, overtime: Duration? = nil) {
+    package init(end: Timestamp, warning: SchedulingOptions.Warning?, overtime: Duration? = nil) {
         (self.end, self.warning, self.overtime) = (end, warning, overtime)
     }
 

@@ -20,7 +20,7 @@ package final class ContainerRuntime: Sendable {
     /// nil when it is not beside the shim: programs are then the first processes of their containers, and have to
     /// expect that.
     private let initProgram: String?
-    let arrivals = Mutex<[ContainerID: PageArrival]>([:])
+    let arrivals = Mutex<[ContainerID: PostCopyServer]>([:])
     /// Containers whose restore failed after they may have run.
     let ranInVain = Mutex<Set<ContainerID>>([])
     private let watches = Mutex<[ContainerID: Task<ContainerExit, Never>]>([:])
@@ -79,7 +79,7 @@ package final class ContainerRuntime: Sendable {
             bundle.networkPath = NetworkNamespace.path(try newLink(request.id, network).namespace)
         }
         (bundle.limitsSwap, bundle.hasInit) = (slice.limitsSwap, hasInit)
-        let paths = try HeldPaths(image: request.image, mounts: request.mounts, by: pathGuard(request.confinement))
+        let paths = try HeldPaths(image: request.image, mounts: request.mounts, by: pathGuard(request.securityContext))
         bundle.account = paths.account
         bundle.privatePaths = [configuration.stateFolder, configuration.runtimeFolder] + configuration.privatePaths
         let specification = try bundle.specification(for: request)

@@ -15,7 +15,7 @@ struct HeldPaths {
     /// Refuses what the job may not use.
     init(image: PreparedImage, mounts: [JobSpecification.Mount], by pathGuard: PathGuard) throws {
         root = image.key.isOfFolder ? try pathGuard.require(image.rootFolder, for: .image) : nil
-        account = root == nil && mounts.isEmpty && !image.key.isOfNode ? nil : pathGuard.confinement?.account
+        account = root == nil && mounts.isEmpty && !image.key.isOfNode ? nil : pathGuard.securityContext?.account
         isRecursive = pathGuard.isRecursive
         // Of a source that is named twice the last is kept, so that must be the one that was judged for writing.
         for mount in mounts.filter(\.isReadOnly) + mounts.filter({ !$0.isReadOnly }) {
@@ -92,14 +92,14 @@ struct MountStage {
 
 extension ContainerRuntime {
     /// Refuses mounts that a job may not have on this node.
-    package func requireMounts(_ mounts: [JobSpecification.Mount], under confinement: Confinement?) throws {
+    package func requireMounts(_ mounts: [JobSpecification.Mount], under securityContext: SecurityContext?) throws {
         for mount in mounts {
-            _ = try pathGuard(confinement).open(mount.source, for: .mount(isWritten: !mount.isReadOnly))
+            _ = try pathGuard(securityContext).open(mount.source, for: .mount(isWritten: !mount.isReadOnly))
         }
     }
 
-    func pathGuard(_ confinement: Confinement?) -> PathGuard {
-        PathGuard(configuration: configuration, confinement: confinement)
+    func pathGuard(_ securityContext: SecurityContext?) -> PathGuard {
+        PathGuard(configuration: configuration, securityContext: securityContext)
     }
 
     func stage(of id: ContainerID) -> MountStage { MountStage(path: "\(configuration.runtimeFolder)/mounts/\(id)") }

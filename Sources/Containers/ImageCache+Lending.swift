@@ -9,13 +9,13 @@ extension ImageCache {
     /// Whether the image could be made here without a registry.
     package func has(
         _ source: JobSpecification.ImageSource,
-        under confinement: Confinement?,
+        under securityContext: SecurityContext?,
         _ access: ImageAccess
     ) -> Bool {
         switch source {
         case .registry(let reference): copy(of: reference, access) != nil
         case .ociFolder(let path, _), .ociArchive(let path, _), .rootArchive(let path):
-            (try? PathGuard(configuration: configuration, confinement: confinement).open(path, for: .image)) != nil
+            (try? PathGuard(configuration: configuration, securityContext: securityContext).open(path, for: .image)) != nil
         case .rootFolder: false
         }
     }

@@ -19,7 +19,7 @@ package actor ImageCache {
     /// Only who has the same rights shares the work.
     private struct Preparation: Hashable {
         var source: [UInt8]
-        var confinement: Confinement?
+        var securityContext: SecurityContext?
         /// What its ``ImageAccess`` changes.
         var access: [String?]
     }
@@ -52,10 +52,10 @@ package actor ImageCache {
     package func prepare(
         _ source: JobSpecification.ImageSource,
         pinned: PinnedImage? = nil,
-        under confinement: Confinement? = nil,
+        under securityContext: SecurityContext? = nil,
         access: ImageAccess = ImageAccess()
     ) async throws -> PreparedImage {
-        do { return try await prepareHere(source, pinned, confinement, access) } catch let error as ContainerError
+        do { return try await prepareHere(source, pinned, securityContext, access) } catch let error as ContainerError
             where error.code == .imageMissing
         {
             switch source {
@@ -79,7 +79,7 @@ package actor ImageCache {
     private func prepareHere(
         _ source: JobSpecification.ImageSource,
         _ pinned: PinnedImage?,
-        _ confinement: Confinement?,
+        _ securityContext: SecurityContext?,
         _ access: ImageAccess
     ) async throws -> PreparedImage {
         if let pinned, let image = stored(pinned.key) ?? stored(pinned.key.origin) {
@@ -90,11 +90,11 @@ package actor ImageCache {
         for digest in pinned?.digests ?? [] {
             guard let exact = Self.exactReference(source, digest) else { continue }
             do {
-                let image = try await makeOnce(.registry(reference: exact), confinement, access)
+                let image = try await makeOnce(.registry(reference: exact), securityContext, access)
                 if image.key == pinned?.key.origin { return image }
             } catch let error as ContainerError where error.code == .imageMissing {}
         }
-        let image = try await makeOnce(source, confinement, access)
+        let image = try await makeOnce(source, securityContext, access)
         guard let pinned, image.key != pinned.key.origin else { return image }
         throw ContainerError(
             .imageMissing,
@@ -105,15 +105,15 @@ package actor ImageCache {
 
     private func makeOnce(
         _ source: JobSpecification.ImageSource,
-        _ confinement: Confinement?,
+        _ securityContext: SecurityContext?,
         _ access: ImageAccess
     ) async throws -> PreparedImage {
         let means = [
             access.circle, access.pull.rawValue, access.upload.map { "\(access.user?.rawValue ?? "") \($0.digest)" },
         ]
-        var identity = Preparation(source: Array("\(source)".utf8), confinement: confinement, access: means)
-        if case .registry = source { identity.confinement = nil }
-        let pathGuard = PathGuard(configuration: configuration, confinement: confinement)
+        var identity = Preparation(source: Array("\(source)".utf8), securityContext: securityContext, access: means)
+        if case .registry = source { identity.securityContext = nil }
+        let pathGuard = PathGuard(configuration: configuration, securityContext: securityContext)
         if let running = preparing[identity] { return try await running.value }
         let task = Task(name: "prepare image") { try await make(source, by: pathGuard, access) }
         preparing[identity] = task
@@ -226,10 +226,10 @@ package actor ImageCache {
         _ access: ImageAccess
     ) async throws -> PreparedImage {
         // To know the key of another's image is no right to read it.
-        var owner = pathGuard.confinement.map { "-of-\($0.account.uid)" } ?? ""
+        var owner = pathGuard.securityContext.map { "-of-\($0.account.uid)" } ?? ""
         if access.upload != nil { owner = "-by-\(access.user?.rawValue ?? "")" }
         switch source {
-        case .rootFolder("/") where pathGuard.confinement?.account.isRoot == false:
+        case .rootFolder("/") where pathGuard.securityContext?.account.isRoot == false:
             let key = NodeFiles.key
             if let image = stored(key) { return image }
             return try await store(key) { root, _ in
@@ -256,7 +256,7 @@ package actor ImageCache {
         case .ociFolder(let path, let reference):
             let (_, status) = try existing(path, "OCI image layout", by: pathGuard)
             guard status.kind == .folder else { throw wrongKind(path, "a folder; for a tar use `image.ociArchive`") }
-            guard pathGuard.confinement != nil else {
+            guard pathGuard.securityContext != nil else {
                 return try await unpack(OCILayout(folder: path, name: path), reference: reference)
             }
             return try await inTemporaryFolder { temporary in

@@ -29,10 +29,10 @@ struct PathGuard: Sendable {
 
     let configuration: ContainersConfiguration
     /// nil for a job that may use all but Godwit's own.
-    let confinement: Confinement?
+    let securityContext: SecurityContext?
 
     /// Whether a mount brings along what is mounted below it, which would stay writable under a read-only one.
-    var isRecursive: Bool { confinement == nil }
+    var isRecursive: Bool { securityContext == nil }
 
     /// The file or folder, if the job may use it; nil when there is none.
     func open(_ path: String, for use: Use) throws -> HeldFile? {
@@ -55,7 +55,7 @@ struct PathGuard: Sendable {
                 remedy: "No right allows it: name a path that neither holds that one nor lies in it."
             )
         }
-        do throws(AccessDenial) { try confinement?.check(real, isWritten: use == .mount(isWritten: true)) } catch {
+        do throws(AccessDenial) { try securityContext?.check(real, isWritten: use == .mount(isWritten: true)) } catch {
             let way = real == path ? "" : "\(path) leads to \(real). "
             throw ContainerError(.pathRefused, way + error.reason, remedy: error.remedy)
         }
@@ -77,7 +77,7 @@ struct PathGuard: Sendable {
 
     private func reach(_ path: String, for use: Use) throws -> HeldFile? {
         do {
-            guard let account = confinement?.account else { return try HeldFile(path) }
+            guard let account = securityContext?.account else { return try HeldFile(path) }
             return try account.withRights {
                 let file = try HeldFile(path)
                 if use == .image { try file.require(file.status?.kind == .folder ? R_OK | X_OK : R_OK) }
@@ -85,10 +85,10 @@ struct PathGuard: Sendable {
             }
         } catch let error as SystemError {
             if error.isAbsent || error.code == ENOTDIR { return nil }
-            guard error.code == EACCES, let confinement else { throw ContainerError(error, while: "opening \(path)") }
+            guard error.code == EACCES, let securityContext else { throw ContainerError(error, while: "opening \(path)") }
             throw ContainerError(
                 .pathRefused,
-                "The account \(confinement.account), which \(confinement.user) stands for, may not read \(path).",
+                "The account \(securityContext.account), which \(securityContext.user) stands for, may not read \(path).",
                 remedy: "Its owner can allow that, or an administrator adds a group with `godwit access accounts set`."
             )
         }

@@ -60,7 +60,7 @@ package struct StartRequest: Sendable {
     /// Whether it is frozen when the node's lease expires (`leaseFile`), also without an agent.
     package var isFenced = false
     /// What of the node it may use, and as whom; nil means all but Godwit's own, as anybody.
-    package var confinement: Confinement?
+    package var securityContext: SecurityContext?
 
     package init(id: ContainerID, image: PreparedImage) {
         (self.id, self.image) = (id, image)
@@ -137,7 +137,7 @@ package struct RestoreRequest: Sendable {
     /// Whether it is frozen when the node's lease expires; see ``StartRequest/isFenced``.
     package var isFenced = false
     /// What of the node it may use, and as whom; nil means all but Godwit's own, as anybody.
-    package var confinement: Confinement?
+    package var securityContext: SecurityContext?
     /// Where the memory comes from that is not in the folder; nil when all of it is there.
     ///
     /// The container then runs before it has arrived: see ``ContainerRuntime/arrival(of:)``.

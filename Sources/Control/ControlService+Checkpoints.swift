@@ -1,4 +1,4 @@
-import Capabilities
+import SubsystemCore
 import Checkpointing
 import ClusterModel
 import ClusterState

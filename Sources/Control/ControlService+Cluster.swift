@@ -1,4 +1,4 @@
-import Capabilities
+import SubsystemCore
 import Certificates
 import ClusterModel
 import ClusterState

@@ -1,4 +1,4 @@
-import Capabilities
+import SubsystemCore
 import ClusterModel
 import ClusterState
 import ControlMessages
@@ -19,13 +19,13 @@ extension ControlService {
         isThorough: Bool = false
     ) async -> SubmissionForecast {
         let suspects = await gossip?.suspects() ?? []
-        let prospect = await controller.outlook.prospect(of: job, by: user, suspects: suspects, isThorough: isThorough)
+        let prospect = await controller.estimator.prospect(of: job, by: user, suspects: suspects, isThorough: isThorough)
         let state = await replica.state
         // One that waits is judged as on the node that it may get when others have ended.
         let place = (prospect.start?.node ?? prospect.later).flatMap(state.node)
         let admission = await controller.admission(of: job, on: place, beside: prospect.rivals, at: moment)
         var forecast = SubmissionForecast(admission, prospect)
-        guard state.nodes.isEmpty else { return await controller.outlook.completed(forecast, for: job, by: user) }
+        guard state.nodes.isEmpty else { return await controller.estimator.completed(forecast, for: job, by: user) }
         if let obstacle = controller.constraintObstacle(job, state) {
             forecast.wait(because: obstacle, mayPass: false)
             return forecast
@@ -40,7 +40,7 @@ extension ControlService {
     func estimate(ofArray submission: Submission, isThorough: Bool = false) async -> Estimate? {
         let job = submission.specification
         guard job.array != nil, job.schedule == nil, job.after == nil else { return nil }
-        return await controller.outlook.prospect(
+        return await controller.estimator.prospect(
             of: job,
             by: submission.submitter,
             suspects: [],
@@ -52,7 +52,7 @@ extension ControlService {
     func addEstimates(to rows: inout [JobRow]) async {
         let waiting = rows.indices.filter { rows[$0].standsInLine }
         guard !waiting.isEmpty else { return }
-        let found = await controller.outlook.estimates(of: waiting.map { rows[$0].mark.id })
+        let found = await controller.estimator.estimates(of: waiting.map { rows[$0].mark.id })
         let state = await replica.state
         for case (let index, let estimate?) in zip(waiting, found) {
             var wire = estimate.wire

@@ -1,4 +1,4 @@
-import Capabilities
+import SubsystemCore
 import Certificates
 import Cluster
 import ClusterModel
@@ -174,7 +174,7 @@ extension ControlService {
         if let problem = await replica.snapshotProblem { lines.append(problem) }
         lines += await reported()
         lines += node.capabilities.filter { !$0.isPresent && $0.isRequired }.map { "\($0.cost) \($0.remedy)" }
-        let standings = await controller.allStandings
+        let standings = await controller.allRuntimeStatuses
         let state = await replica.state
         for record in state.activeJobs + state.jobs(in: .waitingDeadline).prefix(Self.unpagedLimit) {
             let name = record.specification.name

@@ -1,4 +1,4 @@
-import Capabilities
+import SubsystemCore
 import Certificates
 import Cluster
 import ClusterModel

@@ -1,4 +1,4 @@
-import Capabilities
+import SubsystemCore
 import ClusterModel
 import ClusterState
 import ControlMessages
@@ -114,7 +114,7 @@ extension ControlService {
             }
             if reply.node.isEmpty, id == submission.id, let estimate = forecast.prospect.estimate {
                 reply.estimate = estimate.wire
-                await controller.outlook.note(estimate, for: id)
+                await controller.estimator.note(estimate, for: id)
             }
         }
         return reply
@@ -380,8 +380,8 @@ extension ControlService {
         if !state.nodes.isEmpty, holder != node.node {
             let able = state.nodes.filter {
                 $0.state.isLive && (holder == nil || $0.node == holder)
-                    && Obstacle.constraint(of: record.specification, on: $0) == nil
-                    && (holder != nil || !Obstacle.isRefused(record.specification, by: $0))
+                    && UnschedulableReason.constraint(of: record.specification, on: $0) == nil
+                    && (holder != nil || !UnschedulableReason.isRefused(record.specification, by: $0))
             }
             // Where no node may run it now, there is nothing to hold it against.
             guard let roomiest = able.max(by: { $0.memory < $1.memory }),

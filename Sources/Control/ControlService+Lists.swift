@@ -34,7 +34,7 @@ extension ControlService {
         var reply = WireJobListReply()
         reply.ageSeconds = await age()
         let state = await replica.state
-        let (own, moment) = (await controller.allStandings, now())
+        let (own, moment) = (await controller.allRuntimeStatuses, now())
         // Only of jobs with containers other nodes may know more.
         var (rows, placed) = ([JobRow](), [JobRecord]())
         // The next page speaks of what comes after it.

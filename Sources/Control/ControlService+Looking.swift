@@ -1,4 +1,4 @@
-import Capabilities
+import SubsystemCore
 import Checkpointing
 import ClusterModel
 import ClusterState
@@ -56,7 +56,7 @@ extension ControlService {
         return jobs.filter { $0.state.mayHaveContainer && unsure[$0.id] == nil }
     }
 
-    private func allocated(_ jobs: [JobRecord], _ standings: [JobID: JobStanding]) -> Double {
+    private func allocated(_ jobs: [JobRecord], _ standings: [JobID: JobRuntimeStatus]) -> Double {
         jobs.reduce(0) {
             $0 + (standings[$1.id]?.allocation ?? $1.allocation).rawValue
         }
@@ -124,7 +124,7 @@ extension ControlService {
 
     private func wireNode() async -> WireNode {
         let jobs = await held(replica.state.activeJobs(on: node.node).filter { $0.node == node.node })
-        let standings = await controller.allStandings
+        let standings = await controller.allRuntimeStatuses
         let use = await controller.use
         let reading = await resources.reading
         var wire = WireNode()

@@ -1,4 +1,4 @@
-import Capabilities
+import SubsystemCore
 import ClusterModel
 import ClusterState
 import ControlMessages
@@ -20,13 +20,13 @@ extension ControlService {
     func others(for call: RPCCall) -> OtherNodes? { call.peer.node == nil ? others : nil }
 
     /// What is known of jobs beyond their records, here and on the nodes that have them.
-    func standings(of records: [JobRecord], for call: RPCCall) async -> [JobID: JobStanding] {
-        let own = await controller.allStandings
+    func standings(of records: [JobRecord], for call: RPCCall) async -> [JobID: JobRuntimeStatus] {
+        let own = await controller.allRuntimeStatuses
         let elsewhere = records.thoseWithContainers.filter { $0.node != nil && $0.node != node.node }
         guard let others = others(for: call), !elsewhere.isEmpty else { return own }
         let reports = await others.reports(of: Set(elsewhere.compactMap(\.node)).sorted())
         let told = Dictionary(reports.values.flatMap(\.jobs).map { ($0.id, $0) }) { first, _ in first }
-        return elsewhere.reduce(into: own) { $0[$1.id] = told[$1.id.rawValue].map(JobStanding.init) }
+        return elsewhere.reduce(into: own) { $0[$1.id] = told[$1.id.rawValue].map(JobRuntimeStatus.init) }
     }
 
     /// Only output outlasts a machine.

@@ -1,4 +1,4 @@
-import Capabilities
+import SubsystemCore
 import ClusterModel
 import ClusterState
 import ControlMessages
@@ -14,7 +14,7 @@ extension ControlService {
         var summary = await summaries([record], standing.map { [record.id: $0] } ?? [:])[0]
         // Only the first of a long line have it in their records.
         if summary.hasEstimate, record.onlyWaits, await replica.state.waitingJobCount > 1 || record.isTask,
-            let reason = await controller.outlook.reason(for: record.id),
+            let reason = await controller.estimator.reason(for: record.id),
             !Placement.isSameReason(reason, record.message)
         {
             summary.waitsFor = reason
@@ -23,7 +23,7 @@ extension ControlService {
     }
 
     /// What lists and watches show of jobs, in their order.
-    func summaries(_ records: [JobRecord], _ standings: [JobID: JobStanding]) async -> [WireJobSummary] {
+    func summaries(_ records: [JobRecord], _ standings: [JobID: JobRuntimeStatus]) async -> [WireJobSummary] {
         let moment = now()
         let placed = records.thoseWithContainers
         let (unsure, held) = (await unsure(of: placed), await heldUp(placed))
@@ -143,7 +143,7 @@ struct JobRow {
 
 extension JobRow {
     /// With all that can be said without asking the job's node or the queue.
-    init(_ record: JobRecord, standing: JobStanding?, now: Timestamp) {
+    init(_ record: JobRecord, standing: JobRuntimeStatus?, now: Timestamp) {
         self.init(mark: record.mark, summary: record.wireSummary(standing: standing, now: now))
         guard record.state == .queued else { return }
         if record.shownState == .queued { summary.waitsFor = record.haltSentence ?? record.message }

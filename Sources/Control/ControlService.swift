@@ -1,4 +1,4 @@
-package import Capabilities
+package import SubsystemCore
 package import Certificates
 package import Cluster
 package import ClusterModel
@@ -30,7 +30,7 @@ package struct ControlService: Sendable {
     let containerLogs: any LogSource
     let resources: ResourceMonitor
     let metrics: AgentMetrics
-    let leader: Reign?
+    let leader: Leadership?
     let fencing: FencingConfiguration
     let gossip: GossipService?
     /// What the agent's other capabilities say is wrong.
@@ -58,7 +58,7 @@ package struct ControlService: Sendable {
         containerLogs: any LogSource,
         resources: ResourceMonitor,
         metrics: AgentMetrics,
-        leader: Reign? = nil,
+        leader: Leadership? = nil,
         fencing: FencingConfiguration = FencingConfiguration(),
         gossip: GossipService? = nil,
         reported: @escaping @Sendable () async -> [String] = { [] },

@@ -33,7 +33,7 @@ package actor ResourceMonitor: Service {
     package func run() async throws {
         await cancelWhenGracefulShutdown {
             while !Task.isCancelled {
-                try? await Beat.wait(self.period)
+                try? await Ticker.wait(self.period)
                 await self.read()
             }
         }

@@ -5,7 +5,7 @@ import Jobs
 
 extension JobRecord {
     /// The summary that lists and watches show.
-    func wireSummary(standing: JobStanding?, now: Timestamp) -> WireJobSummary {
+    func wireSummary(standing: JobRuntimeStatus?, now: Timestamp) -> WireJobSummary {
         var summary = WireJobSummary()
         summary.id = id.rawValue
         summary.name = specification.name
@@ -58,7 +58,7 @@ extension JobRecord {
         }
     }
 
-    private func condition(standing: JobStanding?, deadline: Timestamp, now: Timestamp) -> String {
+    private func condition(standing: JobRuntimeStatus?, deadline: Timestamp, now: Timestamp) -> String {
         if now > deadline, !state.isFinal { return "missed" }
         // Who cancels a job in time does not wait for it any more.
         if state == .cancelled, let ended { return ended <= deadline ? "" : "missed" }

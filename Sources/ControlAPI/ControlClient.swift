@@ -11,13 +11,13 @@ package import Transport
 package final class ControlClient: Sendable {
     /// The connection that carries the calls.
     package let rpc: RPCClient
-    private let signatory: any Signatory
+    private let signer: any Signer
 
     /// Of all clients in this process that were given no other; made when first used, and never ended: what a
     /// connection leaves may still want to be freed on it.
     private static let sharedLoop: any EventLoopGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
 
-    private init(_ rpc: RPCClient, _ signatory: any Signatory) { (self.rpc, self.signatory) = (rpc, signatory) }
+    private init(_ rpc: RPCClient, _ signer: any Signer) { (self.rpc, self.signer) = (rpc, signer) }
 
     /// Does beforehand what the first connection of a process would wait for; it blocks its thread.
     package static func warmUp(_ identity: EarlyIdentity) {
@@ -87,7 +87,7 @@ package final class ControlClient: Sendable {
         timeout: Duration? = nil
     ) async throws -> Reply {
         assert(method.facts.flow == .once)
-        let payload = try method.payload(request, signedBy: signatory)
+        let payload = try method.payload(request, signedBy: signer)
         return try await method.reply(
             rpc.call(method.facts.number, payload: payload, timeout: timeout ?? method.timeout(request))
         )
@@ -110,7 +110,7 @@ package final class ControlClient: Sendable {
 
     /// What cannot be signed goes out as it is, and the agent says so where it needs the proof.
     private func firstMessage<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) -> ByteBuffer {
-        (try? method.payload(request, signedBy: signatory)) ?? ByteBuffer(message: request)
+        (try? method.payload(request, signedBy: signer)) ?? ByteBuffer(message: request)
     }
 }
 

@@ -34,11 +34,11 @@ package struct CopySettings: Sendable {
     /// Wait before a copy is tried again that no holder could give.
     var retry: Duration = .seconds(10)
     /// How long it is tried before it is declined, so that another node is asked for it.
-    var retryPatience: Duration = .seconds(120)
+    var retryTimeout: Duration = .seconds(120)
     /// The longest that a node is told of a checkpoint that is being written.
     var offerTimeout: Duration = .seconds(5)
     /// How long what came of such a checkpoint waits to be asked for.
-    var earlyPatience: Duration = .seconds(30)
+    var earlyTimeout: Duration = .seconds(30)
 
     package init() {}
 }
@@ -93,13 +93,13 @@ package actor CopyKeeper: CopySource, Service {
         (self.node, self.replica, self.images, self.link, self.hub) = (node, replica, images, link, hub)
         (self.settings, self.metrics, self.logger, self.now) = (settings, metrics, logger, now)
         scrub = ScrubPlan(period: settings.scrubPeriod)
-        retries = CopyRetries(pause: settings.retry, patience: settings.retryPatience)
+        retries = CopyRetries(pause: settings.retry, patience: settings.retryTimeout)
         early = EarlyCopies(
             images: images,
             link: link,
             limit: settings.fetchLimit,
             longest: settings.limits.store,
-            patience: settings.earlyPatience,
+            patience: settings.earlyTimeout,
             clock: replica.clock,
             metrics: metrics,
             logger: logger
@@ -118,7 +118,7 @@ package actor CopyKeeper: CopySource, Service {
             } regularly: {
                 await self.look()
                 let mayFetch = await self.replica.state.hasActiveJobsAndCheckpoints
-                try? await self.replica.calm.wait(.seconds(1), minding: mayFetch ? nil : .jobs)
+                try? await self.replica.idleBackoff.wait(.seconds(1), minding: mayFetch ? nil : .jobs)
             }
             _ = await (scrubbing, sweeping)
             await end()

@@ -17,9 +17,9 @@ extension Fleet {
         enforceLimits(&plan, now: now)
         charge(until: now)
         let allowances = classes.indices.map { keepBudget(of: $0, &plan, now: now) }
-        let (chosen, outlook) = forecast(demand, allowances: allowances, now: now)
+        let (chosen, forecast) = forecast(demand, allowances: allowances, now: now)
         for arrival in chosen {
-            let starts = outlook.served[arrival.machine] ?? []
+            let starts = forecast.served[arrival.machine] ?? []
             let reason = Order.Reason.jobs(
                 first: starts[0].ticket.id.rawValue,
                 count: starts.count,
@@ -29,7 +29,7 @@ extension Fleet {
         }
         for kind in classes.indices where !classes[kind].isFrozen {
             let allowance = allowances[kind] - chosen.count { $0.kind == kind }
-            if !isFixed(kind) { level(kind, allowance: allowance, outlook, &plan, now: now) }
+            if !isFixed(kind) { level(kind, allowance: allowance, forecast, &plan, now: now) }
             if isPaused(kind, now: now) { plan.deadline = min(plan.deadline, records[kind].pausedUntil) }
             planBudget(of: kind, &plan, now: now)
         }
@@ -62,7 +62,7 @@ extension Fleet {
         _ demand: Demand,
         allowances: [Int],
         now: Double
-    ) -> (chosen: [Growth.Arrival], outlook: Growth.Outlook) {
+    ) -> (chosen: [Growth.Arrival], forecast: Growth.Forecast) {
         var (sources, coming, horizon) = ([Growth.Source](), [Growth.Arrival](), -Double.infinity)
         let isWanted = demand.pools.indices.map(demand.concerns)
         for kind in classes.indices where (demand.seats != nil || isWanted[kind]) && !isFixed(kind) {
@@ -107,18 +107,18 @@ extension Fleet {
 
     /// The same with the numbers of machines in the place of those of nodes.
     private func renumbered(
-        _ found: (chosen: [Growth.Arrival], outlook: Growth.Outlook),
+        _ found: (chosen: [Growth.Arrival], forecast: Growth.Forecast),
         by seats: [Demand.Seat]
-    ) -> (chosen: [Growth.Arrival], outlook: Growth.Outlook) {
-        var (chosen, outlook) = (found.chosen, Growth.Outlook())
+    ) -> (chosen: [Growth.Arrival], forecast: Growth.Forecast) {
+        var (chosen, forecast) = (found.chosen, Growth.Forecast())
         for (number, seat) in seats.enumerated() {
-            outlook.served[number] = found.outlook.served[seat.node]
-            outlook.firstUse[number] = found.outlook.firstUse[seat.node]
+            forecast.served[number] = found.forecast.served[seat.node]
+            forecast.firstUse[number] = found.forecast.firstUse[seat.node]
         }
         for index in chosen.indices {
             chosen[index].machine = seats.firstIndex { $0.node == chosen[index].machine } ?? 0
         }
-        return (chosen, outlook)
+        return (chosen, forecast)
     }
 
     /// When a machine takes jobs that boots, or is started now; a moment in the past for one that is late.
@@ -150,7 +150,7 @@ extension Fleet {
     private mutating func level(
         _ kind: Int,
         allowance: Int,
-        _ outlook: Growth.Outlook,
+        _ forecast: Growth.Forecast,
         _ plan: inout Plan,
         now: Double
     ) {
@@ -158,7 +158,7 @@ extension Fleet {
         // What was stopped by hand is not made up for.
         let minimum = classes[kind].minimum - numbers.prefix(classes[kind].maximum).count { machines[$0].isBarred }
         var count = numbers.count { machines[$0].power == .on || machines[$0].power == .booting }
-        let wanted = max(minimum, spareLevel(of: kind, outlook))
+        let wanted = max(minimum, spareLevel(of: kind, forecast))
         if count < wanted, !isPaused(kind, now: now), classes[kind].isAvailable {
             let free =
                 numbers.filter { machines[$0].power == .suspended } + numbers.filter { machines[$0].power == .off }
@@ -174,7 +174,7 @@ extension Fleet {
             let end = idleEnd(of: number)
             if end > now {
                 plan.deadline = min(plan.deadline, end)
-            } else if outlook.firstUse[number, default: .infinity] <= now + comeback(of: kind) {
+            } else if forecast.firstUse[number, default: .infinity] <= now + comeback(of: kind) {
                 plan.deadline = min(plan.deadline, now + Self.patience)
             } else {
                 plan.orders.append(stop(number, because: .idle(now - machines[number].lastUsed), now: now))
@@ -184,12 +184,12 @@ extension Fleet {
     }
 
     /// How many machines hold the jobs of a class and what it keeps spare; 0 when it keeps nothing.
-    private func spareLevel(of kind: Int, _ outlook: Growth.Outlook) -> Int {
+    private func spareLevel(of kind: Int, _ forecast: Growth.Forecast) -> Int {
         let settings = classes[kind]
         guard settings.spare > 0 || settings.spareMillis > 0 else { return 0 }
         var (busy, millis) = (0, records[kind].heldMillis + settings.spareMillis)
         for number in machines(of: kind) {
-            let starts = outlook.served[number] ?? []
+            let starts = forecast.served[number] ?? []
             if machines[number].jobCount > 0 || !starts.isEmpty { busy += 1 }
             millis += min(settings.room.millis, starts.reduce(0) { $0 + $1.ticket.size.millis })
         }

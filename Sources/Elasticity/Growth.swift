@@ -22,7 +22,7 @@ struct Growth {
     }
 
     /// What a rehearsal has shown.
-    struct Outlook {
+    struct Forecast {
         /// By machine: the jobs that start on it the moment it is ready.
         var served: [Int: [Rehearsal.Start]] = [:]
         /// By machine: when it first gets a job.
@@ -44,12 +44,12 @@ struct Growth {
         from sources: [Source],
         allowances: [Int],
         beside coming: [Arrival]
-    ) -> (chosen: [Arrival], outlook: Outlook) {
+    ) -> (chosen: [Arrival], forecast: Forecast) {
         var (sources, allowances, chosen) = (sources, allowances, [Arrival]())
-        var outlook = rehearse(coming, sources)
+        var forecast = rehearse(coming, sources)
         // A source has a turn for its full machines and one for the rest; what is left over waits for the next look.
         for _ in 0..<4 * sources.count {
-            let bids = sources.indices.map { bid(of: sources[$0], outlook.moments[$0], outlook, allowances) }
+            let bids = sources.indices.map { bid(of: sources[$0], forecast.moments[$0], forecast, allowances) }
             func rank(_ source: Int) -> (Double, Double) { (bids[source][0], sources[source].ready) }
             let ranking = sources.indices.filter { !bids[$0].isEmpty }.sorted { rank($0) < rank($1) }
             guard let best = ranking.first else { break }
@@ -60,17 +60,17 @@ struct Growth {
             }
             sources[best].machines.removeFirst(count)
             allowances[source.kind] -= count
-            outlook = rehearse(coming + chosen, sources)
+            forecast = rehearse(coming + chosen, sources)
         }
         // Quick machines that were chosen later may have done the work of slow ones before these are ready.
-        return (chosen.filter { outlook.served[$0.machine] != nil }, outlook)
+        return (chosen.filter { forecast.served[$0.machine] != nil }, forecast)
     }
 
     /// For each machine of a source that would get jobs, what a vCPU in use costs on it; ascending.
-    private func bid(of source: Source, _ moment: Rehearsal?, _ outlook: Outlook, _ allowances: [Int]) -> [Double] {
+    private func bid(of source: Source, _ moment: Rehearsal?, _ forecast: Forecast, _ allowances: [Int]) -> [Double] {
         guard var trial = moment, allowances[source.kind] > 0 else { return [] }
         // A job whose machine is on its way waits for that, unless only an earlier one keeps its deadline.
-        for start in outlook.served.values.joined() where start.time > source.ready {
+        for start in forecast.served.values.joined() where start.time > source.ready {
             let latest = start.ticket.deadline - trial.line.expected(of: start.ticket)
             if start.time <= latest || source.ready > latest { trial.line.remove(start.ticket.id) }
         }
@@ -85,14 +85,14 @@ struct Growth {
     }
 
     /// Runs the queue up to the horizon, with machines that join on the way.
-    private func rehearse(_ arrivals: [Arrival], _ sources: [Source]) -> Outlook {
-        var (rehearsal, outlook) = (rehearsal, Outlook())
+    private func rehearse(_ arrivals: [Arrival], _ sources: [Source]) -> Forecast {
+        var (rehearsal, forecast) = (rehearsal, Forecast())
         let joining = Dictionary(grouping: arrivals, by: \.time)
         func advance(to moment: Double) -> [Rehearsal.Start] {
             rehearsal.wake(at: moment)
             var all: [Rehearsal.Start] = []
             repeat { all += rehearsal.step() ?? [] } while rehearsal.now < moment && !rehearsal.isOver
-            for start in all where outlook.firstUse[start.node] == nil { outlook.firstUse[start.node] = start.time }
+            for start in all where forecast.firstUse[start.node] == nil { forecast.firstUse[start.node] = start.time }
             return all
         }
         for moment in Set(joining.keys).union(sources.map(\.ready) + [horizon]).sorted() where !rehearsal.isOver {
@@ -101,13 +101,13 @@ struct Growth {
                 for arrival in joined { rehearsal.line.open(arrival.machine, to: pools[arrival.group]) }
                 let numbers = Set(joined.map(\.machine))
                 for start in advance(to: moment) where numbers.contains(start.node) {
-                    outlook.served[start.node, default: []].append(start)
+                    forecast.served[start.node, default: []].append(start)
                 }
             }
             for source in sources.indices where sources[source].ready == moment && rehearsal.line.waitingCount > 0 {
-                outlook.moments[source] = rehearsal
+                forecast.moments[source] = rehearsal
             }
         }
-        return outlook
+        return forecast
     }
 }

@@ -22,14 +22,14 @@ extension FileService {
     func findImage(_ request: WireImageFindRequest, _ call: RPCCall) async throws -> WireImageFindReply {
         let (user, access) = (UserID(rawValue: call.peer.commonName), await replica.state.access)
         let job = JobSpecification(name: "", kind: .batch, image: .rootArchive(path: request.path))
-        var confinement: Confinement?
+        var securityContext: SecurityContext?
         if call.peer.right != .admin {
-            do { confinement = try access.admit(job, of: user).map { access.confinement(of: user, boundTo: $0) } } catch
+            do { securityContext = try access.admit(job, of: user).map { access.securityContext(of: user, boundTo: $0) } } catch
             {
                 return WireImageFindReply()
             }
         }
-        let isOnNode = await host?.images.has(job.image, under: confinement, ImageAccess()) == true
+        let isOnNode = await host?.images.has(job.image, under: securityContext, ImageAccess()) == true
         return .with { $0.isOnNode = isOnNode }
     }
 
@@ -37,15 +37,15 @@ extension FileService {
 
     func offer(_ request: WireImageOfferRequest, _ call: RPCCall) async throws -> WireImageOfferReply {
         let job = try await suppliedJob(request.job, call)
-        let confinement = await replica.state.confinement(of: job)
+        let securityContext = await replica.state.securityContext(of: job)
         let lack = RPCFailure(.notFound, "node \(node) does not have the job's image")
         guard let host else { throw lack }
         guard request.step != .look else {
-            guard await host.hasImage(of: job, under: confinement) else { throw lack }
+            guard await host.hasImage(of: job, under: securityContext) else { throw lack }
             return WireImageOfferReply()
         }
         return try await failing {
-            guard let image = try await host.lendImage(of: job, under: confinement, mayFetch: true) else { throw lack }
+            guard let image = try await host.lendImage(of: job, under: securityContext, mayFetch: true) else { throw lack }
             let (description, digest) = (
                 try JSONEncoder().encode(image), request.step == .pack ? try await pack(image, for: job) : ""
             )
@@ -135,6 +135,6 @@ extension FileService {
         let hasNothing =
             job.environment.isEmpty && job.mounts.isEmpty && job.container.furtherCapabilities.isEmpty
             && job.files.inputs == nil && job.files.secrets == nil && job.files.output == nil
-        return hasNothing || Obstacle.constraint(of: job, on: other) == nil && !Obstacle.isRefused(job, by: other)
+        return hasNothing || UnschedulableReason.constraint(of: job, on: other) == nil && !UnschedulableReason.isRefused(job, by: other)
     }
 }

@@ -1,4 +1,4 @@
-package import Capabilities
+package import SubsystemCore
 package import ClusterModel
 import ClusterState
 import ControlMessages
@@ -50,7 +50,7 @@ package final class FileService: Service {
     package func run() async throws {
         await cancelWhenGracefulShutdown { [self] in
             var (nextCollection, watch) = (ContinuousClock.now + .seconds(60), UploadWatch())
-            while (try? await replica.calm.wait(.seconds(2), minding: .jobs)) != nil {
+            while (try? await replica.idleBackoff.wait(.seconds(2), minding: .jobs)) != nil {
                 let (state, isDue) = (await replica.state, nextCollection <= .now)
                 let votes = await replica.votes(node) || state.nodes.isEmpty
                 // Starting over also finds a file that was deleted from the store.
@@ -107,10 +107,10 @@ package final class FileService: Service {
     }
 }
 
-extension Capability {
+extension Subsystem {
     /// Takes uploads, and gives them and images to the nodes that need them.
-    package static func files(_ service: FileService) -> Capability {
-        Capability(
+    package static func files(_ service: FileService) -> Subsystem {
+        Subsystem(
             "files",
             routes: [
                 Route(exchanging: .fileUpload, service.receive), Route(.fileFind, service.find),

@@ -20,7 +20,7 @@ extension Draft {
     var software: String { runsOnNodeFiles ? "the node" : "the image" }
 
     /// All that the job sees, for people.
-    var sight: String {
+    var observation: String {
         let base = runsOnNodeFiles ? "the node's programs, read-only" : "the image"
         let folders = openFolders + mounts.map(\.source)
         return folders.isEmpty ? base : "\(base)\(runsOnNodeFiles ? "," : "") and \(folders.joined(separator: ", "))"
@@ -38,10 +38,10 @@ extension Draft {
     /// Says what a task sees that has no container where it comes from.
     func remarkOnSight(line: Int, subject: String) {
         guard runsOnNodeFiles else {
-            let reason = "there it runs among the files of the node; here it sees only \(sight)"
+            let reason = "there it runs among the files of the node; here it sees only \(observation)"
             return remark(line, subject, .paths, reason)
         }
-        remark(line, subject, nil, "it sees only \(sight)")
+        remark(line, subject, nil, "it sees only \(observation)")
         // The id of an app only looks like a path.
         var said: Set<String> = [variable("MARATHON_APP_ID") ?? ""]
         for word in (command + arguments + variables.map(\.value)).flatMap(pathWords)

@@ -82,7 +82,7 @@ struct ScriptSurvey {
                 say(line, path.written, .paths, Reason.unseen)
             }
         }
-        draft.remark(0, "", nil, "the script sees \(draft.sight)")
+        draft.remark(0, "", nil, "the script sees \(draft.observation)")
     }
 
     /// The words of each command of a line, and once more without each word that only opens it.

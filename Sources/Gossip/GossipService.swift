@@ -1,5 +1,5 @@
 package import AgentConfiguration
-package import Capabilities
+package import SubsystemCore
 package import ClusterModel
 import ClusterState
 import ControlMessages
@@ -123,7 +123,7 @@ package final class GossipService: Service, GossipStreams {
                 // Among several sites, gossip itself says when a node must stand in for a gateway.
                 let records = await self.replica.state.nodes
                 let isOneSite = oneSite.value(of: records) { $0.allSatisfy { $0.site == self.facts.site } }
-                try? await self.replica.calm.wait(.milliseconds(500), minding: isOneSite ? .jobs : nil)
+                try? await self.replica.idleBackoff.wait(.milliseconds(500), minding: isOneSite ? .jobs : nil)
             }
         }
         await leave()

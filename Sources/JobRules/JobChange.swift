@@ -8,13 +8,13 @@ struct JobChange {
     let time: Timestamp
     /// As they are when the transition happens.
     let nodes: NodeTable
-    /// See `JobSurroundings.keepsWaitingRestores`.
+    /// See `JobContext.keepsWaitingRestores`.
     let keepsWaitingRestores: Bool
     let countsUsage: Bool
     let usesVersion10Rules: Bool
     private(set) var decisions: [Decision] = []
 
-    init(_ record: JobRecord, at time: Timestamp, in cluster: JobSurroundings) {
+    init(_ record: JobRecord, at time: Timestamp, in cluster: JobContext) {
         self.record = record
         self.time = time
         nodes = cluster.nodes

@@ -3,7 +3,7 @@ package import ClusterModel
 package import StateCore
 
 /// What users ask of a job, what its agent sees, and what policies decide about it.
-package enum JobCommand: CapabilityCommand {
+package enum JobCommand: SubsystemCommand {
     /// Sets the bounds of the state.
     case configure(StateLimits)
     indirect case submit(Submission)
@@ -108,7 +108,7 @@ package enum JobCommand: CapabilityCommand {
 
 extension JobTable {
     /// Carries a command out, or refuses it and changes nothing.
-    package mutating func apply(_ command: JobCommand, in cluster: JobSurroundings) throws(Refusal) -> Acceptance {
+    package mutating func apply(_ command: JobCommand, in cluster: JobContext) throws(Refusal) -> Acceptance {
         switch command {
         case .configure(let limits): try configure(limits)
         case .submit(let submission): try submit(submission, in: cluster)

@@ -32,7 +32,7 @@ extension JobTable {
         on node: NodeID,
         offering network: NodeNetwork?,
         at time: Timestamp,
-        in cluster: JobSurroundings
+        in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
         guard let record = records[job], let wanted = record.specification.network else {
             return try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.begin(on: node) }

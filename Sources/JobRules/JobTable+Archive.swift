@@ -35,7 +35,7 @@ extension JobTable {
         if !acceptance.changed.contains(id) { acceptance.changed.append(id) }
     }
 
-    mutating func prune(at time: Timestamp, in cluster: JobSurroundings) -> Acceptance {
+    mutating func prune(at time: Timestamp, in cluster: JobContext) -> Acceptance {
         var over = jobs(in: .leaving).prefix { ($0.ended ?? time) + limits.endedRetention <= time }.map(\.id)
         if !cluster.archivesJobs {
             let ended = jobs(in: .all).compactMap { job in job.ended.map { JobMark(time: $0, id: job.id) } }

@@ -14,7 +14,7 @@ extension JobTable {
 
     /// The nodes that alone have the checkpoint with which a queued job waits; empty when one of them is there, or it
     /// waits with none.
-    package func absentHolders(for job: JobRecord, in cluster: JobSurroundings) -> [NodeID] {
+    package func absentHolders(for job: JobRecord, in cluster: JobContext) -> [NodeID] {
         guard job.state == .queued, let resumption = job.resumption, let entry = job.checkpoint(resumption.generation),
             !cluster.nodes.holds(entry)
         else { return [] }
@@ -25,7 +25,7 @@ extension JobTable {
     package mutating func nodeReturned(
         _ node: NodeID,
         at time: Timestamp,
-        in cluster: JobSurroundings,
+        in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
         for job in activeJobs where !absentHolders(for: job, in: cluster).isEmpty {
@@ -36,7 +36,7 @@ extension JobTable {
     }
 
     /// Refuses a departure that would take containers, or work that is nowhere else, with it.
-    package func requireHarmless(_ departure: NodeDeparture, in cluster: JobSurroundings) throws(Refusal) {
+    package func requireHarmless(_ departure: NodeDeparture, in cluster: JobContext) throws(Refusal) {
         let node = departure.node
         let left = jobs(in: .on(node)).filter {
             ($0.state.mayHaveContainer && $0.node == node)
@@ -65,7 +65,7 @@ extension JobTable {
     package mutating func nodeLeft(
         _ node: NodeID,
         at time: Timestamp,
-        in cluster: JobSurroundings,
+        in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
         goOn(without: node, cause: "Node \(node) left the cluster.", at: time, in: cluster, into: &acceptance)
@@ -82,7 +82,7 @@ extension JobTable {
         _ node: NodeID,
         cause: String,
         at time: Timestamp,
-        in cluster: JobSurroundings,
+        in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
         goOn(without: node, cause: cause, at: time, in: cluster, into: &acceptance)
@@ -101,7 +101,7 @@ extension JobTable {
         restartsJobs: Bool,
         by user: UserID,
         at time: Timestamp,
-        in cluster: JobSurroundings,
+        in cluster: JobContext,
         into acceptance: inout Acceptance
     ) throws(Refusal) {
         // Earlier releases store every active job here, which starts the run time of one from before version 9.
@@ -122,7 +122,7 @@ extension JobTable {
         _ sentence: String,
         end: Timestamp?,
         at time: Timestamp,
-        in cluster: JobSurroundings
+        in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
         guard let job = records[id], job.awaitsAdmission else {
             throw Refusal(.stale, "Job \(id) is not to be judged.")
@@ -151,7 +151,7 @@ extension JobTable {
         _ sentence: String,
         end: Timestamp?,
         at time: Timestamp,
-        in cluster: JobSurroundings
+        in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
         guard let job = records[id], job.hasPromise, !job.state.isFinal else {
             throw Refusal(.stale, "Job \(id) has no admitted deadline.")
@@ -174,7 +174,7 @@ extension JobTable {
     package mutating func undrain(
         _ node: NodeID,
         at time: Timestamp,
-        in cluster: JobSurroundings,
+        in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
         for job in jobs(in: .on(node))
@@ -190,7 +190,7 @@ extension JobTable {
         without node: NodeID,
         cause: String,
         at time: Timestamp,
-        in cluster: JobSurroundings,
+        in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
         let others = jobs(in: .checkpointOn(node)).filter { !$0.state.isFinal && !$0.groups.contains(.on(node)) }

@@ -4,7 +4,7 @@ package import ShareRules
 package import StateCore
 
 /// What the rules of jobs need to know of the rest of the state.
-package struct JobSurroundings: Sendable {
+package struct JobContext: Sendable {
     let nodes: NodeTable
     /// Whether every node counts run times and the usage of accounts.
     let countsUsage: Bool
@@ -153,7 +153,7 @@ extension JobTable {
     mutating func change(
         _ id: JobID,
         at time: Timestamp,
-        in cluster: JobSurroundings,
+        in cluster: JobContext,
         _ body: (inout JobChange) throws(Refusal) -> Void
     ) throws(Refusal) -> Acceptance {
         guard let record = records[id] ?? unborn(id) else {
@@ -196,7 +196,7 @@ extension JobTable {
         return Acceptance()
     }
 
-    mutating func submit(_ submission: Submission, in cluster: JobSurroundings) throws(Refusal) -> Acceptance {
+    mutating func submit(_ submission: Submission, in cluster: JobContext) throws(Refusal) -> Acceptance {
         let name = submission.specification.name
         if let key = submission.idempotencyKey {
             guard (1...64).contains(key.utf8.count) else {
@@ -256,7 +256,7 @@ extension JobTable {
         return acceptance
     }
 
-    mutating func record(_ readings: [LedgerReading], at time: Timestamp, in cluster: JobSurroundings) -> Acceptance {
+    mutating func record(_ readings: [LedgerReading], at time: Timestamp, in cluster: JobContext) -> Acceptance {
         var acceptance = Acceptance()
         for reading in readings {
             // A reading of a container that has ended in the meantime is no error: its last one came with its exit.
@@ -275,7 +275,7 @@ extension JobTable {
     mutating func allocate(
         _ changes: [AllocationChange],
         at time: Timestamp,
-        in cluster: JobSurroundings
+        in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
         guard changes.allSatisfy({ $0.allocation.rawValue.isFinite && $0.allocation >= .zero }) else {
             throw Refusal(.invalid, "An allocation is a finite number of vCPUs, at least 0.")
@@ -292,7 +292,7 @@ extension JobTable {
         return acceptance
     }
 
-    mutating func note(_ decisions: [Decision], in cluster: JobSurroundings) -> Acceptance {
+    mutating func note(_ decisions: [Decision], in cluster: JobContext) -> Acceptance {
         var acceptance = Acceptance()
         for decision in decisions {
             guard let record = records[decision.job] else { continue }

@@ -40,7 +40,7 @@ package struct ContainerPlan: Sendable, Equatable {
     /// Whether it is frozen when the node's lease expires; see `LeaseFile`.
     var isFenced: Bool
     /// What of the node it may use, and as whom; nil for a job that is bound to no account.
-    var confinement: Confinement?
+    var securityContext: SecurityContext?
     /// The array that the job is a task of.
     var array: JobID?
 
@@ -53,7 +53,7 @@ package struct ContainerPlan: Sendable, Equatable {
         devices: [Int] = [],
         network: ContainerNetwork? = nil,
         isFenced: Bool = false,
-        confinement: Confinement? = nil
+        securityContext: SecurityContext? = nil
     ) {
         self.key = key
         self.specification = specification
@@ -63,12 +63,12 @@ package struct ContainerPlan: Sendable, Equatable {
         self.devices = devices
         self.network = network
         self.isFenced = isFenced
-        self.confinement = confinement
+        self.securityContext = securityContext
     }
 }
 
 /// What became of the memory that a container did not have yet when it ran.
-package struct MemoryArrival: Sendable, Equatable {
+package struct PostCopyResult: Sendable, Equatable {
     /// How it ended.
     enum End: Sendable, Equatable {
         case complete
@@ -182,7 +182,7 @@ package protocol ContainerHost: CheckpointHost, MigrationHost, NetworkHost {
     /// Why containers cannot run before their memory is there on this node; nil when they can.
     var lazyRestoreObstacle: String? { get }
     /// Waits until a container's memory has arrived, or cannot; nil when it waits for none.
-    func memoryArrival(of key: ContainerKey) async -> MemoryArrival?
+    func memoryArrival(of key: ContainerKey) async -> PostCopyResult?
     /// Waits for the end of a container's first process; returns at once when it is over already.
     ///
     /// What it returns to a task that was cancelled means nothing.
@@ -191,7 +191,7 @@ package protocol ContainerHost: CheckpointHost, MigrationHost, NetworkHost {
     /// frozen container is thawed first.
     func stop(_ key: ContainerKey, grace: Duration) async throws
     /// Stores the output of a container that has ended, or keeps it; may be repeated.
-    func storeOutput(of key: ContainerKey, for job: JobRecord, under confinement: Confinement?) async -> OutputReport
+    func storeOutput(of key: ContainerKey, for job: JobRecord, under securityContext: SecurityContext?) async -> OutputReport
     /// Deletes everything of a container that has ended, but not the job's logs.
     func remove(_ key: ContainerKey) async throws
     /// Deletes what is left of a job that is forgotten: its logs.

@@ -95,7 +95,7 @@ extension NodeController {
     /// stays in the record, so that the next agent serves it.
     func endCheckpoints() async {
         let clock = ContinuousClock()
-        let end = clock.now + settings.checkpointPatience
+        let end = clock.now + settings.checkpointTimeout
         var nextCall = clock.now
         while clock.now < end {
             let open = operations.filter { $0.value.kind == .checkpoint }

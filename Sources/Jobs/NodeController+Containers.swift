@@ -11,7 +11,7 @@ import Transport
 // Starting, stopping and losing containers.
 extension NodeController {
     func plan(_ record: JobRecord, _ key: ContainerKey) async -> ContainerPlan {
-        let confinement = record.account == nil ? nil : await newestState.confinement(of: record)
+        let securityContext = record.account == nil ? nil : await newestState.securityContext(of: record)
         let routed = record.routedAddress == nil ? nil : await newestState.network.settings
         // An agent that was restarted between the decision and the start knows of no promise yet.
         let claim = claims[key.job] ?? claim(key.job, record.specification, memoryLimit: record.memoryLimit)
@@ -26,7 +26,7 @@ extension NodeController {
                 routed?.network(ofContainer: $0) ?? ContainerNetwork(address: $0, gateway: settings.network?.gateway)
             },
             isFenced: record.specification.onPartition == .stop,
-            confinement: confinement
+            securityContext: securityContext
         )
     }
 

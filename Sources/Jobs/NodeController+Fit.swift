@@ -20,7 +20,7 @@ extension NodeController {
         var anySize = job
         anySize.container.requiresCPUs = nil
         let usable = state.nodes.filter {
-            $0.state.isLive && Obstacle.constraint(of: anySize, on: $0) == nil && !Obstacle.isRefused(job, by: $0)
+            $0.state.isLive && UnschedulableReason.constraint(of: anySize, on: $0) == nil && !UnschedulableReason.isRefused(job, by: $0)
         }
         let (wanted, isRequired) = (job.resources.cpus, job.requiredCPUs != nil)
         // A job that names no number has 1, which says nothing about its needs.
@@ -31,17 +31,17 @@ extension NodeController {
             + (isRequired ? "it cannot start until a larger node joins" : "it runs with fewer")
     }
 
-    private nonisolated func misfit(_ job: JobSpecification, _ shares: ShareTable) -> Obstacle? {
+    private nonisolated func misfit(_ job: JobSpecification, _ shares: ShareTable) -> UnschedulableReason? {
         let labels = shares.labels(of: node) + settings.labels
         if let queue = job.terms.queue, shares.queue(queue)?.isServed(by: labels) != true { return .queue(queue) }
         if let kind = job.resources.gpuKind, devices(of: kind).count < job.resources.gpus { return .gpuKind(kind) }
-        return Obstacle.constraint(
+        return UnschedulableReason.constraint(
             of: job.constraints,
             on: node,
             site: settings.site,
             role: settings.role,
             labels: labels
-        ) ?? Obstacle.size(of: job, among: settings.capacity)
+        ) ?? UnschedulableReason.size(of: job, among: settings.capacity)
     }
 
     /// The smallest first, so that larger ones stay for who needs them.

@@ -13,7 +13,7 @@ extension NodeController {
             "\(output.destination.appending(record.outputSubfolders.joined(separator: "/")))"
             + (record.specification.outputFolder == nil ? "" : " of node \(node)")
         let storing = Task(name: "job.output") { [host] in
-            await host.storeOutput(of: key, for: record, under: state.confinement(of: record))
+            await host.storeOutput(of: key, for: record, under: state.securityContext(of: record))
         }
         // A job that was cancelled before its end still gets its output.
         if record.state != .stopping { containers[key.job]?.abandonOutput = { storing.cancel() } }

@@ -185,7 +185,7 @@ extension NodeController {
         var changes: [AllocationChange] = []
         for (record, allocation) in zip(records, allocations) {
             carryOut(allocation, decidedAt: began)
-            updateStanding(record, allocation)
+            updateRuntimeStatus(record, allocation)
             let isNew = abs(allocation.allocation.rawValue - record.allocation.rawValue) >= 0.05
             // That a deadline has passed is told once, whoever sees it first.
             let isOwn = speaks(of: record, state)
@@ -224,8 +224,8 @@ extension NodeController {
         }
     }
 
-    private func updateStanding(_ record: JobRecord, _ allocation: JobAllocation) {
-        var standing = standings[record.id] ?? JobStanding()
+    private func updateRuntimeStatus(_ record: JobRecord, _ allocation: JobAllocation) {
+        var standing = standings[record.id] ?? JobRuntimeStatus()
         standing.allocation = allocation.allocation
         standing.condition = allocation.condition?.rawValue ?? ""
         standing.desired = allocation.desired
@@ -237,7 +237,7 @@ extension NodeController {
     }
 
     /// Takes the newest readings into what is known of a job.
-    private func measure(_ record: JobRecord, from standing: JobStanding?) {
+    private func measure(_ record: JobRecord, from standing: JobRuntimeStatus?) {
         guard var standing else { return }
         standing.consumed = consumed(record)
         standing.usage = .zero
@@ -420,10 +420,10 @@ extension NodeController {
     }
 
     /// What is known of a job beyond its record.
-    package func standing(of job: JobID) -> JobStanding? { standings[job] }
+    package func standing(of job: JobID) -> JobRuntimeStatus? { standings[job] }
 
     /// What is known of all jobs beyond their records.
-    package var allStandings: [JobID: JobStanding] { standings }
+    package var allRuntimeStatuses: [JobID: JobRuntimeStatus] { standings }
 
     /// vCPUs and memory that the containers of this node use.
     package var use: (vcpus: VCPUCount, memory: ByteCount) {

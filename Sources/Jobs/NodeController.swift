@@ -30,7 +30,7 @@ package actor NodeController {
     /// Where jobs come from that move here.
     let link: any MigrationLink
     /// Gives what is here of jobs that leave.
-    let desk: MigrationDesk
+    let endpoint: MigrationEndpoint
     /// From the beginning: what changes between `open` and `run` concerns what `open` has begun.
     private let subscription: ChangeHub.Subscription
     /// Says that there may be retired checkpoints to be deleted: large files take their time, and nothing else waits
@@ -46,10 +46,10 @@ package actor NodeController {
     /// The clock that periods are counted by; it never goes back.
     let steady: @Sendable () -> ContinuousClock.Instant
     /// Turns of submissions that ask for a share of the node, from the question whether they fit to the durable answer.
-    package nonisolated let submissions = TurnQueue()
+    package nonisolated let submissions = AsyncMutex()
 
     /// When waiting jobs will start.
-    package nonisolated let outlook: Outlook
+    package nonisolated let estimator: StartEstimator
     /// The order of the jobs of an agent that is alone.
     var scheduler: Scheduler?
     var qos: QoSController
@@ -60,13 +60,13 @@ package actor NodeController {
     /// What is being done for a job.
     var operations: [JobID: Operation] = [:]
     /// What the last pass of the policy said.
-    var standings: [JobID: JobStanding] = [:]
+    var standings: [JobID: JobRuntimeStatus] = [:]
     /// What jobs hold of the node: each that was given a start, until it no longer may have a container.
     var claims: [JobID: Claim] = [:]
     /// Jobs whose checkpoint waits for others to end.
     var waitingCheckpoints: Set<JobID> = []
     /// Containers that run and whose memory has not arrived in full.
-    var arrivals: [ContainerKey: Arrival] = [:]
+    var arrivals: [ContainerKey: PostCopy] = [:]
     /// What went across of jobs whose move is about to be concluded.
     var arrivedBytes: [JobID: ByteCount] = [:]
     /// Jobs whose restore found that only this node's copy of the checkpoint is bad.
@@ -127,7 +127,7 @@ package actor NodeController {
         copies: any CopySource = NoCopies(),
         unsealed: @escaping @Sendable (JobRecord) async throws -> JobSpecification = { $0.specification },
         link: any MigrationLink = NoMigrations(),
-        desk: MigrationDesk = MigrationDesk(bytesPerSecond: 0, facts: { _ in MigrationFacts() }),
+        endpoint: MigrationEndpoint = MigrationEndpoint(bytesPerSecond: 0, facts: { _ in MigrationFacts() }),
         fence: any Fence = NoFence(),
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp,
@@ -138,10 +138,10 @@ package actor NodeController {
         self.host = host
         self.images = images
         (self.copies, self.unsealed) = (copies, unsealed)
-        (self.link, self.desk) = (link, desk)
+        (self.link, self.endpoint) = (link, endpoint)
         self.qos = settings.policyMemory.recall(with: qos) ?? QoSController(configuration: qos)
         subscription = hub.subscribe()
-        outlook = Outlook(node: node, replica: replica, hub: hub, settings: settings, now: now)
+        estimator = StartEstimator(node: node, replica: replica, hub: hub, settings: settings, now: now)
         self.metrics = metrics
         self.settings = settings
         self.fence = fence
@@ -181,10 +181,10 @@ package actor NodeController {
     private func tickUntilCancelled() async {
         while !Task.isCancelled {
             // Two readings close together would tell nothing of what a container uses.
-            let next = Beat.next(settings.period, after: .now + settings.period / 2)
+            let next = Ticker.next(settings.period, after: .now + settings.period / 2)
             await tick()
             if await isIdle() {
-                try? await replica.calm.wait(settings.period, minding: .jobs)
+                try? await replica.idleBackoff.wait(settings.period, minding: .jobs)
             } else {
                 try? await Task.sleep(until: next, clock: .continuous)
             }
@@ -206,7 +206,7 @@ package actor NodeController {
             await followLease()
             endOverdue()
             let period = min(settings.period, .milliseconds(fence.isUnlimited ? 1000 : 500))
-            try? await replica.calm.wait(period, minding: await isIdle() ? .jobs : nil)
+            try? await replica.idleBackoff.wait(period, minding: await isIdle() ? .jobs : nil)
         }
     }
 
@@ -214,7 +214,7 @@ package actor NodeController {
     private func collectUntilCancelled() async {
         while !Task.isCancelled {
             let isDone = await newestState.retiringCheckpoints.isEmpty
-            try? await replica.calm.wait(settings.period, minding: isDone ? .jobs : nil)
+            try? await replica.idleBackoff.wait(settings.period, minding: isDone ? .jobs : nil)
             collecting.continuation.yield()
         }
     }
@@ -230,7 +230,7 @@ package actor NodeController {
             // The policy forgets who does not run here, and a suspended one comes back.
             if record?.state == .suspended { widths[job] = width }
             // Before all else: the destination asks as soon as it knows.
-            desk.learn(record?.migration.flatMap { $0.source == node ? $0 : nil }, of: job, width: width)
+            endpoint.learn(record?.migration.flatMap { $0.source == node ? $0 : nil }, of: job, width: width)
             if let record { setAlarm(record) }
             if case .cancel = record?.request { containers[job]?.abandonOutput?() }
             if let operation = operations[job] {
@@ -243,7 +243,7 @@ package actor NodeController {
                 // Archived or forgotten: nothing of it may stay.
                 if standings[job] != nil {
                     Task(name: "job.forget") {
-                        if let record = try? await replica.job(job) { forgetStanding(record) }
+                        if let record = try? await replica.job(job) { forgetRuntimeStatus(record) }
                         standings[job] = nil
                     }
                 }
@@ -295,7 +295,7 @@ package actor NodeController {
         switch record.task {
         case .none:
             if let status, status.exit == nil { end(status.key, grace: .zero) }
-            if record.state.isFinal { forgetStanding(record) }
+            if record.state.isFinal { forgetRuntimeStatus(record) }
         case .wait:
             if let status {
                 if status.exit == nil { end(status.key, grace: .zero) }
@@ -382,7 +382,7 @@ package actor NodeController {
         }
     }
 
-    private func forgetStanding(_ record: JobRecord) {
+    private func forgetRuntimeStatus(_ record: JobRecord) {
         guard standings.removeValue(forKey: record.id) != nil else { return }
         grantsReported.remove(record.id)
         metrics.removeJob(name: record.specification.name)

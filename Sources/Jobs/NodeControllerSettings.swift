@@ -57,9 +57,9 @@ package struct NodeControllerSettings: Sendable {
     /// Wait before a container that could not be stopped is stopped again.
     var stopRetry: Duration = .seconds(2)
     /// How long an agent that stops waits for the checkpoints that it has called off.
-    var checkpointPatience: Duration = .seconds(15)
+    var checkpointTimeout: Duration = .seconds(15)
     /// How long an agent that stops waits for the memory of restored containers, which end with it otherwise.
-    var arrivalPatience: Duration = .seconds(20)
+    var postCopyTimeout: Duration = .seconds(20)
 
     package init(capacity: VCPUCount, memory: ByteCount, devices: [Int] = []) {
         self.capacity = capacity

@@ -18,11 +18,11 @@ extension SystemContainerHost {
     /// The job's own, and for one among the node's programs the folders that are open to its user.
     func mounts(of plan: ContainerPlan) -> [JobSpecification.Mount] {
         let own = plan.specification.mounts
-        guard plan.specification.runsOnNodeFiles, let confinement = plan.confinement else { return own }
+        guard plan.specification.runsOnNodeFiles, let securityContext = plan.securityContext else { return own }
         // One that this node lacks, or that the account cannot reach, is not the job's fault.
         return own
-            + confinement.openFolders(beside: own).filter {
-                FileSystem.exists($0.source) && (try? runtime.requireMounts([$0], under: confinement)) != nil
+            + securityContext.openFolders(beside: own).filter {
+                FileSystem.exists($0.source) && (try? runtime.requireMounts([$0], under: securityContext)) != nil
             }
     }
 
@@ -32,7 +32,7 @@ extension SystemContainerHost {
         request.keepsMoreLogs = plan.specification.files.output != nil
         // Better now than after hours of work.
         if let folder = plan.specification.outputFolder {
-            try await runtime.deliver(nil, to: folder, under: plan.confinement)
+            try await runtime.deliver(nil, to: folder, under: plan.securityContext)
         }
         (request.files, request.environment) = try await supplier.supplies(
             of: plan.key.job,
@@ -56,7 +56,7 @@ extension SystemContainerHost {
     package func storeOutput(
         of key: ContainerKey,
         for job: JobRecord,
-        under confinement: Confinement?
+        under securityContext: SecurityContext?
     ) async -> OutputReport {
         var report = OutputReport()
         guard let output = job.specification.files.output else { return report }
@@ -76,7 +76,7 @@ extension SystemContainerHost {
             try await writeStreams(of: key.job, into: folder)
             report.hasWholeLog = archive.isWhole(upTo: key, in: runtime.logsFolder(of: self.id(key)))
             switch output.destination {
-            case .folder(let path): try await runtime.deliver(folder, to: path, below: names, under: confinement)
+            case .folder(let path): try await runtime.deliver(folder, to: path, below: names, under: securityContext)
             case .storage(let place):
                 let links = try await supplier.store(
                     folder,
@@ -108,9 +108,9 @@ extension SystemContainerHost {
         _ id: String,
         to path: String,
         below names: [String],
-        under confinement: Confinement?
+        under securityContext: SecurityContext?
     ) async throws {
-        try await runtime.deliver(keptOutputs.folder(of: id), to: path, below: names, under: confinement)
+        try await runtime.deliver(keptOutputs.folder(of: id), to: path, below: names, under: securityContext)
     }
 
     /// For `godwit status`: that output is kept here.
@@ -139,7 +139,7 @@ extension SystemContainerHost {
     /// The image that a job has here, or could have without a registry unless `mayFetch`; nil when there is none.
     package func lendImage(
         of job: JobRecord,
-        under confinement: Confinement?,
+        under securityContext: SecurityContext?,
         mayFetch: Bool
     ) async throws -> PreparedImage? {
         let source = job.specification.image
@@ -148,14 +148,14 @@ extension SystemContainerHost {
         guard mayFetch else { return nil }
         var access = await supplier.imageAccess(of: job.id)
         access.borrow = nil
-        let image = try await images.prepare(source, under: confinement, access: access)
+        let image = try await images.prepare(source, under: securityContext, access: access)
         note(image.pin, of: job.id, isStored: true)
         return image
     }
 
     /// Whether this node has a job's image or its file.
-    package func hasImage(of job: JobRecord, under confinement: Confinement?) async -> Bool {
-        if (try? await lendImage(of: job, under: confinement, mayFetch: false)) != nil { return true }
-        return await images.has(job.specification.image, under: confinement, supplier.imageAccess(of: job.id))
+    package func hasImage(of job: JobRecord, under securityContext: SecurityContext?) async -> Bool {
+        if (try? await lendImage(of: job, under: securityContext, mayFetch: false)) != nil { return true }
+        return await images.has(job.specification.image, under: securityContext, supplier.imageAccess(of: job.id))
     }
 }

@@ -10,7 +10,7 @@ extension SystemContainerHost {
         let image = try await images.prepare(
             plan.specification.image,
             pinned: pinned,
-            under: plan.confinement,
+            under: plan.securityContext,
             access: access
         )
         note(pinned.completed(by: image.pin), of: plan.key.job, isStored: image.size > .zero)
@@ -28,7 +28,7 @@ extension SystemContainerHost {
             return image
         }
         let access = await supplier.imageAccess(of: plan.key.job)
-        let image = try await images.prepare(plan.specification.image, under: plan.confinement, access: access)
+        let image = try await images.prepare(plan.specification.image, under: plan.securityContext, access: access)
         for job in [plan.key.job, owner] { note(image.pin, of: job, isStored: image.size > .zero) }
         if image.size > .zero { await collectImages() }
         return image

@@ -157,7 +157,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     package func missing(of paths: [String]) async -> String? { await pathSearch.missing(of: paths) }
 
     package func start(_ plan: ContainerPlan) async throws {
-        try plan.confinement?.check(plan.specification)
+        try plan.securityContext?.check(plan.specification)
         let image = try await prepareImage(plan)
         var request = StartRequest(
             id: id(plan.key),
@@ -170,7 +170,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.memoryLimit = plan.memoryLimit
         request.network = plan.network
         request.isFenced = plan.isFenced
-        request.confinement = plan.confinement
+        request.securityContext = plan.securityContext
         try await supply(&request, for: plan)
         do { _ = try await runtime.start(request) } catch let error as ContainerError where error.code == .fenced {
             throw StartFenced()
@@ -184,7 +184,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         layer: String?,
         pages: (any PageSource)?
     ) async throws {
-        do { try plan.confinement?.check(plan.specification) } catch {
+        do { try plan.securityContext?.check(plan.specification) } catch {
             throw RestoreProblem.unavailable(reason: "\(error)")
         }
         let root = FileSystem.parent(of: folder)
@@ -213,7 +213,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         (request.network, request.staysLocked) = (plan.network, plan.staysLocked)
         request.isFenced = plan.isFenced
         request.pages = pages
-        (request.confinement, request.mounts) = (plan.confinement, mounts(of: plan))
+        (request.securityContext, request.mounts) = (plan.securityContext, mounts(of: plan))
         (request.files, request.keepsMoreLogs) = (files, plan.specification.files.output != nil)
         do { _ = try await runtime.restore(request) } catch let error as ContainerError {
             // It may be quicker with all of its memory in place.
@@ -227,17 +227,17 @@ package final class SystemContainerHost: ContainerHost, LogSource {
 
     package var lazyRestoreObstacle: String? { runtime.lazyRestoreObstacle }
 
-    package func memoryArrival(of key: ContainerKey) async -> MemoryArrival? {
+    package func memoryArrival(of key: ContainerKey) async -> PostCopyResult? {
         guard let arrival = runtime.arrival(of: id(key)) else { return nil }
         let (result, duration) = await arrival.end()
-        let end: MemoryArrival.End =
+        let end: PostCopyResult.End =
             switch result {
             case .complete: .complete
             case .containerEnded: .containerEnded
             case .failed(let problem as RestoreProblem): .failed(problem)
             case .failed(let error): .failed(.unavailable(reason: "\(error)"))
             }
-        return MemoryArrival(end: end, bytes: arrival.bytesServed, duration: duration)
+        return PostCopyResult(end: end, bytes: arrival.bytesServed, duration: duration)
     }
 
     private func containerDevices(_ indexes: [Int]) async throws -> [ContainerDevice] {

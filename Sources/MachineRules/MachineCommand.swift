@@ -2,7 +2,7 @@ package import ClusterModel
 import StateCore
 
 /// Says which classes there are, and what becomes of their machines.
-package enum MachineCommand: CapabilityCommand {
+package enum MachineCommand: SubsystemCommand {
     /// `cluster` and `draw`, 16 random hexadecimal digits, count for the first class only.
     case setClass(ClassSettings, cluster: ClusterID, draw: String, by: UserID, time: Timestamp)
     case removeClass(String, by: UserID, time: Timestamp)

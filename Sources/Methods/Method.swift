@@ -86,12 +86,12 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
     }
 
     /// A request as a client sends it: signed if it may be passed on, and before that made safe to repeat.
-    package func payload(_ request: Request, signedBy signatory: any Signatory) throws -> ByteBuffer {
+    package func payload(_ request: Request, signedBy signer: any Signer) throws -> ByteBuffer {
         guard facts.place != .here else { return ByteBuffer(message: request) }
         return try SignedRequest.sign(
             ByteBuffer(message: repeated?(request) ?? request),
             of: facts.number,
-            by: signatory
+            by: signer
         )
     }
 

@@ -1,4 +1,4 @@
-import Capabilities
+import SubsystemCore
 package import ClusterModel
 import ClusterState
 import Logging

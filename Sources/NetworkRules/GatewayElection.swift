@@ -11,7 +11,7 @@ package struct GatewayElection: Sendable {
     package static let silence = Duration.milliseconds(170)
 
     /// What gateways tell each other.
-    package struct Beat: Sendable, Equatable {
+    package struct Heartbeat: Sendable, Equatable {
         package var sender: IPv4Address
         /// The higher one takes over.
         package var rank: UInt8
@@ -24,7 +24,7 @@ package struct GatewayElection: Sendable {
         }
 
         /// Among equals the holder stays: a gateway that comes back moves nothing.
-        fileprivate func wins(over other: Beat) -> Bool {
+        fileprivate func wins(over other: Heartbeat) -> Bool {
             (rank, holds ? 1 : 0, other.sender) > (other.rank, other.holds ? 1 : 0, sender)
         }
     }
@@ -37,8 +37,8 @@ package struct GatewayElection: Sendable {
     }
 
     /// What this gateway says.
-    package private(set) var own: Beat
-    private var heard: [IPv4Address: (beat: Beat, at: ContinuousClock.Instant)] = [:]
+    package private(set) var own: Heartbeat
+    private var heard: [IPv4Address: (beat: Heartbeat, at: ContinuousClock.Instant)] = [:]
     private let began: ContinuousClock.Instant
     private var ticked: ContinuousClock.Instant?
     private var announced: ContinuousClock.Instant?
@@ -47,14 +47,14 @@ package struct GatewayElection: Sendable {
 
     /// `holds`: whether the machine still has the addresses from an earlier run.
     package init(_ address: IPv4Address, holds: Bool, now: ContinuousClock.Instant) {
-        (own, began) = (Beat(sender: address, rank: 0, holds: holds), now)
+        (own, began) = (Heartbeat(sender: address, rank: 0, holds: holds), now)
     }
 
     /// Whether another gateway is heard.
     package var hasCompany: Bool { !heard.isEmpty }
 
     /// Takes in the beat of another gateway.
-    package mutating func receive(_ beat: Beat, now: ContinuousClock.Instant) {
+    package mutating func receive(_ beat: Heartbeat, now: ContinuousClock.Instant) {
         heard[beat.sender] = (beat, now)
         // Whoever is left must have the last word.
         if beat.holds { repeats = 3 }

@@ -2,7 +2,7 @@ package import ClusterModel
 import StateCore
 
 /// Changes who has which addresses in the cluster's network.
-package enum NetworkCommand: CapabilityCommand {
+package enum NetworkCommand: SubsystemCommand {
     /// Switches it on, or with nil off.
     case setNetwork(NetworkSettings?, by: UserID, time: Timestamp)
     /// Gives a site other addresses.
@@ -35,7 +35,7 @@ package struct SiteNetworkChange: Sendable, Codable, Equatable {
 }
 
 /// What the rules must know of jobs and nodes.
-package struct NetworkSurroundings: Sendable {
+package struct NetworkContext: Sendable {
     /// The sites that have nodes.
     package var sites: Set<SiteID> = []
     /// The addresses that jobs have in the network, with their names.

@@ -35,7 +35,7 @@ package struct NetworkTable: Sendable, Codable, Equatable {
     /// Carries a command out, or refuses it and changes nothing.
     package mutating func apply(
         _ command: NetworkCommand,
-        in cluster: () -> NetworkSurroundings,
+        in cluster: () -> NetworkContext,
         audit: inout AuditLog
     ) throws(Refusal) {
         switch command {
@@ -55,7 +55,7 @@ package struct NetworkTable: Sendable, Codable, Equatable {
     }
 
     /// Frees the address of a node that has left, and those of sites in which neither a node nor a job has one.
-    package mutating func forget(_ node: NodeID, in cluster: NetworkSurroundings) {
+    package mutating func forget(_ node: NodeID, in cluster: NetworkContext) {
         attachments.removeAll { $0.report.node == node }
         sites = sites.compactMap { site in
             if cluster.sites.contains(site.site) { return site }
@@ -64,7 +64,7 @@ package struct NetworkTable: Sendable, Codable, Equatable {
         }
     }
 
-    private mutating func set(_ wanted: NetworkSettings?, in cluster: NetworkSurroundings) throws(Refusal) {
+    private mutating func set(_ wanted: NetworkSettings?, in cluster: NetworkContext) throws(Refusal) {
         try Self.requireNone(cluster.jobs.first)
         guard let wanted else { return self = NetworkTable() }
         try Self.check(IPPrefix(wanted.range), "The range", lengths: 8...22)
@@ -77,7 +77,7 @@ package struct NetworkTable: Sendable, Codable, Equatable {
         settings = wanted
     }
 
-    private func changed(_ change: SiteNetworkChange, in cluster: NetworkSurroundings) throws(Refusal) -> SiteNetwork {
+    private func changed(_ change: SiteNetworkChange, in cluster: NetworkContext) throws(Refusal) -> SiteNetwork {
         let settings = try requireOn()
         let known = site(change.site)
         guard known != nil || cluster.sites.contains(change.site) else {

@@ -2,7 +2,7 @@ package import ClusterModel
 import StateCore
 
 /// Says that a node comes or goes, and whether it may be given work.
-package enum NodeCommand: CapabilityCommand {
+package enum NodeCommand: SubsystemCommand {
     /// Says who a node is and what it has; repeating it changes nothing.
     case registerNode(NodeRegistration)
     /// A node goes for good.

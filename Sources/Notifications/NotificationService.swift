@@ -1,13 +1,13 @@
-package import Capabilities
+package import SubsystemCore
 package import ClusterModel
 package import ClusterState
 package import Replication
 import ServiceLifecycle
 
-extension Capability {
+extension Subsystem {
     /// Tells of the ends of jobs.
-    package static func notifications(_ service: NotificationService) -> Capability {
-        Capability("notifications", services: [service])
+    package static func notifications(_ service: NotificationService) -> Subsystem {
+        Subsystem("notifications", services: [service])
     }
 }
 
@@ -27,7 +27,7 @@ package actor NotificationService: Service {
     private static let patience = Duration.seconds(6 * 3600)
 
     private let replica: Replica
-    private let courier: Courier
+    private let notifier: Notifier
     private let pauses: [Duration]
     private let unsealed: @Sendable (JobRecord) async throws -> JobSpecification
     private let now: @Sendable () -> Timestamp
@@ -38,13 +38,13 @@ package actor NotificationService: Service {
     /// `pauses` lie between the tries of one notification; after the last try it is given up.
     package init(
         replica: Replica,
-        courier: Courier,
+        notifier: Notifier,
         pauses: [Duration] = [2, 10, 60, 300, 900, 3600].map { .seconds($0) },
         unsealed: @escaping @Sendable (JobRecord) async throws -> JobSpecification = { $0.specification },
         now: @escaping @Sendable () -> Timestamp
     ) {
         self.unsealed = unsealed
-        (self.replica, self.courier, self.pauses, self.now) = (replica, courier, pauses, now)
+        (self.replica, self.notifier, self.pauses, self.now) = (replica, notifier, pauses, now)
     }
 
     package nonisolated func run() async throws {
@@ -57,7 +57,7 @@ package actor NotificationService: Service {
                         }
                     }
                     // An agent that allows none has only to say so.
-                    try? await Beat.wait(.seconds(courier.isInUse ? 0.5 : 10))
+                    try? await Ticker.wait(.seconds(notifier.isInUse ? 0.5 : 10))
                 }
             }
         }
@@ -86,9 +86,9 @@ package actor NotificationService: Service {
         return due
     }
 
-    private func deliver(_ notification: JobNotification, of job: JobRecord) async -> Courier.Outcome {
-        guard notification.way == .url, job.hasSealedParts else { return await courier.deliver(notification, of: job) }
-        do { return await courier.deliver(notification, of: job, to: try await unsealed(job).notify) } catch {
+    private func deliver(_ notification: JobNotification, of job: JobRecord) async -> Notifier.Outcome {
+        guard notification.way == .url, job.hasSealedParts else { return await notifier.deliver(notification, of: job) }
+        do { return await notifier.deliver(notification, of: job, to: try await unsealed(job).notify) } catch {
             return .failed("its URL cannot be decrypted: \(error)")
         }
     }

@@ -78,7 +78,7 @@ extension PeerLink {
     }
 
     /// Asks a node how it stands.
-    package func ping(_ node: NodeID, timeout: Duration) async throws -> PeerStanding {
-        try await PeerStanding(call(.peerPing, .with { $0.member = member.rawValue }, on: node, timeout: timeout))
+    package func ping(_ node: NodeID, timeout: Duration) async throws -> PeerRuntimeStatus {
+        try await PeerRuntimeStatus(call(.peerPing, .with { $0.member = member.rawValue }, on: node, timeout: timeout))
     }
 }

@@ -35,7 +35,7 @@ package protocol PeerDelegate: Sendable {
     func hasLeft(_ node: NodeID, member: RaftMemberID) -> Bool
 
     /// How this agent stands; called on an event loop, so it must not wait.
-    func standing() -> PeerStanding
+    func standing() -> PeerRuntimeStatus
 }
 
 /// Answers what the members of the Raft group ask each other.

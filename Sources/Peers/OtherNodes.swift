@@ -1,4 +1,4 @@
-package import Capabilities
+package import SubsystemCore
 package import ClusterModel
 package import ControlMessages
 package import Methods

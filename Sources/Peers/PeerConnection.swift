@@ -42,7 +42,7 @@ package struct PeerSettings: Sendable {
 }
 
 /// What all connections of an agent share.
-struct PeerSurroundings: Sendable {
+struct PeerContext: Sendable {
     let directory: PeerDirectory
     /// Our Raft log.
     let member: RaftMemberID
@@ -65,7 +65,7 @@ struct PeerSurroundings: Sendable {
 final class PeerConnection: Sendable {
     let node: NodeID
     private let lane: MethodLane
-    private let surroundings: PeerSurroundings
+    private let context: PeerContext
 
     private enum Phase {
         case idle
@@ -92,9 +92,9 @@ final class PeerConnection: Sendable {
     }
     private let state: Mutex<State>
 
-    init(_ node: NodeID, lane: MethodLane, _ surroundings: PeerSurroundings) {
-        (self.node, self.lane, self.surroundings) = (node, lane, surroundings)
-        state = Mutex(State(queue: PeerMessageQueue(limits: surroundings.settings.queueLimits)))
+    init(_ node: NodeID, lane: MethodLane, _ context: PeerContext) {
+        (self.node, self.lane, self.context) = (node, lane, context)
+        state = Mutex(State(queue: PeerMessageQueue(limits: context.settings.queueLimits)))
     }
 
     // MARK: Raft messages
@@ -107,16 +107,16 @@ final class PeerConnection: Sendable {
             case .open, .connecting: break
             case .idle: connect(&state)
             case .backingOff(let end, _):
-                guard end <= surroundings.now() else {
-                    surroundings.counters.unreachable.add(messages.count)
+                guard end <= context.now() else {
+                    context.counters.unreachable.add(messages.count)
                     return
                 }
                 connect(&state)
             case .ended:
-                surroundings.counters.unreachable.add(messages.count)
+                context.counters.unreachable.add(messages.count)
                 return
             }
-            surroundings.counters.dropped.add(state.queue.append(messages))
+            context.counters.dropped.add(state.queue.append(messages))
             deliver(&state)
         }
     }
@@ -126,7 +126,7 @@ final class PeerConnection: Sendable {
     /// The lock is held while a delivery is handed to the connection, so that deliveries keep their order.
     private func deliver(_ state: inout State) {
         guard case .open(let client, _) = state.phase else { return }
-        let settings = surroundings.settings
+        let settings = context.settings
         while !state.queue.isEmpty, state.inFlight.count < settings.deliveriesInFlight,
             state.inFlight.byteCount < settings.bytesInFlight
         {
@@ -136,18 +136,18 @@ final class PeerConnection: Sendable {
                 || (state.takenCount + state.inFlight.count).isMultiple(of: PeerSettings.deliveriesPerAddress)
             let delivery = WireRaftDelivery.with { delivery in
                 delivery.messages = batch.map { Data($0) }
-                delivery.fromMember = surroundings.member.rawValue
-                if tellsAddress { delivery.fromAddress = surroundings.address }
-                delivery.lineage = surroundings.directory.lineage ?? 0
+                delivery.fromMember = context.member.rawValue
+                if tellsAddress { delivery.fromAddress = context.address }
+                delivery.lineage = context.directory.lineage ?? 0
             }
             guard let bytes: [UInt8] = try? delivery.serializedBytes() else {
-                surroundings.counters.lost.add(batch.count)
+                context.counters.lost.add(batch.count)
                 continue
             }
             let (attempt, count) = (state.attempt, batch.count)
             state.inFlight.count += 1
             state.inFlight.byteCount += bytes.count
-            surroundings.counters.deliveries.add(1)
+            context.counters.deliveries.add(1)
             client.call(.raft, payload: ByteBuffer(bytes: bytes), timeout: nil) { result in
                 self.acknowledge(attempt, messageCount: count, byteCount: bytes.count, result)
             }
@@ -173,10 +173,10 @@ final class PeerConnection: Sendable {
             deliver(&state)
         }
         switch result {
-        case .success: surroundings.counters.sent.add(messageCount)
-        case .failure: surroundings.counters.lost.add(messageCount)
+        case .success: context.counters.sent.add(messageCount)
+        case .failure: context.counters.lost.add(messageCount)
         }
-        if let refusal { surroundings.observe(.refused(node, refusal)) }
+        if let refusal { context.observe(.refused(node, refusal)) }
     }
 
     // MARK: Calls
@@ -191,7 +191,7 @@ final class PeerConnection: Sendable {
         state.withLock { state in
             switch state.phase {
             case .idle: connect(&state)
-            case .backingOff(let end, _) where end <= surroundings.now(): connect(&state)
+            case .backingOff(let end, _) where end <= context.now(): connect(&state)
             case .backingOff, .connecting, .open, .ended: break
             }
         }
@@ -206,7 +206,7 @@ final class PeerConnection: Sendable {
         }
         if let client { return client }
         let timer = timeout.map { timeout in
-            surroundings.group.next().scheduleTask(in: TimeAmount(timeout)) { [self] in
+            context.group.next().scheduleTask(in: TimeAmount(timeout)) { [self] in
                 resume(waiter, with: RPCFailure(.deadlineExceeded, "node \(node) could not be reached in time"))
             }
         }
@@ -217,7 +217,7 @@ final class PeerConnection: Sendable {
                     if Task.isCancelled { return .failure(RPCFailure(.cancelled, "the call was cancelled")) }
                     switch state.phase {
                     case .open(let client, _): return .success(client)
-                    case .backingOff(let end, let failure) where surroundings.now() < end: return .failure(failure)
+                    case .backingOff(let end, let failure) where context.now() < end: return .failure(failure)
                     case .idle, .backingOff: connect(&state)
                     case .connecting: break
                     case .ended: return .failure(Self.ended(node))
@@ -261,7 +261,7 @@ final class PeerConnection: Sendable {
     /// Makes a connection and makes sure whom it leads to.
     @concurrent
     private func connected(_ failureCount: Int) async throws(RPCFailure) -> RPCClient {
-        let addresses = surroundings.directory.addresses(of: node)
+        let addresses = context.directory.addresses(of: node)
         guard !addresses.isEmpty else {
             throw RPCFailure(.unavailable, "node \(node) cannot be reached: nobody has told its address yet")
         }
@@ -269,7 +269,7 @@ final class PeerConnection: Sendable {
         let address = addresses[failureCount % addresses.count]
         let isBulk = lane != .cluster && lane != .users
         @Sendable func attempt(_ approach: PeerApproach) async throws -> RPCClient {
-            let client = try await surroundings.connect(to: address, approach, isBulk: isBulk)
+            let client = try await context.connect(to: address, approach, isBulk: isBulk)
             guard case .node(_, _, node, _) = client.peer else {
                 await client.close()
                 throw RPCFailure(
@@ -281,11 +281,11 @@ final class PeerConnection: Sendable {
             return client
         }
         do {
-            guard let ways = surroundings.ways else { return try await attempt(.direct(within: nil)) }
+            guard let ways = context.ways else { return try await attempt(.direct(within: nil)) }
             return try await ways.connect(to: node, isBulk: isBulk, attempt: attempt)
         } catch let failure as RPCFailure {
             if failure.code == .forbidden, failureCount < 2 {
-                surroundings.observe(.certificateRefused(node, failure))
+                context.observe(.certificateRefused(node, failure))
             }
             throw RPCFailure(.unavailable, "node \(node) cannot be reached: \(failure.message)")
         } catch {
@@ -296,15 +296,15 @@ final class PeerConnection: Sendable {
     private func opened(_ client: RPCClient, _ attempt: UInt64) {
         let waiters = state.withLock { state -> [CheckedContinuation<RPCClient, any Error>]? in
             guard state.attempt == attempt, case .connecting = state.phase else { return nil }
-            state.phase = .open(client, since: surroundings.now())
-            surroundings.counters.connected.add(1)
+            state.phase = .open(client, since: context.now())
+            context.counters.connected.add(1)
             deliver(&state)
             defer { state.waiters = [:] }
             return state.waiters.sorted { $0.key < $1.key }.map(\.value)
         }
         // Ended meanwhile: the client closes when it is let go.
         guard let waiters else { return }
-        surroundings.observe(.connected(node))
+        context.observe(.connected(node))
         for waiter in waiters { waiter.resume(returning: client) }
         client.whenClosed { [weak self] in self?.closed(attempt) }
     }
@@ -313,15 +313,15 @@ final class PeerConnection: Sendable {
         let failure = failure.notBegun
         var isNews = false
         let waiters = state.withLock { state -> [UInt64: CheckedContinuation<RPCClient, any Error>] in
-            surroundings.counters.failed.add(1)
+            context.counters.failed.add(1)
             guard state.attempt == attempt, case .connecting = state.phase else { return [:] }
             isNews = state.failureCount == 0
             backOff(&state, failure)
-            surroundings.counters.unreachable.add(state.queue.removeAll())
+            context.counters.unreachable.add(state.queue.removeAll())
             defer { state.waiters = [:] }
             return state.waiters
         }
-        if isNews { surroundings.observe(.unreachable(node, failure)) }
+        if isNews { context.observe(.unreachable(node, failure)) }
         for (_, waiter) in waiters.sorted(by: { $0.key < $1.key }) { waiter.resume(throwing: failure) }
     }
 
@@ -330,24 +330,24 @@ final class PeerConnection: Sendable {
         let client = state.withLock { state -> RPCClient? in
             guard state.attempt == attempt, case .open(let client, let since) = state.phase else { return nil }
             // A connection that lasted was of use; one that is closed again and again is treated like one that fails.
-            if since.duration(to: surroundings.now()) >= surroundings.settings.longestRetryDelay {
+            if since.duration(to: context.now()) >= context.settings.longestRetryDelay {
                 state.failureCount = 0
                 state.phase = .idle
             } else {
                 backOff(&state, RPCFailure(.unavailable, "node \(node) closed the connection").notBegun)
             }
-            surroundings.counters.unreachable.add(state.queue.removeAll())
+            context.counters.unreachable.add(state.queue.removeAll())
             return client
         }
-        if client != nil, lane == .cluster { surroundings.observe(.closed(node)) }
+        if client != nil, lane == .cluster { context.observe(.closed(node)) }
         withExtendedLifetime(client) {}
     }
 
     private func backOff(_ state: inout State, _ failure: RPCFailure) {
-        let settings = surroundings.settings
+        let settings = context.settings
         let delay = min(settings.firstRetryDelay * (1 << min(state.failureCount, 16)), settings.longestRetryDelay)
         state.failureCount += 1
-        state.phase = .backingOff(until: surroundings.now() + delay * (0.5 + surroundings.chance() / 2), failure)
+        state.phase = .backingOff(until: context.now() + delay * (0.5 + context.chance() / 2), failure)
     }
 
     /// Ends the pause soon: the node was heard, so it may be reached as well.
@@ -355,7 +355,7 @@ final class PeerConnection: Sendable {
         state.withLock { state in
             guard case .backingOff(let end, let failure) = state.phase else { return }
             state.phase = .backingOff(
-                until: min(end, surroundings.now() + surroundings.settings.firstRetryDelay),
+                until: min(end, context.now() + context.settings.firstRetryDelay),
                 failure
             )
         }
@@ -379,7 +379,7 @@ final class PeerConnection: Sendable {
     func end() async {
         let (phase, waiters) = state.withLock { state in
             defer { (state.phase, state.waiters) = (.ended, [:]) }
-            surroundings.counters.unreachable.add(state.queue.removeAll())
+            context.counters.unreachable.add(state.queue.removeAll())
             return (state.phase, state.waiters)
         }
         for (_, waiter) in waiters.sorted(by: { $0.key < $1.key }) {
@@ -394,7 +394,7 @@ final class PeerConnection: Sendable {
     }
 }
 
-extension PeerSurroundings {
+extension PeerContext {
     /// Makes a connection to whatever agent of this cluster answers there.
     func connect(to address: PeerAddress) async throws -> RPCClient {
         guard let ways else { return try await connect(to: address, .direct(within: nil)) }

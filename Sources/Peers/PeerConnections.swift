@@ -109,7 +109,7 @@ final class PeerCounters: Sendable {
 package final class PeerConnections: PeerLink {
     /// This agent's node: it has no connection to itself.
     let node: NodeID
-    private let surroundings: PeerSurroundings
+    private let context: PeerContext
 
     private struct Key: Hashable {
         let node: NodeID
@@ -139,7 +139,7 @@ package final class PeerConnections: PeerLink {
     ) {
         self.node = node
         let chance = Mutex(generator)
-        surroundings = PeerSurroundings(
+        context = PeerContext(
             directory: directory,
             member: member,
             address: address?.text() ?? "",
@@ -155,9 +155,9 @@ package final class PeerConnections: PeerLink {
         )
     }
 
-    var statistics: PeerStatistics { surroundings.counters.statistics }
-    package var member: RaftMemberID { surroundings.member }
-    package var lineage: UInt64 { surroundings.directory.lineage ?? 0 }
+    var statistics: PeerStatistics { context.counters.statistics }
+    package var member: RaftMemberID { context.member }
+    package var lineage: UInt64 { context.directory.lineage ?? 0 }
 
     private func connection(to node: NodeID, _ lane: MethodLane) -> PeerConnection? {
         guard node != self.node else { return nil }
@@ -165,8 +165,8 @@ package final class PeerConnections: PeerLink {
             let key = Key(node: node, lane: lane)
             if let connection = connections?[key] { return connection }
             // Names come from users too: only nodes that somebody told of, which are bounded, get a connection.
-            guard connections != nil, !surroundings.directory.addresses(of: node).isEmpty else { return nil }
-            let connection = PeerConnection(node, lane: lane, surroundings)
+            guard connections != nil, !context.directory.addresses(of: node).isEmpty else { return nil }
+            let connection = PeerConnection(node, lane: lane, context)
             connections?[key] = connection
             return connection
         }
@@ -191,15 +191,15 @@ package final class PeerConnections: PeerLink {
     // MARK: Raft
 
     package func send(_ messages: [[UInt8]], to member: RaftMemberID) {
-        guard let node = surroundings.directory.node(of: member), let connection = connection(to: node, .cluster) else {
-            surroundings.counters.unreachable.add(messages.count)
+        guard let node = context.directory.node(of: member), let connection = connection(to: node, .cluster) else {
+            context.counters.unreachable.add(messages.count)
             return
         }
         connection.send(messages)
     }
 
     package func prepare(_ member: RaftMemberID) {
-        guard let node = surroundings.directory.node(of: member) else { return }
+        guard let node = context.directory.node(of: member) else { return }
         connection(to: node, .cluster)?.prepare()
     }
 
@@ -235,7 +235,7 @@ package final class PeerConnections: PeerLink {
         until deadline: ContinuousClock.Instant
     ) async throws -> ByteBuffer {
         // Whoever answers there: its name is not known yet, its certificate is one of this cluster.
-        let client = try await surroundings.connect(to: address)
+        let client = try await context.connect(to: address)
         do {
             if case .node(_, _, node, _) = client.peer {
                 throw RPCFailure(
@@ -243,7 +243,7 @@ package final class PeerConnections: PeerLink {
                     "what answers at \(address.text()) is this agent itself: name another agent of the cluster to join"
                 )
             }
-            let signed = try SignedRequest.sign(payload, of: method.number, by: surroundings.tls())
+            let signed = try SignedRequest.sign(payload, of: method.number, by: context.tls())
             let reply = try await client.call(method.number, payload: signed, timeout: deadline.remaining)
             await client.close()
             return reply
@@ -292,8 +292,8 @@ package final class PeerConnections: PeerLink {
         let clients = connections.withLock { $0?.values.compactMap(\.openClient) ?? [] }
         let ended = clients.filter { $0.certificate.map(condition) ?? false }
         for client in ended { await client.close() }
-        let linked: Set = await surroundings.ways?.certificates().filter(condition) ?? []
-        await surroundings.ways?.disconnect(linked)
+        let linked: Set = await context.ways?.certificates().filter(condition) ?? []
+        await context.ways?.disconnect(linked)
         return ended.count + linked.count
     }
 

@@ -96,7 +96,7 @@ package struct JoinAnswer: Sendable, Equatable {
 }
 
 /// How an agent stands, as it says itself.
-package struct PeerStanding: Sendable, Equatable {
+package struct PeerRuntimeStatus: Sendable, Equatable {
     /// Nil: it is in no Raft group yet.
     package var member: RaftMemberID?
     /// The latest Raft term that it knows.
@@ -266,7 +266,7 @@ extension JoinAnswer {
     }
 }
 
-extension PeerStanding {
+extension PeerRuntimeStatus {
     /// The answer to a ping as it travels.
     func wire(nonce: UInt64) -> WirePeerPong {
         .with { pong in

@@ -11,11 +11,11 @@ package import Transport
 package struct RouteTable: RPCHandler {
     let directory: PeerDirectory
     private let routes: [WireMethod: Route]
-    let gate: StartingGate?
+    let gate: AgentReadiness?
     private let metrics: AgentMetrics
 
     /// Takes at most one route for each method; `gate` keeps users out while the agent starts.
-    package init(_ routes: [Route], directory: PeerDirectory, gate: StartingGate? = nil, metrics: AgentMetrics) {
+    package init(_ routes: [Route], directory: PeerDirectory, gate: AgentReadiness? = nil, metrics: AgentMetrics) {
         self.routes = Dictionary(uniqueKeysWithValues: routes.map { ($0.method.number, $0) })
         (self.directory, self.gate, self.metrics) = (directory, gate, metrics)
     }

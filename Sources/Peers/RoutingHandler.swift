@@ -49,22 +49,22 @@ package struct RoutingHandler: RPCHandler {
     private let routes: RouteTable
     private let link: any PeerLink
     private let routing: any CallRouting
-    private let doorkeeper: any Doorkeeping
-    private let leaderPatience: Duration
+    private let authenticator: any Authenticating
+    private let leaderTimeout: Duration
 
     /// Calls that this agent answers go to `routes`.
     ///
-    /// `leaderPatience` is how long a call waits for a leader before it is refused.
+    /// `leaderTimeout` is how long a call waits for a leader before it is refused.
     package init(
         node: NodeID,
         routes: RouteTable,
         link: any PeerLink,
         routing: any CallRouting,
-        doorkeeper: any Doorkeeping,
-        leaderPatience: Duration = .seconds(2)
+        authenticator: any Authenticating,
+        leaderTimeout: Duration = .seconds(2)
     ) {
-        (self.node, self.routes, self.doorkeeper) = (node, routes, doorkeeper)
-        (self.link, self.routing, self.leaderPatience) = (link, routing, leaderPatience)
+        (self.node, self.routes, self.authenticator) = (node, routes, authenticator)
+        (self.link, self.routing, self.leaderTimeout) = (link, routing, leaderTimeout)
     }
 
     package func answerAtOnce(_ request: RPCRequest) -> ByteBuffer? { routes.answerAtOnce(request) }
@@ -99,12 +99,12 @@ package struct RoutingHandler: RPCHandler {
     }
 
     private func route(_ call: DeclaredCall, _ arrival: Arrival) async throws {
-        guard call.method.effect != .view, call.evidence != .recorded, await doorkeeper.recordsActs else {
+        guard call.method.effect != .view, call.evidence != .recorded, await authenticator.recordsActs else {
             return try await bringReviewed(call, arrival)
         }
         try await askLeader(call, arrival, elseHere: false) { call in
             try routes.admit(call.rpc.request, to: call.method)
-            try await doorkeeper.record(call.rpc.request, call.method, call.evidence) {
+            try await authenticator.record(call.rpc.request, call.method, call.evidence) {
                 try await bringToPlace(call, .passedOn(.leader))
             }
         }
@@ -177,7 +177,7 @@ package struct RoutingHandler: RPCHandler {
         elseHere: Bool,
         asLeader: ((DeclaredCall) async throws -> Void)? = nil
     ) async throws {
-        let patienceEnd = ContinuousClock.now + leaderPatience
+        let patienceEnd = ContinuousClock.now + leaderTimeout
         // The same request each time, so that a submission is known again.
         lazy var repeatable = call.method.repeated(call.rpc.request)
         while true {
@@ -291,7 +291,7 @@ package struct RoutingHandler: RPCHandler {
             )
         }
         let payload = ByteBuffer(bytes: forward.payload)
-        let (caller, evidence) = try await doorkeeper.caller(
+        let (caller, evidence) = try await authenticator.caller(
             of: RPCRequest(method: number, payload: payload, peer: identity),
             method,
             from: call.peer,

@@ -70,7 +70,7 @@ package struct MigrationPlan: Sendable {
             return Choice(reason: "It runs on node \(source) already; choose another node.")
         }
         if let view = views.first(where: { $0.record.node.rawValue == wish }) {
-            guard let obstacle = Obstacle.first(to: candidate, on: view) else {
+            guard let obstacle = UnschedulableReason.first(to: candidate, on: view) else {
                 return Choice(to: view.record.node, reason: "Node \(wish) was asked for.")
             }
             return Choice(reason: "Node \(wish) cannot take it: it \(obstacle.text).")
@@ -89,7 +89,7 @@ package struct MigrationPlan: Sendable {
             if let node = choice.node { return Choice(to: node, reason: choice.reason) }
         }
         let others = there.compactMap { view in
-            Obstacle.first(to: candidate, on: view).map { "\(view.record.node) \($0.text)" }
+            UnschedulableReason.first(to: candidate, on: view).map { "\(view.record.node) \($0.text)" }
         }
         let place = wish.isEmpty ? "other node" : "node of site \(wish)"
         return Choice(

@@ -21,7 +21,7 @@ extension Placement {
         var unfit: [String] = []
         var lost: [String] = []
         for node in nodes where node.record.state != .left {
-            if case .platform(let obstacle) = Obstacle.first(to: job, on: node) {
+            if case .platform(let obstacle) = UnschedulableReason.first(to: job, on: node) {
                 unfit.append("\(node.record.node) \(obstacle.text)")
             } else if job.platformObstacle(on: node.record) == nil {
                 guard node.record.state == .lost else { return nil }

@@ -12,7 +12,7 @@ package struct PlacementChoice: Sendable, Equatable {
     /// What is said about one node that cannot take the job.
     package struct Refusal: Sendable, Equatable, CustomStringConvertible {
         package var node: NodeID
-        package var obstacle: Obstacle
+        package var obstacle: UnschedulableReason
         /// One line: the node and why not.
         package var description: String { "\(node) \(obstacle.text)" }
     }
@@ -40,7 +40,7 @@ extension Placement {
         var budget = exactLimit
         let selection = select(job, among: nodes, exactBudget: &budget)
         let refusals = nodes.compactMap { node in
-            Obstacle.first(to: job, on: node).map { PlacementChoice.Refusal(node: node.record.node, obstacle: $0) }
+            UnschedulableReason.first(to: job, on: node).map { PlacementChoice.Refusal(node: node.record.node, obstacle: $0) }
         }
         return PlacementChoice(
             node: selection.map { nodes[$0.index].record.node },
@@ -128,7 +128,7 @@ extension Placement {
         let means = nodes[index].means
         guard means.hasRoom(for: job) else { return false }
         return job.isUnconstrained && nodes[index].reservations.isEmpty
-            ? means.takesJobs : Obstacle.first(to: job, on: nodes[index]) == nil
+            ? means.takesJobs : UnschedulableReason.first(to: job, on: nodes[index]) == nil
     }
 
     private static func counts(like job: PlacementCandidate, among nodes: [NodeView]) -> [SiteID: Int] {

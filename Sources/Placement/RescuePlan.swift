@@ -131,7 +131,7 @@ package struct RescuePlan: Sendable {
         for record in waiting.prefix(Self.waitingLimit) {
             let job = PlacementCandidate(record, now: now)
             guard job.demand != nil, Self.lacksOnlyRoom(record, state, now: now) else { continue }
-            guard !situation.scenes.contains(where: { Obstacle.first(to: job, on: $0.view) == nil }) else { continue }
+            guard !situation.scenes.contains(where: { UnschedulableReason.first(to: job, on: $0.view) == nil }) else { continue }
             let trouble = Trouble.job(record.id)
             inTrouble.insert(trouble)
             guard isDue(trouble, at: now) else { continue }
@@ -264,7 +264,7 @@ package struct RescuePlan: Sendable {
         let scenes = situation.scenes
         var best: Option?
         for index in scenes.indices where !scenes[index].view.isSuspect {
-            switch Obstacle.first(to: job, on: scenes[index].view) {
+            switch UnschedulableReason.first(to: job, on: scenes[index].view) {
             case .memory, .devices: break
             default: continue
             }

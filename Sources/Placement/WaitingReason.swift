@@ -9,7 +9,7 @@ extension Placement {
     /// counted by reason.
     static func obstacles(to job: PlacementCandidate, among nodes: [NodeView]) -> String {
         guard !nodes.isEmpty else { return "Waits for a node: the cluster has none yet." }
-        var found = nodes.compactMap { node in Obstacle.first(to: job, on: node).map { (node: node.record.node, $0) } }
+        var found = nodes.compactMap { node in UnschedulableReason.first(to: job, on: node).map { (node: node.record.node, $0) } }
         // Of those that the job does not name nothing is expected, where one that it names is there at all.
         if found.contains(where: { $0.1 != .name }) { found.removeAll { $0.1 == .name } }
         let lacking = found.filter { $0.1.shortage != nil }
@@ -46,8 +46,8 @@ extension Placement {
     }
 
     /// The nodes counted by reason.
-    private static func count(_ obstacles: [Obstacle]) -> String {
-        var counts: [(obstacle: Obstacle, count: Int)] = []
+    private static func count(_ obstacles: [UnschedulableReason]) -> String {
+        var counts: [(obstacle: UnschedulableReason, count: Int)] = []
         for obstacle in obstacles {
             if let index = counts.firstIndex(where: { $0.obstacle.isLike(obstacle) }) {
                 counts[index].count += 1
@@ -61,7 +61,7 @@ extension Placement {
     /// What several nodes lack, which of them lacks the least, and whether none of them has so much at all; nil when
     /// that is not one thing.
     private static func shortage(
-        _ lacking: [(node: NodeID, obstacle: Obstacle)],
+        _ lacking: [(node: NodeID, obstacle: UnschedulableReason)],
         isAll: Bool
     ) -> (sentence: String, isForGood: Bool)? {
         let shortages = lacking.compactMap { found in found.obstacle.shortage.map { (found.node, $0) } }
@@ -143,7 +143,7 @@ extension Placement {
     }
 }
 
-extension Obstacle {
+extension UnschedulableReason {
     /// What the node has too little of, when that is all that keeps the job from it.
     var shortage: Placement.Shortage? {
         let bytes: @Sendable (Double) -> String = { ByteCount(rawValue: Int64($0)).description }

@@ -62,7 +62,7 @@ package struct RaftConfiguration: Sendable, Equatable {
     package init() {}
 
     /// Without a word of the leader for so long a learner knows of none.
-    var learnerPatience: Duration { max(learnerHeartbeatInterval * 4, electionTimeout) }
+    var learnerTimeout: Duration { max(learnerHeartbeatInterval * 4, electionTimeout) }
 
     /// A leader at rest wakes when a voter has not answered within this time.
     var restAnswerLimit: Duration { heartbeatInterval * 3 }

@@ -84,7 +84,7 @@ extension RaftNode {
     /// Whether a learner can do without its heartbeat, since it asks for the leader by itself.
     func isExcused(_ progress: Progress) -> Bool {
         guard let askedAt = progress.askedAt, progress.isSettled(at: log.lastIndex) else { return false }
-        // With the wait for the next heartbeat, still within `learnerPatience`.
+        // With the wait for the next heartbeat, still within `learnerTimeout`.
         return now < askedAt + configuration.learnerHeartbeatInterval * 5 / 2
     }
 

@@ -172,7 +172,7 @@ extension RaftNode {
     package var deadline: Instant {
         guard case .leader(let leader) = state else {
             guard !mayStand, let leaderHeardUntil else { return electionDeadline }
-            return max(electionDeadline, leaderHeardUntil + configuration.learnerPatience)
+            return max(electionDeadline, leaderHeardUntil + configuration.learnerTimeout)
         }
         var earliest = min(leader.heartbeatDeadline, quorumDeadline)
         if let answerDeadline { earliest = min(earliest, answerDeadline) }
@@ -216,7 +216,7 @@ extension RaftNode {
             if !mayStand {
                 // Who cannot be elected asks for no votes, but should not name a leader either that it does not hear
                 // any more.
-                let isHeard = leaderHeardUntil.map { self.now < $0 + configuration.learnerPatience } ?? false
+                let isHeard = leaderHeardUntil.map { self.now < $0 + configuration.learnerTimeout } ?? false
                 if !isHeard { state = .follower(leader: nil) }
             } else if !isDiskStalled {
                 campaign(.preVote)

@@ -81,9 +81,9 @@ extension Replica {
         guard let record = state.node(other) else { return }
         let member = RaftMemberID(rawValue: record.member)
         if node.leader == member {
-            unrest.leaderEnded()
+            electionBackoff.leaderEnded()
             // A pause ends with the connection, so the leader has to be asked again.
-            calm.stir(.jobs)
+            idleBackoff.stir(.jobs)
         }
         node.lostConnection(to: member, now: clock())
         rearm()

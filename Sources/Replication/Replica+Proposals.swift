@@ -31,7 +31,7 @@ extension Replica {
         samples: [JobSample] = [],
         in term: Term? = nil
     ) async throws -> [Outcome] {
-        assert(term != nil || !commands.contains(where: \.isOfReign), "the next leader may know better")
+        assert(term != nil || !commands.contains(where: \.isOfLeadership), "the next leader may know better")
         history.add(samples)
         guard !commands.isEmpty else {
             try await history.write()
@@ -239,5 +239,5 @@ extension Replica {
 extension Command {
     /// Whether it rests on what a leader heard in its reign: proposed without the term it could run a job twice, since
     /// the next one may have renewed the node's right to run by then.
-    fileprivate var isOfReign: Bool { if case .node(.nodeLost) = self { true } else { false } }
+    fileprivate var isOfLeadership: Bool { if case .node(.nodeLost) = self { true } else { false } }
 }

@@ -24,7 +24,7 @@ package actor Replica {
     package nonisolated let member: RaftMemberID
 
     /// Lets those who look at this replica regularly do so less often while nothing happens.
-    package nonisolated let calm = Calm()
+    package nonisolated let idleBackoff = IdleBackoff()
 
     var node: RaftNode
     let store: any StateStoring
@@ -71,7 +71,7 @@ package actor Replica {
     private var knownLeader: RaftMemberID?
     /// The last member that was seen to lead.
     private(set) var lastLeader: RaftMemberID?
-    var unrest = Unrest()
+    var electionBackoff = ElectionBackoff()
     /// When a majority last answered this member as its leader: until then it knew everything.
     var ledUntil: ContinuousClock.Instant?
 
@@ -228,7 +228,7 @@ package actor Replica {
             applied = snapshot.metadata.index
             pace.noteSaved(snapshot)
             node.applied(through: applied)
-            calm.stir(.cluster)
+            idleBackoff.stir(.cluster)
             listener?(state.changedJobs(since: before))
             proposals.endLost(appliedThrough: applied)
         } catch {
@@ -244,7 +244,7 @@ package actor Replica {
                     return standStill("Entry \(entry.index) of the replicated log cannot be read: \(error)")
                 }
             } else {
-                calm.stir(.cluster)
+                idleBackoff.stir(.cluster)
             }
             applied = entry.index
             pace.noteApplied(entry)
@@ -257,7 +257,7 @@ package actor Replica {
         let outcome = state.apply(logged.command)
         if let acceptance = outcome.acceptance {
             history.add(acceptance)
-            calm.stir(logged.command.isOfJobs ? .jobs : .cluster)
+            idleBackoff.stir(logged.command.isOfJobs ? .jobs : .cluster)
             listener?(acceptance.changed + acceptance.pruned)
         }
         if logged.proposer == member { proposals.applied(logged.number, outcome) }
@@ -301,19 +301,19 @@ package actor Replica {
         ticker = nil
     }
 
-    private var restlessTimeout: Duration { raft.electionTimeout * unrest.factor(at: clock()) }
+    private var restlessTimeout: Duration { raft.electionTimeout * electionBackoff.factor(at: clock()) }
 
     private func noteLeadership() {
         // Each question to the stored member would copy all of it.
         let node = node
         if node.leader != knownLeader {
             knownLeader = node.leader
-            calm.leaderChanged(isKnown: knownLeader != nil)
+            idleBackoff.leaderChanged(isKnown: knownLeader != nil)
         }
         if let leader = node.leader {
             lastLeader = leader
             // A learner cannot tell a hand-over, and stands for no election.
-            if unrest.hasLeader(in: node.term, at: clock(), isHandedOver: node.handedOverTerm == node.term), !isAlone,
+            if electionBackoff.hasLeader(in: node.term, at: clock(), isHandedOver: node.handedOverTerm == node.term), !isAlone,
                 node.membership.isVoter(member)
             {
                 logger.warning(

@@ -1,4 +1,4 @@
-import Capabilities
+import SubsystemCore
 import ClusterModel
 import ClusterState
 import ControlMessages
@@ -12,7 +12,7 @@ import Transport
 /// Answers `godwit scale`.
 struct ScaleService: Sendable {
     let means: ScalingMeans
-    let desk: ScalingDesk
+    let endpoint: ScalingEndpoint
     let enlist: @Sendable () async throws -> Void
 
     func show(_ request: WireScaleShowRequest, _ call: RPCCall) async throws -> WireScaleReply {
@@ -131,21 +131,21 @@ struct ScaleService: Sendable {
             }
         }
         guard let term = await means.replica.leadingTerm else { return lines }
-        return lines + (desk.with(term) { $0.complaints.sorted { $0.key < $1.key }.prefix(20).map(\.value) } ?? [])
+        return lines + (endpoint.with(term) { $0.complaints.sorted { $0.key < $1.key }.prefix(20).map(\.value) } ?? [])
     }
 
     /// A look that changes nothing, and takes no notice of `scale pause`.
     private func plan(_ state: ClusterState) async throws -> [String] {
         guard let term = await means.replica.leadingTerm,
-            case (var plan, var sight)? = desk.with(term, { ($0.plan, $0.sight) })
+            case (var plan, var observation)? = endpoint.with(term, { ($0.plan, $0.observation) })
         else {
             throw RPCFailure(
                 .unavailable,
                 "only the leader has a plan, and node \(means.facts.node) knows none; try again"
             )
         }
-        sight.ignoresPauses = true
-        return plan.look(at: state, sight, now: means.now()) { "0" }.outlook
+        observation.ignoresPauses = true
+        return plan.look(at: state, observation, now: means.now()) { "0" }.estimator
     }
 
     private func events(about name: String, _ state: ClusterState, limit: UInt32) throws -> [WireScaleEvent] {

@@ -1,4 +1,4 @@
-import Capabilities
+import SubsystemCore
 import ClusterModel
 import ClusterState
 import Logging
@@ -26,7 +26,7 @@ actor SealingService: Service {
     }
 
     nonisolated func run() async throws {
-        await repeatUntilShutdown(every: .seconds(1), unless: keeper.replica.calm) {
+        await repeatUntilShutdown(every: .seconds(1), unless: keeper.replica.idleBackoff) {
             await self.look()
             return .cluster
         }

@@ -2,7 +2,7 @@ package import ClusterModel
 import StateCore
 
 /// What administrators set of accounts, queues, reservations and labels; a record replaces the one of its name.
-package enum ShareCommand: CapabilityCommand {
+package enum ShareCommand: SubsystemCommand {
     case setAccountShare(ShareAccount, by: UserID, time: Timestamp)
     case removeAccountShare(AccountID, by: UserID, time: Timestamp)
     case setHalfLife(Duration, by: UserID, time: Timestamp)

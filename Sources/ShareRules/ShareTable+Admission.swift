@@ -10,7 +10,7 @@ extension ShareTable {
         _ specification: JobSpecification,
         of user: UserID,
         isAdministrator: Bool,
-        before: JobTerms? = nil,
+        before: SchedulingOptions? = nil,
         at time: Timestamp
     ) throws(Refusal) -> JobSpecification {
         var terms = specification.terms
@@ -86,7 +86,7 @@ extension ShareTable {
         throw Refusal(.invalid, "Queue '\(name)' is not for account '\(account)'. Choose one of `godwit queue list`.")
     }
 
-    private func boundRun(_ terms: inout JobTerms, by rules: ShareAccount) throws(Refusal) {
+    private func boundRun(_ terms: inout SchedulingOptions, by rules: ShareAccount) throws(Refusal) {
         var bounds = rules.quota.longestRun.map { [($0, "account '\(rules.name)'")] } ?? []
         if let queue = terms.queue.flatMap(queue), let most = queue.longestRun {
             bounds.append((most, "queue '\(queue.name)'"))

@@ -85,7 +85,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
         case .removeQueue(let name, _, _): sentence = try queues.remove(name, at: \.name, "queue")
         case .unreserve(let name, _, _): sentence = try reservations.remove(name, at: \.name, "reservation")
         case .setHalfLife(let halfLife, _, let time):
-            try require(JobTerms.runs.contains(halfLife), "The half-life is 1 s to 10 years.")
+            try require(SchedulingOptions.runs.contains(halfLife), "The half-life is 1 s to 10 years.")
             usage.setHalfLife(halfLife, at: time)
             sentence = "Usage counts half after \(halfLife.text)."
         case .labelNode(let node, let given, _, _):
@@ -161,8 +161,8 @@ package struct ShareTable: Sendable, Codable, Equatable {
     }
 
     func check(priority: Int, longestRun: Duration?) throws(Refusal) {
-        try require(JobTerms.priorities.contains(priority), "A priority is -1000 to 1000.")
-        try require(longestRun.map(JobTerms.runs.contains) ?? true, "A longest run is 1 s to 10 years.")
+        try require(SchedulingOptions.priorities.contains(priority), "A priority is -1000 to 1000.")
+        try require(longestRun.map(SchedulingOptions.runs.contains) ?? true, "A longest run is 1 s to 10 years.")
     }
 
     private func check(names: [some Identifier]) throws(Refusal) {

@@ -2,7 +2,7 @@ package import ClusterModel
 import StateCore
 
 /// Changes what holds for sites and between them.
-package enum SiteCommand: CapabilityCommand {
+package enum SiteCommand: SubsystemCommand {
     /// What an administrator sets.
     case setSite(SiteChange)
     /// All who must know a site's new `partitionTimeout` do.

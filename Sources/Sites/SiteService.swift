@@ -1,5 +1,5 @@
 import AgentConfiguration
-package import Capabilities
+package import SubsystemCore
 import ClusterModel
 package import ClusterState
 import ControlMessages
@@ -55,7 +55,7 @@ package struct SiteService: Sendable {
                 }
                 saved = await save(relay, to: path, unless: saved)
             }
-            try? await replica.calm.wait(isBusy ? .milliseconds(250) : .seconds(1), minding: isBusy ? nil : .cluster)
+            try? await replica.idleBackoff.wait(isBusy ? .milliseconds(250) : .seconds(1), minding: isBusy ? nil : .cluster)
         }
     }
 
@@ -69,15 +69,15 @@ package struct SiteService: Sendable {
     }
 }
 
-extension Capability {
+extension Subsystem {
     /// Shows the sites and the ways between them, and says what keeps them apart.
-    package static func sites(_ service: SiteService) -> Capability {
+    package static func sites(_ service: SiteService) -> Subsystem {
         let routes = [
             Route(.siteList) { _, _ in await service.list() },
             Route(.siteShow) { request, _ in try await service.show(request.site) },
             Route(.siteTrace) { request, _ in try await service.trace(request) },
         ]
-        return Capability("sites", routes: routes) { await service.problems() }
+        return Subsystem("sites", routes: routes) { await service.problems() }
     }
 }
 

@@ -13,7 +13,7 @@ package struct Signature: Sendable {
 }
 
 /// Makes signatures in one name, and checks those of others.
-package protocol Signatory: Sendable {
+package protocol Signer: Sendable {
     /// In whose name it signs.
     var identity: PeerIdentity { get }
 
@@ -24,7 +24,7 @@ package protocol Signatory: Sendable {
     func signer(of message: [UInt8], _ signature: Signature) throws -> PeerIdentity
 }
 
-extension TLSContext: Signatory {
+extension TLSContext: Signer {
     package func sign(_ message: [UInt8]) throws -> Signature {
         let settings = settings.withLock { $0 }
         defer { withExtendedLifetime(settings) {} }

@@ -27,7 +27,7 @@ package struct SignedRequest: Sendable {
     /// Who signed it for the cluster of `judge`; throws `TLSError`.
     ///
     /// Time and nonce are the caller's to check.
-    package func signer(judgedBy judge: any Signatory) throws -> PeerIdentity {
+    package func signer(judgedBy judge: any Signer) throws -> PeerIdentity {
         try judge.signer(of: Self.head(judge.identity.cluster, method, time, nonce) + content, signature)
     }
 
@@ -35,15 +35,15 @@ package struct SignedRequest: Sendable {
     package static func sign(
         _ content: ByteBuffer,
         of method: WireMethod,
-        by signatory: any Signatory,
+        by signer: any Signer,
         at time: Timestamp? = nil
     ) throws -> ByteBuffer {
         let time = time ?? Timestamp(seconds: Date().timeIntervalSince1970)
         let nonce = UInt64.random(in: .min ... .max)
         let signature: Signature
         do {
-            signature = try signatory.sign(
-                head(signatory.identity.cluster, method, time, nonce) + content.readableBytesView
+            signature = try signer.sign(
+                head(signer.identity.cluster, method, time, nonce) + content.readableBytesView
             )
         } catch {
             throw RPCFailure(.internal, "the request cannot be signed: \(error)", wasNotBegun: true)

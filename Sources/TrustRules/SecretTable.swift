@@ -19,7 +19,7 @@ package struct StoredSecret: Sendable, Codable, Equatable {
 }
 
 /// Changes the secrets of users.
-package enum SecretCommand: CapabilityCommand {
+package enum SecretCommand: SubsystemCommand {
     /// Stores one, in the place of that of the same owner and name.
     case setSecret(StoredSecret)
     /// Forgets one.

@@ -2,7 +2,7 @@ package import ClusterModel
 import StateCore
 
 /// Changes who is trusted, and the secrets of the cluster.
-package enum TrustCommand: CapabilityCommand {
+package enum TrustCommand: SubsystemCommand {
     /// Gives the cluster its name, once.
     case nameCluster(ClusterID, time: Timestamp)
     case revoke(Revocation)

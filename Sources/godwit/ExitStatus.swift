@@ -52,8 +52,8 @@ struct CommandFailure: Error, Sendable, Equatable {
 
 extension CommandFailure {
     /// Says it on standard error.
-    func tell(in surroundings: Surroundings) {
-        surroundings.diagnostics.write(excerpt)
-        surroundings.diagnostics.write("godwit: \(oneLine(message))\n")
+    func tell(in context: CommandContext) {
+        context.diagnostics.write(excerpt)
+        context.diagnostics.write("godwit: \(oneLine(message))\n")
     }
 }

@@ -71,7 +71,7 @@ struct Godwit: ParsableCommand {
 /// A command that does something, as opposed to a group that only holds others.
 protocol GodwitCommand: ParsableCommand {
     /// Does what the user asked for. Problems are thrown as `CommandFailure`.
-    func run(in surroundings: Surroundings) async throws -> ExitStatus
+    func run(in context: CommandContext) async throws -> ExitStatus
 }
 
 extension CommandConfiguration {

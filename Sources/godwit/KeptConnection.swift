@@ -3,11 +3,11 @@ import SwiftProtobuf
 import Synchronization
 import Transport
 
-extension Surroundings {
+extension CommandContext {
     /// Lets all that `body` asks go over one connection: a handshake costs more than a small request.
     ///
     /// After a failure the next request connects anew, so that it can reach another agent.
-    func keepingConnection<Result>(_ body: (Surroundings) async throws -> Result) async throws -> Result {
+    func keepingConnection<Result>(_ body: (CommandContext) async throws -> Result) async throws -> Result {
         let shelf = ConnectionShelf()
         var keeping = self
         keeping.connect = { [connect] request in

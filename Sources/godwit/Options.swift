@@ -53,29 +53,29 @@ struct PrintingOptions<Format: OutputChoice>: ParsableArguments {
     var raw = false
 
     /// How text looks on the given channel.
-    func presentation(on channel: OutputChannel, in surroundings: Surroundings) -> Presentation {
+    func presentation(on channel: OutputChannel, in context: CommandContext) -> Presentation {
         let wantsColor =
             switch color {
             case .always: true
             case .never: false
             case .auto:
-                channel.isTerminal && surroundings.environment("NO_COLOR", orEmpty: true).isEmpty
-                    && surroundings.environment("TERM") != "dumb"
+                channel.isTerminal && context.environment("NO_COLOR", orEmpty: true).isEmpty
+                    && context.environment("TERM") != "dumb"
             }
-        let locale = ["LC_ALL", "LC_CTYPE", "LANG"].lazy.map { surroundings.environment($0, orEmpty: true) }
+        let locale = ["LC_ALL", "LC_CTYPE", "LANG"].lazy.map { context.environment($0, orEmpty: true) }
             .first { !$0.isEmpty }
         let upper = (locale ?? "").uppercased()
         return Presentation(
             usesColor: wantsColor,
             usesUnicode: upper.hasSuffix("UTF-8") || upper.hasSuffix("UTF8"),
             width: channel.width,
-            now: surroundings.now(),
-            calendar: surroundings.calendar
+            now: context.now(),
+            calendar: context.calendar
         )
     }
 }
 
-extension Surroundings {
+extension CommandContext {
     fileprivate func environment(_ name: String, orEmpty: Bool) -> String { environment(name) ?? "" }
 }
 
@@ -124,11 +124,11 @@ struct GlobalOptions<Format: OutputChoice>: ParsableArguments {
 
     /// Opens a connection, hands it over, and closes it whatever happens.
     func withConnection<Result>(
-        in surroundings: Surroundings,
+        in context: CommandContext,
         _ body: (any AgentConnection) async throws -> Result
     ) async throws -> Result {
         let request = ConnectionRequest(agents: agents, identity: identity, timeout: timeout)
-        let connection = try await surroundings.connect(request)
+        let connection = try await context.connect(request)
         do {
             let result = try await body(connection)
             await connection.close()

@@ -18,12 +18,12 @@ enum PastMoment: Sendable {
     }
 
     /// Seconds since 1970; a time without a zone is the reader's, and the first one where clocks show it twice.
-    func seconds(in surroundings: Surroundings) -> Double {
+    func seconds(in context: CommandContext) -> Double {
         switch self {
-        case .ago(let duration): return surroundings.now() - duration.inSeconds
+        case .ago(let duration): return context.now() - duration.inSeconds
         case .written(let written):
             if let moment = written.moment { return moment.seconds }
-            switch surroundings.calendar.reading(ofClock: written.clock.seconds) {
+            switch context.calendar.reading(ofClock: written.clock.seconds) {
             case .once(let minutes), .never(let minutes, _), .twice(let minutes, _):
                 return written.clock.seconds - Double(minutes * 60)
             }

@@ -32,29 +32,29 @@ enum Program {
     }
 
     /// Runs one command line; what goes wrong is printed on standard error in one line.
-    static func execute(_ arguments: [String], in surroundings: Surroundings) async -> ExitStatus {
-        defer { for channel in [surroundings.output, surroundings.diagnostics] { channel.finish() } }
+    static func execute(_ arguments: [String], in context: CommandContext) async -> ExitStatus {
+        defer { for channel in [context.output, context.diagnostics] { channel.finish() } }
         // Before the first `await`, which waits for another thread to start.
         let command = direct(hoistingGlobalOptions(arguments))
         return await Terminal.$isRaw.withValue(arguments.prefix { $0 != "--" }.contains("--raw")) {
-            await $hasTerminator.withValue(arguments.contains("--")) { await run(command, arguments, in: surroundings) }
+            await $hasTerminator.withValue(arguments.contains("--")) { await run(command, arguments, in: context) }
         }
     }
 
     private static func run(
         _ direct: (any GodwitCommand)?,
         _ arguments: [String],
-        in surroundings: Surroundings
+        in context: CommandContext
     ) async -> ExitStatus {
         do {
-            if let direct { return try await direct.run(in: surroundings) }
+            if let direct { return try await direct.run(in: context) }
             if arguments == ["--version"] {
-                try surroundings.output.send("\(Godwit.version)\n")
+                try context.output.send("\(Godwit.version)\n")
                 return .success
             }
             if arguments == ["help", "job-file"] {
-                let style = try OutputOptions.parse([]).presentation(on: surroundings.output, in: surroundings)
-                try surroundings.output.send(style.jobFileHelp().joined(separator: "\n") + "\n")
+                let style = try OutputOptions.parse([]).presentation(on: context.output, in: context)
+                try context.output.send(style.jobFileHelp().joined(separator: "\n") + "\n")
                 return .success
             }
             let arguments = hoistingGlobalOptions(arguments)
@@ -65,15 +65,15 @@ enum Program {
                 try group.run()
                 return .success
             }
-            return try await command.run(in: surroundings)
+            return try await command.run(in: context)
         } catch let failure as CommandFailure {
-            failure.tell(in: surroundings)
+            failure.tell(in: context)
             return failure.status
         } catch is OutputClosed {
             // The reader went away (`godwit job list | head -1`): nobody is left to tell.
             return .success
         } catch {
-            return finish(error, in: surroundings)
+            return finish(error, in: context)
         }
     }
 
@@ -96,17 +96,17 @@ enum Program {
     }
 
     /// Ends what ArgumentParser reports as an error: a request for help, or wrong usage.
-    private static func finish(_ error: any Error, in surroundings: Surroundings) -> ExitStatus {
+    private static func finish(_ error: any Error, in context: CommandContext) -> ExitStatus {
         if Godwit.exitCode(for: error) == .success {
-            let text = Godwit.fullMessage(for: error, columns: surroundings.output.width.map { min($0, 120) } ?? 100)
-            surroundings.output.write(HelpText.arranged(text))
+            let text = Godwit.fullMessage(for: error, columns: context.output.width.map { min($0, 120) } ?? 100)
+            context.output.write(HelpText.arranged(text))
             return .success
         }
         let message = oneLine(Godwit.message(for: error))
         let help = helpCommand(in: Godwit.fullMessage(for: error)) ?? "godwit --help"
         let lowered = message.prefix(1).lowercased() + message.dropFirst()
         let trimmed = lowered.hasSuffix(".") ? String(lowered.dropLast()) : lowered
-        surroundings.diagnostics.write("godwit: \(trimmed); see '\(help)'\n")
+        context.diagnostics.write("godwit: \(trimmed); see '\(help)'\n")
         return .usage
     }
 

@@ -14,7 +14,7 @@ struct Session: Sendable {
         in job: String,
         through agent: any AgentConnection,
         until interruptions: AsyncStream<ExitStatus>? = nil,
-        in surroundings: Surroundings
+        in context: CommandContext
     ) async throws -> ExitStatus {
         let size = tty ? RawTerminal.size : nil
         let command = try await RemoteCommand(words, in: job, terminal: size, through: agent)
@@ -23,7 +23,7 @@ struct Session: Sendable {
         let input = interactive ? BlockingStream(OwnedDescriptor(owning: dup(STDIN_FILENO))) : nil
         command.feed(from: input, thenClosing: !tty)
         return try await withThrowingTaskGroup(of: ExitStatus?.self) { tasks in
-            tasks.addTask(name: "exec.output") { try await attach(to: command, in: surroundings) }
+            tasks.addTask(name: "exec.output") { try await attach(to: command, in: context) }
             tasks.addTask(name: "exec.interruption") { await interruptions?.first { _ in true } }
             if let size { tasks.addTask(name: "exec.window") { try await follow(size, for: command) } }
             defer { tasks.cancelAll() }
@@ -32,14 +32,14 @@ struct Session: Sendable {
         }
     }
 
-    private func attach(to command: RemoteCommand, in surroundings: Surroundings) async throws -> ExitStatus {
+    private func attach(to command: RemoteCommand, in context: CommandContext) async throws -> ExitStatus {
         try await Terminal.$isRaw.withValue(tty || isRaw) {
-            defer { surroundings.output.finish() }
+            defer { context.output.finish() }
             return ExitStatus(
                 rawValue: try await command.status {
-                    try surroundings.output.send($0)
+                    try context.output.send($0)
                 } errors: {
-                    try? surroundings.diagnostics.send($0)
+                    try? context.diagnostics.send($0)
                 }
             )
         }

@@ -32,19 +32,19 @@ struct Upload: Sendable {
     }
 
     /// Goes on where it broke off, also in a later command.
-    func send(options: ClusterOptions, in surroundings: Surroundings) async throws {
-        let isShown = surroundings.diagnostics.isTerminal && options.outputOptions.output == .table
-        defer { if isShown { surroundings.diagnostics.write(.line("")) } }
-        var (furthest, tries, shown) = (UInt64(0), 0, surroundings.now())
+    func send(options: ClusterOptions, in context: CommandContext) async throws {
+        let isShown = context.diagnostics.isTerminal && options.outputOptions.output == .table
+        defer { if isShown { context.diagnostics.write(.line("")) } }
+        var (furthest, tries, shown) = (UInt64(0), 0, context.now())
         while true {
             do {
-                return try await options.withConnection(in: surroundings) {
+                return try await options.withConnection(in: context) {
                     try await send(through: $0) { held, sent in
                         if held > furthest { (furthest, tries) = (held, 0) }
-                        guard isShown, surroundings.now() - shown > 0.2 else { return }
-                        shown = surroundings.now()
+                        guard isShown, context.now() - shown > 0.2 else { return }
+                        shown = context.now()
                         let amounts = [sent, size].map { "\(ByteCount.bytes(Int64($0)))" }.joined(separator: " of ")
-                        surroundings.diagnostics.write(.line("sending \(printable(path)) ... \(amounts)"))
+                        context.diagnostics.write(.line("sending \(printable(path)) ... \(amounts)"))
                     }
                 }
             } catch var failure as CommandFailure {
@@ -53,7 +53,7 @@ struct Upload: Sendable {
                     failure.message = "\(path) was not sent: \(failure.message)"
                     throw failure
                 }
-                try await surroundings.sleep(.seconds(tries))
+                try await context.sleep(.seconds(tries))
             }
         }
     }

@@ -92,6 +92,6 @@ struct ArchiveTests {
     func `A leader's limit holds where somebody chose it`(presentOwnAfter jobs: [Int]) {
         var (present, own) = (StateLimits(), StateLimits())
         (present.liveJobs, own.liveJobs) = (jobs[0], jobs[1])
-        #expect(ArchiveDuty(limits: own).limits(after: present).liveJobs == jobs[2])
+        #expect(ArchiveController(limits: own).limits(after: present).liveJobs == jobs[2])
     }
 }

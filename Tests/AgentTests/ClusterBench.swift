@@ -21,7 +21,7 @@ import Transport
 import Tunnels
 
 @testable import Agent
-@testable import Capabilities
+@testable import SubsystemCore
 @testable import Cluster
 @testable import Control
 @testable import Copies
@@ -39,7 +39,7 @@ final class ClusterBench: Sendable {
     let network = PeersInMemoryNetwork()
     let clock = PatientClock()
     /// How long an early copy waits to be asked for: longer than a busy machine takes, unless a test waits for it.
-    @TaskLocal static var earlyPatience: Duration = .seconds(300)
+    @TaskLocal static var earlyTimeout: Duration = .seconds(300)
     let fencing: FencingConfiguration
     /// Has a folder for each node, with its lease and its sealing key.
     let folder = "/tmp/godwit-cluster-test-\(UInt32.random(in: 0 ... .max))"
@@ -195,7 +195,7 @@ final class ClusterAgent: Sendable {
     var handler: RoutingHandler { assembly.handler }
 
     /// Slower than an agent's own, which is for disks and networks; the tests wait for none.
-    static var calm: RaftConfiguration {
+    static var idleBackoff: RaftConfiguration {
         var raft = RaftConfiguration()
         raft.heartbeatInterval = .milliseconds(100)
         raft.electionTimeout = .seconds(1)
@@ -230,18 +230,18 @@ final class ClusterAgent: Sendable {
         var configuration = AgentConfiguration(role: .worker)
         configuration.folders.runtime = FileSystem.parent(of: leaseFile)
         configuration.folders.state = configuration.folders.runtime
-        let boundaries = Boundaries(
+        let dependencies = AgentDependencies(
             host: host,
             output: output,
             images: images,
             link: network.link(of: node, member: replica.member, directory: base.directory),
-            signatory: PlainSignatory(identity: PeersInMemoryNetwork.identity(node)),
+            signer: PlainSigner(identity: PeersInMemoryNetwork.identity(node)),
             lease: lease,
             monitor: await ResourceMonitor(inventory: GPUInventory()),
             group: MultiThreadedEventLoopGroup.singleton,
             network: (InMemoryNetwork(), configuration)
         )
-        assembly = try await Assembly(base, boundaries)
+        assembly = try await Assembly(base, dependencies)
         try await start()
     }
 
@@ -265,16 +265,16 @@ final class ClusterAgent: Sendable {
             seeds: seeds,
             controller: .init(capacity: 2, memory: .gibibytes(4))
         )
-        (settings.raft, settings.fencing, settings.voters) = (calm, bench.fencing, bench.voterPlan)
-        (settings.proposalPatience, settings.leaderPatience) = (.seconds(60), .seconds(60))
-        settings.nodePatience = .seconds(60)
+        (settings.raft, settings.fencing, settings.voters) = (idleBackoff, bench.fencing, bench.voterPlan)
+        (settings.proposalTimeout, settings.leaderTimeout) = (.seconds(60), .seconds(60))
+        settings.nodeTimeout = .seconds(60)
         settings.controller.period = .milliseconds(100)
         settings.controller.writeRetry = (.milliseconds(10), .milliseconds(100))
         settings.controller.diskProblem = { disk.problem }
         settings.copies.sweepPeriod = .seconds(1)
         settings.copies.retry = .milliseconds(100)
-        settings.copies.retryPatience = .milliseconds(500)
-        settings.copies.earlyPatience = ClusterBench.earlyPatience
+        settings.copies.retryTimeout = .milliseconds(500)
+        settings.copies.earlyTimeout = ClusterBench.earlyTimeout
         settings.copies.limits.pause = .milliseconds(20)
         settings.copies.scrubPeriod = .milliseconds(500)
         return settings
@@ -339,7 +339,7 @@ final class ClusterAgent: Sendable {
         as peer: PeerIdentity = user
     ) async throws -> [Reply] {
         let answers = Answers()
-        let payload = try method.payload(request, signedBy: PlainSignatory(identity: peer))
+        let payload = try method.payload(request, signedBy: PlainSigner(identity: peer))
         let request = RPCRequest(method: method.facts.number, payload: payload, peer: peer, address: "192.0.2.7")
         try await handler.handle(RPCCall(request: request, deadline: nil, sink: answers))
         return try answers.all.map(method.reply)

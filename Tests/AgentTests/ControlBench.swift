@@ -11,7 +11,7 @@ import Synchronization
 import TLS
 import Transport
 
-@testable import Capabilities
+@testable import SubsystemCore
 @testable import Control
 @testable import Jobs
 @testable import Peers
@@ -62,7 +62,7 @@ final class ControlBench: Sendable {
             configuration: .patient,
             tls: try TLSContext(.server, identity),
             group: MultiThreadedEventLoopGroup.singleton,
-            handler: RouteTable(Capability.control(service).routes, directory: PeerDirectory(), metrics: bench.metrics)
+            handler: RouteTable(Subsystem.control(service).routes, directory: PeerDirectory(), metrics: bench.metrics)
         )
         port = try await server.start(host: "127.0.0.1", port: 0).port ?? 0
     }

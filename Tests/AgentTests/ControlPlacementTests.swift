@@ -7,7 +7,7 @@ import SwiftProtobuf
 import Testing
 import Transport
 
-@testable import Capabilities
+@testable import SubsystemCore
 @testable import Jobs
 @testable import Replication
 

@@ -7,7 +7,7 @@ import Testing
 import Transport
 
 @testable import Agent
-@testable import Capabilities
+@testable import SubsystemCore
 @testable import Copies
 @testable import Jobs
 @testable import Replication
@@ -161,7 +161,7 @@ struct CopyKeeperTests {
 
     @Test("what came early of a checkpoint that was given up, or that others keep, goes")
     func earlyForNothing() async throws {
-        try await ClusterBench.$earlyPatience.withValue(.seconds(2)) { try await giveUpEarlyCopy() }
+        try await ClusterBench.$earlyTimeout.withValue(.seconds(2)) { try await giveUpEarlyCopy() }
     }
 
     private func giveUpEarlyCopy() async throws {

@@ -75,7 +75,7 @@ struct DepartureServiceTests {
                 routes: RouteTable(RecordingService(), delegate, PeerDirectory()),
                 link: link,
                 routing: routing,
-                doorkeeper: OpenDoor()
+                authenticator: OpenDoor()
             ),
             as: node,
             member: member

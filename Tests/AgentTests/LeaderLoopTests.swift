@@ -8,7 +8,7 @@ import Synchronization
 import Testing
 import Transport
 
-@testable import Capabilities
+@testable import SubsystemCore
 @testable import Cluster
 @testable import Gossip
 @testable import Jobs
@@ -28,7 +28,7 @@ struct LeaderLoopTests {
     private struct Rig {
         let clocks: Clocks
         let replica: Replica
-        let reign: Reign
+        let leadership: Leadership
         let leader: LeaderLoop
     }
 
@@ -36,7 +36,7 @@ struct LeaderLoopTests {
     private static func rig(
         _ others: [String],
         suspects: Set<NodeID> = [],
-        duties: [any LeaderDuty] = [AnnouncementDuty(), LossDuty(), PlacementDuty(), KeyringDuty()]
+        controllers: [any LeaderController] = [AnnouncementController(), LossController(), PlacementController(), KeyringController()]
     ) async throws -> Rig {
         let (bench, clocks) = (Bench(), Clocks())
         let replica = try await Replica(
@@ -57,7 +57,7 @@ struct LeaderLoopTests {
             )
             #expect(try await replica.propose(.node(.registerNode(registration))).acceptance != nil)
         }
-        let reign = Reign(
+        let leadership = Leadership(
             node: NodeID(rawValue: "a"),
             replica: replica,
             fencing: FencingConfiguration(),
@@ -65,8 +65,8 @@ struct LeaderLoopTests {
             logger: bench.logger,
             now: { clocks.now }
         )
-        let leader = LeaderLoop(duties, reign: reign, replica: replica, hub: ChangeHub(), logger: bench.logger)
-        return Rig(clocks: clocks, replica: replica, reign: reign, leader: leader)
+        let leader = LeaderLoop(controllers, leadership: leadership, replica: replica, hub: ChangeHub(), logger: bench.logger)
+        return Rig(clocks: clocks, replica: replica, leadership: leadership, leader: leader)
     }
 
     private static let (b, c) = (NodeID(rawValue: "b"), NodeID(rawValue: "c"))
@@ -76,7 +76,7 @@ struct LeaderLoopTests {
         await rig.leader.pass()
         let delay = FencingConfiguration().lossDelay
         rig.clocks.advance(delay - .seconds(1))
-        #expect(await rig.reign.renew(Self.b) != nil)
+        #expect(await rig.leadership.renew(Self.b) != nil)
         await rig.leader.pass()
         #expect(await rig.replica.state.nodes.allSatisfy { $0.state == .active })
         rig.clocks.advance(.seconds(2))
@@ -89,7 +89,7 @@ struct LeaderLoopTests {
     @Test(arguments: [false, true])
     func `Alone, the leader's looks may become rare while nothing is to begin`(isScheduled: Bool) async throws {
         let bench = try await Bench.started()
-        let reign = Reign(
+        let leadership = Leadership(
             node: Bench.node,
             replica: bench.replica,
             fencing: FencingConfiguration(),
@@ -97,7 +97,7 @@ struct LeaderLoopTests {
             logger: bench.logger,
             now: { bench.time.now }
         )
-        let leader = LeaderLoop([], reign: reign, replica: bench.replica, hub: bench.hub, logger: bench.logger)
+        let leader = LeaderLoop([], leadership: leadership, replica: bench.replica, hub: bench.hub, logger: bench.logger)
         _ = try await bench.running(Bench.specification("first") { $0.resources.memory = .gibibytes(3) })
         #expect(await leader.concern() == .jobs)
         let second = Bench.specification("second") { job in
@@ -121,30 +121,30 @@ struct LeaderLoopTests {
 
     @Test func `A node that has announced a pause is doubted so much later`() async throws {
         let rig = try await Self.rig(["b", "c"])
-        #expect(await rig.reign.renew(Self.b, pause: .seconds(4)) != nil)
-        #expect(await rig.reign.renew(Self.c) != nil)
+        #expect(await rig.leadership.renew(Self.b, pause: .seconds(4)) != nil)
+        #expect(await rig.leadership.renew(Self.c) != nil)
         rig.clocks.advance(.seconds(7))
-        #expect(await rig.reign.doubted(rig.replica.state) == [Self.c])
-        #expect(await [rig.reign.isAsking(Self.b), rig.reign.isAsking(Self.c)] == [true, false])
+        #expect(await rig.leadership.doubted(rig.replica.state) == [Self.c])
+        #expect(await [rig.leadership.isAsking(Self.b), rig.leadership.isAsking(Self.c)] == [true, false])
         rig.clocks.advance(.seconds(2))
-        #expect(await rig.reign.doubted(rig.replica.state) == [Self.b, Self.c])
+        #expect(await rig.leadership.doubted(rig.replica.state) == [Self.b, Self.c])
     }
 
     @Test func aLossIsNotDeclaredAfterARenewalNorInAnotherTerm() async throws {
         let rig = try await Self.rig(["b", "c"])
-        let term = try #require(await rig.reign.follow())
+        let term = try #require(await rig.leadership.follow())
         rig.clocks.advance(FencingConfiguration().lossDelay)
-        #expect(LossDuty().steps(try #require(await rig.reign.view(in: term))).count == 2)
-        #expect(await rig.reign.renew(Self.b) != nil)
-        try await rig.reign.declareLost(Self.b, in: term)
-        try await rig.reign.declareLost(Self.c, in: Term(rawValue: term.rawValue - 1))
+        #expect(LossController().steps(try #require(await rig.leadership.view(in: term))).count == 2)
+        #expect(await rig.leadership.renew(Self.b) != nil)
+        try await rig.leadership.declareLost(Self.b, in: term)
+        try await rig.leadership.declareLost(Self.c, in: Term(rawValue: term.rawValue - 1))
         #expect(await rig.replica.state.nodes.allSatisfy { $0.state == .active })
-        try await rig.reign.declareLost(Self.c, in: term)
+        try await rig.leadership.declareLost(Self.c, in: term)
         #expect(await rig.replica.state.node(Self.c)?.state == .lost)
     }
 
     /// Writes into the audit how often it has looked; fails while there is no keyring.
-    private struct Counting: LeaderDuty {
+    private struct Counting: LeaderController {
         let name = "counting"
         var count = 0
 
@@ -157,9 +157,9 @@ struct LeaderLoopTests {
 
     @Test(arguments: [(0, ["1", "2"]), (1, ["1", "2", "3"])])
     func aDutySeesWhatThoseBeforeItDidAndForgetsALookThatFailed(place: Int, told: [String]) async throws {
-        var duties: [any LeaderDuty] = [KeyringDuty()]
-        duties.insert(Counting(), at: place)
-        let rig = try await Self.rig(["b"], duties: duties)
+        var controllers: [any LeaderController] = [KeyringController()]
+        controllers.insert(Counting(), at: place)
+        let rig = try await Self.rig(["b"], controllers: controllers)
         for _ in 0..<3 { await rig.leader.pass() }
         #expect(await rig.replica.state.audit.filter { $0.by == "counting" }.map(\.what) == told)
     }
@@ -170,7 +170,7 @@ struct LeaderLoopTests {
         rig.clocks.advance(FencingConfiguration().lossDelay + .seconds(1))
         await rig.leader.pass()
         let lost = await rig.replica.status.applied
-        let index = try #require(await rig.reign.renew(Self.b))
+        let index = try #require(await rig.leadership.renew(Self.b))
         #expect(index >= lost)
     }
 

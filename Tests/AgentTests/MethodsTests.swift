@@ -83,7 +83,7 @@ struct MethodsTests {
 
     @Test func `Users are told why until a starting agent lets them in`() async throws {
         let inner = RecordingService()
-        let gate = StartingGate { ["Node c refuses this agent: it is of old."] }
+        let gate = AgentReadiness { ["Node c refuses this agent: it is of old."] }
         let routes = RouteTable(
             inner.routes,
             directory: PeerDirectory(),

@@ -15,23 +15,23 @@ struct MigrationFactsTests {
 
     @Test(arguments: [true, false])
     func onlyWhoCanRunItBeforeIsToldThatMemoryFollows(takesLazily: Bool) async throws {
-        let desk = MigrationDesk(bytesPerSecond: 0) { _ in MigrationFacts(memory: .gibibytes(1), isLazy: true) }
+        let endpoint = MigrationEndpoint(bytesPerSecond: 0) { _ in MigrationFacts(memory: .gibibytes(1), isLazy: true) }
         let (job, b) = (JobID(rawValue: "job1aaaaaaaa"), NodeID(rawValue: "b"))
-        desk.learn(.sample(1, of: job, to: b), of: job)
+        endpoint.learn(.sample(1, of: job, to: b), of: job)
         var request = MigrationRequest(job: job, number: 1)
         (request.isInquiry, request.takesLazily) = (true, takesLazily)
         var told: [Bool] = []
-        try await desk.send(request, to: b) { part in told.append(try MigrationPart(part.wire).facts.isLazy) }
+        try await endpoint.send(request, to: b) { part in told.append(try MigrationPart(part.wire).facts.isLazy) }
         #expect(told == [takesLazily])
     }
 
     @Test(arguments: [VCPUCount(0.25), nil])
     func itIsToldWhatTheJobCanUse(width: VCPUCount?) async throws {
-        let desk = MigrationDesk(bytesPerSecond: 0) { _ in MigrationFacts() }
+        let endpoint = MigrationEndpoint(bytesPerSecond: 0) { _ in MigrationFacts() }
         let (job, b) = (JobID(rawValue: "job1aaaaaaaa"), NodeID(rawValue: "b"))
-        desk.learn(.sample(1, of: job, to: b), of: job, width: width)
+        endpoint.learn(.sample(1, of: job, to: b), of: job, width: width)
         var told: [VCPUCount?] = []
-        try await desk.send(MigrationRequest(job: job, number: 1, isInquiry: true), to: b) { part in
+        try await endpoint.send(MigrationRequest(job: job, number: 1, isInquiry: true), to: b) { part in
             told.append(try MigrationPart(part.wire).facts.width)
         }
         #expect(told == [width])

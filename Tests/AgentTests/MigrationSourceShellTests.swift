@@ -35,7 +35,7 @@ struct MigrationSourceShellTests {
                 giveUp: { _ in }
             ),
             host: host,
-            desk: MigrationDesk(bytesPerSecond: 0, facts: { _ in MigrationFacts() }),
+            endpoint: MigrationEndpoint(bytesPerSecond: 0, facts: { _ in MigrationFacts() }),
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() },
             now: { time.now },
             onFreeze: { _ in }

@@ -159,7 +159,7 @@ struct NodeControllerCheckpointTests {
     }
 
     @Test func anAgentThatStopsWaitsForNoCheckpointWithoutEnd() async throws {
-        let bench = try await Bench.started { $0.checkpointPatience = .milliseconds(50) }
+        let bench = try await Bench.started { $0.checkpointTimeout = .milliseconds(50) }
         let id = try await bench.running(Self.limited)
         await bench.quiet()
         bench.host.failAlways(.thaw, "busy")

@@ -31,8 +31,8 @@ struct NotificationsTests {
         let id = try await bench.running(job)
         bench.host.end(bench.key(id), .exited(code: 0))
         try await bench.until(id, "it has ended") { !$0.owedNotifications.isEmpty }
-        let courier = Courier(rules, sendmail: "/absent", http: server)
-        let service = NotificationService(replica: bench.replica, courier: courier, pauses: [.zero]) { bench.time.now }
+        let notifier = Notifier(rules, sendmail: "/absent", http: server)
+        let service = NotificationService(replica: bench.replica, notifier: notifier, pauses: [.zero]) { bench.time.now }
         let running = Task { try await service.run() }
         defer { running.cancel() }
         try await bench.until(id, "it is settled") { $0.owedNotifications.isEmpty }

@@ -34,7 +34,7 @@ final class PeersBench: Sendable {
         _ names: [String],
         settings: PeerSettings = .patient,
         now: @escaping @Sendable () -> ContinuousClock.Instant = { .now },
-        leaderPatience: Duration = .seconds(20),
+        leaderTimeout: Duration = .seconds(20),
         expired: Set<String> = [],
         _ body: (PeersBench, [PeersAgent]) async throws -> Void
     ) async throws {
@@ -48,7 +48,7 @@ final class PeersBench: Sendable {
                     try bench.identity(of: NodeID(rawValue: name), isExpired: expired.contains(name)),
                     settings: settings,
                     now: now,
-                    leaderPatience: leaderPatience
+                    leaderTimeout: leaderTimeout
                 )
             )
         }
@@ -150,7 +150,7 @@ final class PeersAgent: Sendable {
         _ identity: IdentityBundle,
         settings: PeerSettings,
         now: @escaping @Sendable () -> ContinuousClock.Instant,
-        leaderPatience: Duration
+        leaderTimeout: Duration
     ) throws {
         (self.node, self.member) = (node, member)
         kept = try KeptPort()
@@ -177,8 +177,8 @@ final class PeersAgent: Sendable {
             routes: RouteTable(local, delegate, directory) { link.heard(from: $0) },
             link: link,
             routing: routing,
-            doorkeeper: OpenDoor(),
-            leaderPatience: leaderPatience
+            authenticator: OpenDoor(),
+            leaderTimeout: leaderTimeout
         )
     }
 
@@ -290,8 +290,8 @@ final class RecordingDelegate: PeerDelegate {
         return JoinAnswer(members: [member], leader: NodeID(rawValue: "a"), keyring: [1, 2, 3], index: 7)
     }
 
-    func standing() -> PeerStanding {
-        PeerStanding(
+    func standing() -> PeerRuntimeStatus {
+        PeerRuntimeStatus(
             member: member,
             term: 3,
             leads: true,

@@ -9,7 +9,7 @@ import TLS
 import Testing
 import Transport
 
-@testable import Capabilities
+@testable import SubsystemCore
 @testable import Control
 @testable import Peers
 

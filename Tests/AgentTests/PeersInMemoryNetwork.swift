@@ -177,8 +177,8 @@ final class PeersInMemoryNetwork: Sendable {
             at address: PeerAddress,
             until deadline: ContinuousClock.Instant
         ) async throws -> ByteBuffer {
-            let signatory = PlainSignatory(identity: PeersInMemoryNetwork.identity(node))
-            let signed = try SignedRequest.sign(payload, of: method.number, by: signatory)
+            let signer = PlainSigner(identity: PeersInMemoryNetwork.identity(node))
+            let signed = try SignedRequest.sign(payload, of: method.number, by: signer)
             return try await call(method, payload: signed, on: NodeID(rawValue: address.host), until: deadline)
         }
 

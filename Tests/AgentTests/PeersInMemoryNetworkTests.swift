@@ -47,7 +47,7 @@ struct PeersInMemoryNetworkTests {
                 routes: RouteTable(agent.local, agent.delegate, directory),
                 link: agent.link,
                 routing: agent.routing,
-                doorkeeper: OpenDoor()
+                authenticator: OpenDoor()
             )
             network.attach(handler, as: agent.node, member: agent.member)
             return agent

@@ -65,7 +65,7 @@ struct ReplicaGroupTests {
         }
     }
 
-    private static var calm: RaftConfiguration {
+    private static var idleBackoff: RaftConfiguration {
         var raft = RaftConfiguration()
         raft.heartbeatInterval = .milliseconds(200)
         raft.electionTimeout = .seconds(2)
@@ -83,7 +83,7 @@ struct ReplicaGroupTests {
             store: store,
             link: late,
             founds: founds,
-            raft: calm,
+            raft: idleBackoff,
             metrics: AgentMetrics(registry: MetricsRegistry()),
             logger: Bench().logger,
             snapshotInterval: 20,
@@ -229,8 +229,8 @@ struct ReplicaGroupTests {
             try #require(await watcher.status.term == term)
             return await watcher.node.configuration.electionTimeout
         }
-        for _ in 0..<4 { #expect(try await timeout(afterElectionBy: .transfer) == Self.calm.electionTimeout) }
-        try await Self.until { try await timeout(afterElectionBy: .vote) == Self.calm.electionTimeout * 4 }
+        for _ in 0..<4 { #expect(try await timeout(afterElectionBy: .transfer) == Self.idleBackoff.electionTimeout) }
+        try await Self.until { try await timeout(afterElectionBy: .vote) == Self.idleBackoff.electionTimeout * 4 }
         await network.close()
     }
 

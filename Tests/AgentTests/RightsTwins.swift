@@ -5,7 +5,7 @@ import TLS
 import Transport
 
 /// Signs with a name and a checksum: the twin of certificates on a network in memory.
-struct PlainSignatory: Signatory {
+struct PlainSigner: Signer {
     let identity: PeerIdentity
 
     func sign(_ message: [UInt8]) -> Signature {
@@ -24,7 +24,7 @@ struct PlainSignatory: Signatory {
 }
 
 /// Believes every agent and records nothing, as while a cluster has old agents: for tests of the way that calls take.
-struct OpenDoor: Doorkeeping {
+struct OpenDoor: Authenticating {
     let recordsActs = false
 
     func caller(

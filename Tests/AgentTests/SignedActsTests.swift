@@ -29,7 +29,7 @@ struct SignedActsTests {
         by peer: PeerIdentity = ClusterAgent.user,
         at time: Timestamp? = nil
     ) throws -> ByteBuffer {
-        try SignedRequest.sign(ofWorker, of: method, by: PlainSignatory(identity: peer), at: time)
+        try SignedRequest.sign(ofWorker, of: method, by: PlainSigner(identity: peer), at: time)
     }
 
     @Test func `A signature binds signer, method, content, cluster and time`() async throws {
@@ -67,8 +67,8 @@ struct SignedActsTests {
     @Test func `A request whose signature is spent is not offered for a second sending`() async throws {
         try await RightsBench.with(["a", "b", "c"]) { rights in
             rights.bench.network.cut(from: rights.leader.node, to: rights.voters[2].node, true)
-            let signatory = PlainSignatory(identity: ClusterAgent.user)
-            let leave = try Method.nodeLeave.payload(.with { $0.node = "c" }, signedBy: signatory)
+            let signer = PlainSigner(identity: ClusterAgent.user)
+            let leave = try Method.nodeLeave.payload(.with { $0.node = "c" }, signedBy: signer)
             let failure = try #require(await rights.pass(Method.nodeLeave.facts, leave))
             #expect(failure.code == .unavailable && !failure.wasNotBegun, "\(failure)")
         }
@@ -76,10 +76,10 @@ struct SignedActsTests {
 
     @Test func `A signature counts once, also under the next leader`() async throws {
         try await RightsBench.with(["a", "b", "c"]) { rights in
-            let signatory = PlainSignatory(identity: ClusterAgent.user)
+            let signer = PlainSigner(identity: ClusterAgent.user)
             let once = try signed()
             _ = try await rights.running("solver", on: rights.voters[1])
-            let cancel = try Method.jobCancel.payload(.with { $0.job = .named("solver") }, signedBy: signatory)
+            let cancel = try Method.jobCancel.payload(.with { $0.job = .named("solver") }, signedBy: signer)
             #expect(await rights.pass(cordon, once) == nil)
             #expect(await rights.pass(Method.jobCancel.facts, cancel) == nil)
             _ = try await rights.leader.ask(.nodeUndrain, .with { $0.node = "w" })
@@ -97,7 +97,7 @@ struct SignedActsTests {
         try await RightsBench.with { rights in
             let payload = try Method.jobSubmit.payload(
                 .document(ControlBench.job("twice", "env: {A: b}")),
-                signedBy: PlainSignatory(identity: ClusterAgent.user)
+                signedBy: PlainSigner(identity: ClusterAgent.user)
             )
             for _ in 1...2 { #expect(await rights.pass(Method.jobSubmit.facts, payload) == nil) }
             #expect(await rights.leader.replica.state.jobCount == 1)
@@ -187,7 +187,7 @@ struct SignedActsTests {
                     [.keptFetch, .keptRetry, .keptDiscard].contains(method.number)
                     ? ByteBuffer(message: WireKeptOutputRequest.with { $0.job = "theirs" })
                     : ByteBuffer(message: WireJobShowRequest.with { $0.job = .named("theirs") })
-                let payload = try SignedRequest.sign(job, of: method.number, by: PlainSignatory(identity: bo))
+                let payload = try SignedRequest.sign(job, of: method.number, by: PlainSigner(identity: bo))
                 #expect(
                     await rights.pass(method, payload, as: bo)?.message.contains("belongs to ada") == true,
                     "\(method.number)"

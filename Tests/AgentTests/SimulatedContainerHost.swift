@@ -57,7 +57,7 @@ final class SimulatedContainerHost: ContainerHost {
         var journal: [String] = []
         var waiters: [ContainerKey: [UInt64: CheckedContinuation<ContainerExit, Never>]] = [:]
         var lastWaiter: UInt64 = 0
-        var arriving: [ContainerKey: [CheckedContinuation<MemoryArrival?, Never>]] = [:]
+        var arriving: [ContainerKey: [CheckedContinuation<PostCopyResult?, Never>]] = [:]
         var found: [ContainerKey: [Int]] = [:]
         /// Containers that are left of a restore which did not get as far as running anything.
         var unborn: Set<ContainerKey> = []
@@ -224,7 +224,7 @@ final class SimulatedContainerHost: ContainerHost {
 
     var lazyRestoreObstacle: String? { nil }
 
-    func memoryArrival(of key: ContainerKey) async -> MemoryArrival? {
+    func memoryArrival(of key: ContainerKey) async -> PostCopyResult? {
         await withCheckedContinuation { continuation in
             let isAwaited = state.withLock { state in
                 guard state.arriving[key] != nil else { return false }
@@ -236,10 +236,10 @@ final class SimulatedContainerHost: ContainerHost {
     }
 
     /// Ends the arrival of a container's memory.
-    func endArrival(of key: ContainerKey, _ end: MemoryArrival.End) {
+    func endArrival(of key: ContainerKey, _ end: PostCopyResult.End) {
         let waiters = state.withLock { $0.arriving.removeValue(forKey: key) ?? [] }
         for waiter in waiters {
-            waiter.resume(returning: MemoryArrival(end: end, bytes: .gibibytes(1), duration: .seconds(2)))
+            waiter.resume(returning: PostCopyResult(end: end, bytes: .gibibytes(1), duration: .seconds(2)))
         }
     }
 
@@ -493,7 +493,7 @@ extension ContainerHost {
     }
 
     /// Everything is here.
-    func storeOutput(of key: ContainerKey, for job: JobRecord, under confinement: Confinement?) async -> OutputReport {
+    func storeOutput(of key: ContainerKey, for job: JobRecord, under securityContext: SecurityContext?) async -> OutputReport {
         OutputReport()
     }
 
@@ -501,6 +501,6 @@ extension ContainerHost {
         _ specification: JobSpecification,
         of job: JobID,
         _ facts: MigrationFacts,
-        under confinement: Confinement?
+        under securityContext: SecurityContext?
     ) async throws {}
 }

@@ -92,7 +92,7 @@ struct WireJobsTests {
 
     @Test func aRunningJobShowsItsNewestReadingsAndTheWordOfThePolicy() throws {
         let record = try Self.record(Self.urgent, Self.run(until: 0, consumed: .zero, exit: nil))
-        var standing = JobStanding()
+        var standing = JobRuntimeStatus()
         standing.condition = "underprogress"
         standing.allocation = 0.75
         standing.usage = 0.5

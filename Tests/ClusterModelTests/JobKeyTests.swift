@@ -26,7 +26,7 @@ struct JobKeyTests {
         ],
         ["name": "a", "image": ["ociArchive": "/i.tar"], "objective": ["cpuTime": "10s", "frame": "1m"]],
         ["name": "a", "image": ["rootfs": "/i"]], ["name": "a", "image": ["rootfsArchive": "/i.tar"]],
-        ["name": "a", "image": ["registry": "alpine:3.20"]], JobTermsTests.whole, ContainerSetupTests.whole,
+        ["name": "a", "image": ["registry": "alpine:3.20"]], SchedulingOptionsTests.whole, ContainerSetupTests.whole,
         JobFilesTests.whole,
         [
             "name": "a", "image": "/i", "array": ["indices": "1-9:2", "atOnce": 2], "retries": ["finalExitCodes": [2]],

@@ -86,7 +86,7 @@ struct AccessPolicyTests {
         )
         state = try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(state))
         let record = try #require(state.job(id))
-        try state.confinement(of: record)?.check(job)
+        try state.securityContext(of: record)?.check(job)
         let commands: [AccessCommand] = [
             .withdrawPath("/data", user: nil, by: ada, time: .epoch),
             .setAccount(nil, user: bob, by: ada, time: .epoch),
@@ -95,7 +95,7 @@ struct AccessPolicyTests {
         for command in commands {
             var after = state
             _ = after.apply(.access(command))
-            #expect(throws: AccessDenial.self) { try after.confinement(of: record)?.check(job) }
+            #expect(throws: AccessDenial.self) { try after.securityContext(of: record)?.check(job) }
         }
     }
 
@@ -114,7 +114,7 @@ struct AccessPolicyTests {
         #expect(denial(script)?.contains("access scripts --on-nodes") == true)
         change(.setScripts(ScriptRules(runsOnNodes: true), by: ada, time: .epoch))
         #expect(denial(script) == nil)
-        let folders = state.access.confinement(of: bob, boundTo: account).openFolders(beside: [])
+        let folders = state.access.securityContext(of: bob, boundTo: account).openFolders(beside: [])
         #expect(folders.filter { !$0.isReadOnly }.map(\.source) == ["/data/bob"])
         #expect(!folders.contains { $0.source == "/ada" })
         change(.setGates([.paths], closed: false, by: ada, time: .epoch))

@@ -142,7 +142,7 @@ extension FlowTests {
         submit(try submission("a") { $0.array = .init(indices: .init(count: 9), atOnce: 3) })
         try run("a[0]", code: nil)
         for (limit, ready) in [(1, ""), (2, "a[1]"), (0, "a[1] a[2] a[3] a[4]")] {
-            var update = Steering(.update, by: Bench.user, time: time)
+            var update = JobControl(.update, by: Bench.user, time: time)
             update.atOnce = limit
             bench.apply(.steer(.steer(update, jobs: [Bench.id(1)])))
             try expect(ready: ready, "a[0]", says: "starting")

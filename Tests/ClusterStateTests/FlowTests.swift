@@ -207,7 +207,7 @@ struct FlowTests {
         var limits = StateLimits()
         limits.liveJobs = 5
         bench.apply(.job(.configure(limits)))
-        let hold = Steering(.hold, by: Bench.user, time: time)
+        let hold = JobControl(.hold, by: Bench.user, time: time)
         #expect(bench.refusal(.steer(.steer(hold, jobs: [try self["a[50]"].id])))?.code == .exhausted)
         bench.apply(.steer(.steer(hold, jobs: [Bench.id(1)])))
     }
@@ -219,10 +219,10 @@ struct FlowTests {
             }
         )
         try run("a[0]", code: nil)
-        bench.apply(.steer(.steer(Steering(.hold, by: Bench.user, time: time), jobs: [Bench.id(1)])))
+        bench.apply(.steer(.steer(JobControl(.hold, by: Bench.user, time: time), jobs: [Bench.id(1)])))
         try run("a[0]", code: 1)
         #expect(try self["a[0]"].isOnHold)
-        bench.apply(.steer(.steer(Steering(.release, by: Bench.user, time: time), jobs: [Bench.id(1)])))
+        bench.apply(.steer(.steer(JobControl(.release, by: Bench.user, time: time), jobs: [Bench.id(1)])))
         try expect(ready: "a[0] a[1]", "a", says: "2 left")
     }
 

@@ -84,7 +84,7 @@ struct ScheduleModelTests {
                 }
             }
             if holds {
-                bench.apply(.steer(.steer(Steering(isGap ? .hold : .release, by: Bench.user, time: time), jobs: [id])))
+                bench.apply(.steer(.steer(JobControl(isGap ? .hold : .release, by: Bench.user, time: time), jobs: [id])))
             }
             endRuns()
             while !isGap, let command = bench.state.dueTurns(at: time).first {

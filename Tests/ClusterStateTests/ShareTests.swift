@@ -106,7 +106,7 @@ struct ShareTests {
         bench.submit()
         let assign = Command.job(.assign(job: Bench.id(1), node: Bench.node, reason: "", time: Bench.start))
         bench.apply(assign)
-        bench.apply(.steer(.steer(Steering(.hold, by: Bench.user, time: Bench.start), jobs: [Bench.id(1)])))
+        bench.apply(.steer(.steer(JobControl(.hold, by: Bench.user, time: Bench.start), jobs: [Bench.id(1)])))
         #expect(bench.job.assignment == nil && bench.refusal(assign)?.message.contains("held") == true)
     }
 

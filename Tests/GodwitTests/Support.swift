@@ -224,7 +224,7 @@ func execute(
             return true
         }
     }
-    let surroundings = Surroundings(
+    let context = CommandContext(
         output: channel(output),
         diagnostics: channel(diagnostics),
         now: { noon + 50 },
@@ -244,7 +244,7 @@ func execute(
         onInterrupt: { _ in },
         ask: { _ in width == nil ? nil : input }
     )
-    let status = await Program.execute(arguments, in: surroundings)
+    let status = await Program.execute(arguments, in: context)
     return Run(status: status, output: output.text, diagnostics: diagnostics.text)
 }
 

@@ -17,14 +17,14 @@ struct Cloud {
     private(set) var now = 0.0
     /// All decisions with their moments.
     private(set) var decisions: [(time: Double, text: String)] = []
-    private(set) var outlook = ""
+    private(set) var estimator = ""
     /// What the last array was told of machines at its submission.
     private(set) var offer: String?
     /// What the plan has told jobs.
     private(set) var notes: [String] = []
     /// The machines that the provider runs, with the moments at which their agents join; nil when they have.
     private(set) var running: [NodeID: Double?] = [:]
-    private var (plan, scheduler, sight) = (ScalingPlan(), Scheduler(), MachineSight())
+    private var (plan, scheduler, observation) = (ScalingPlan(), Scheduler(), MachineObservation())
     private var (ordered, tokens) = (Set<MachineStep>(), [String: Timestamp]())
     private var drawn = 0
 
@@ -106,7 +106,7 @@ struct Cloud {
     mutating func elect() throws {
         let stored = try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(state))
         #expect(stored == state)
-        (bench.state, plan, scheduler, sight, ordered) = (stored, ScalingPlan(), Scheduler(), MachineSight(), [])
+        (bench.state, plan, scheduler, observation, ordered) = (stored, ScalingPlan(), Scheduler(), MachineObservation(), [])
     }
 
     mutating func kill(_ name: NodeID) {
@@ -144,13 +144,13 @@ struct Cloud {
     }
 
     private mutating func look(_ location: SourceLocation) {
-        sight.silences = running.compactMapValues { $0 == nil ? .zero : nil }
+        observation.silences = running.compactMapValues { $0 == nil ? .zero : nil }
         var count = drawn
-        let outcome = plan.look(at: state, sight, now: time) {
+        let outcome = plan.look(at: state, observation, now: time) {
             count += 1
             return "t\(count)"
         }
-        (drawn, outlook) = (count, outcome.outlook.joined(separator: " "))
+        (drawn, estimator) = (count, outcome.estimator.joined(separator: " "))
         for command in outcome.commands {
             bench.apply(command, location: location)
             if case .job(.note(let told)) = command { notes += told.map(\.sentence) }
@@ -167,8 +167,8 @@ struct Cloud {
             let first = record.suspends ? record.since : tokens[record.token] ?? record.since
             if record.token.isEmpty || first != record.since { Issue.record("no new token: \(record)") }
             tokens[record.token] = first
-            if fault == .refuses { return sight.reports[step] = .refused("quota") }
-            if fault == .fails { sight.reports[step] = .failed("no host") }
+            if fault == .refuses { return observation.reports[step] = .refused("quota") }
+            if fault == .fails { observation.reports[step] = .failed("no host") }
             running[name] = fault == nil ? max(now, record.since.seconds - Bench.start.seconds + 30) : .infinity
         case .booting:
             guard case let ready?? = running[name], ready <= now else { return }
@@ -176,11 +176,11 @@ struct Cloud {
                 bench.apply(.machine(.enrol(name, token: record.token, key: "key of \(now)", time: time)))
             }
             join(name, site: settings.site)
-        case .draining where state.jobsLeft(on: name).isEmpty: sight.reports[step] = .emptied(keeper: Bench.node(1))
+        case .draining where state.jobsLeft(on: name).isEmpty: observation.reports[step] = .emptied(keeper: Bench.node(1))
         case .stopping:
             if !state.jobsLeft(on: name).isEmpty { Issue.record("\(name) is stopped with a job") }
             kill(name)
-            sight.reports[step] = record.suspends ? .suspended : .gone
+            observation.reports[step] = record.suspends ? .suspended : .gone
         default: break
         }
     }

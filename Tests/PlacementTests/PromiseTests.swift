@@ -41,8 +41,8 @@ struct PromiseTests {
         return .job(.requestResize(resize))
     }
 
-    private func steer(_ verb: Steering.Verb, _ number: Int, longestRun: Double? = nil) -> Command {
-        var steering = Steering(verb, by: Bench.user, isAdministrator: true, time: Bench.at(4))
+    private func steer(_ verb: JobControl.Verb, _ number: Int, longestRun: Double? = nil) -> Command {
+        var steering = JobControl(verb, by: Bench.user, isAdministrator: true, time: Bench.at(4))
         steering.longestRun = longestRun.map { .seconds($0) }
         return .steer(.steer(steering, jobs: [Bench.id(number)]))
     }

@@ -97,18 +97,18 @@ struct RescuePlanTests {
     func passing() {
         var bench = Bench.with(nodes: 2)
         bench.dueJob(1, on: 1, work: 1000, within: 400)
-        var calm = bench
+        var idleBackoff = bench
         bench.dueJob(2, on: 1, work: 1000, within: 400)
-        calm.apply(.job(.requestCancel(job: Bench.id(1), grace: .zero, by: Bench.user, time: Bench.at(3))))
+        idleBackoff.apply(.job(.requestCancel(job: Bench.id(1), grace: .zero, by: Bench.user, time: Bench.at(3))))
         var plan = RescuePlan()
         #expect(plan.steps(bench.state, now: Bench.at(100)).isEmpty)
-        #expect(plan.steps(calm.state, now: Bench.at(103)).isEmpty)
+        #expect(plan.steps(idleBackoff.state, now: Bench.at(103)).isEmpty)
         #expect(plan.steps(bench.state, now: Bench.at(106)).isEmpty)
         #expect(!plan.steps(bench.state, now: Bench.at(111)).isEmpty)
     }
 
     @Test("a node that keeps its deadlines is left alone, however full it is")
-    func calm() {
+    func idleBackoff() {
         var bench = Bench.with(nodes: 2)
         bench.dueJob(1, on: 1, work: 700, within: 400)
         bench.dueJob(2, on: 1, work: 700, within: 400)

@@ -50,7 +50,7 @@ struct ScalingPlanTests {
         cloud.set { ($0.price, $0.dayBudget) = (360, 8) }
         let job = cloud.submit()
         cloud.run(20, "")
-        for text in [cloud.state.job(job)?.message, cloud.outlook, cloud.state.budgetShortfalls(at: cloud.time)["a"]] {
+        for text in [cloud.state.job(job)?.message, cloud.estimator, cloud.state.budgetShortfalls(at: cloud.time)["a"]] {
             check(text, has: "Class a starts no machine: 8.00")
             check(text, has: "a start needs 12.00")
         }
@@ -97,7 +97,7 @@ struct ScalingPlanTests {
         cloud = Cloud(vcpus: 4)
         cloud.set { $0.minimum = 3 }
         cloud.run(40)
-        let jobs = (1...4).map { _ in cloud.submit { ($0.resources.cpus, $0.terms) = (2, JobTerms()) } }
+        let jobs = (1...4).map { _ in cloud.submit { ($0.resources.cpus, $0.terms) = (2, SchedulingOptions()) } }
         cloud.run()
         for (job, node) in zip(jobs, ["node1", "node1", "a-1", "a-1"]) { check(job, isOn: node) }
     }
@@ -143,7 +143,7 @@ struct ScalingPlanTests {
         cloud.bench.apply(.checkpoint(.requestCheckpoint(job: job, stops: true, by: Bench.user, time: cloud.time)))
         cloud.bench.sealed(1, at: cloud.now)
         cloud.run(150, "a-1 draining")
-        check(cloud.outlook, has: "a copy of the checkpoint of 'job-1'")
+        check(cloud.estimator, has: "a copy of the checkpoint of 'job-1'")
         cloud.bench.apply(
             .copy(.placeCopies(job: job, generation: .init(rawValue: 1), nodes: [Bench.node(1)], time: cloud.time))
         )
@@ -477,7 +477,7 @@ struct ScalingPlanTests {
         let roomy = cloud.submit(due: (40, 100_000)) { $0.array = .init(indices: .init(count: 3)) }
         for _ in 0..<6 { _ = sweep(within: 400) }
         let task = try #require(cloud.state.jobs(in: .children(of: roomy)).map(\.id).last)
-        cloud.bench.apply(.steer(.steer(Steering(.hold, by: Bench.user, time: cloud.time), jobs: [task])))
+        cloud.bench.apply(.steer(.steer(JobControl(.hold, by: Bench.user, time: cloud.time), jobs: [task])))
         cloud.run(50)
         #expect(cloud.notes.count == 6 && cloud.notes.allSatisfy { $0.hasSuffix(" late.") }, "\(cloud.notes)")
     }

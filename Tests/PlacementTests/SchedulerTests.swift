@@ -190,7 +190,7 @@ struct SchedulerTests {
         var job = Submission(id: Bench.id(1), specification: array, submitter: Bench.user, time: Bench.at(0))
         job.flow = Flow()
         bench.apply(.flow(.submitTogether(first: job, others: [])))
-        var update = Steering(.update, by: Bench.user, time: Bench.at(0))
+        var update = JobControl(.update, by: Bench.user, time: Bench.at(0))
         update.account = lab.name
         bench.apply(.steer(.steer(update, jobs: [try bench.state.resolve("a[1]").id])))
         bench.plan()

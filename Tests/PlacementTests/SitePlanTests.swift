@@ -16,7 +16,7 @@ extension Bench {
 /// Node 1 leads in the north, node 2 is in the south.
 struct SitePlanTests {
     private var bench = Bench()
-    private var liveness = Self.reign(at: 0)
+    private var liveness = Self.leadership(at: 0)
     private var plan = SitePlan()
 
     init() {
@@ -24,7 +24,7 @@ struct SitePlanTests {
         bench.node(2) { $0.site = south }
     }
 
-    private static func reign(at seconds: Double) -> NodeLiveness {
+    private static func leadership(at seconds: Double) -> NodeLiveness {
         NodeLiveness(configuration: .init(), term: Term(rawValue: 1), leadingSince: origin + .seconds(seconds))
     }
 
@@ -106,7 +106,7 @@ struct SitePlanTests {
                 true
             ]
         )
-        (liveness, plan) = (Self.reign(at: 20), SitePlan())
+        (liveness, plan) = (Self.leadership(at: 20), SitePlan())
         #expect(hear(1, at: 21).isEmpty)
         #expect(hear(1, 2, at: 22) == ["Site south is back after \(Duration.seconds(12).text)."])
     }

@@ -29,7 +29,7 @@ struct EC2ProviderTests {
             credentials: .environment(key)
         )
         configuration.noticeAddress = "http://notices.invalid"
-        configuration.patience = Patience(pauses: ScriptedCloud.patience.pauses, settlingTime: settlingTime)
+        configuration.patience = CloudTimeouts(pauses: ScriptedCloud.patience.pauses, settlingTime: settlingTime)
         try await body(EC2Provider(configuration, http: cloud))
         #expect(cloud.isPlayed, sourceLocation: sourceLocation)
         return cloud.requests

@@ -242,7 +242,7 @@ struct QoSControllerTests {
     }
 
     @Test("Steady jobs are told about once, not every second")
-    func calm() {
+    func idleBackoff() {
         var controller = QoSController()
         var jobs = [job("a", cpuTime(100, within: 100)), job("b", cpuTime(100, within: 150)), job("c")]
         var told = 0

@@ -11,60 +11,60 @@ struct SubmitIsNotRoot: Scenario {
     static let promise = "a user's job has only allowed paths, as the user's account, and nobody's has the node's key"
 
     func run(_ run: ScenarioRun) async throws {
-        let desk = try await Desk(run)
+        let endpoint = try await Endpoint(run)
         let data = run.folder + "/data"
         try FileSystem.createFolder(data)
         try FileSystem.writeAtomically("", to: data + "/closed", mode: 0o600)
         for folder in [run.folder, data] { _ = unsafe chmod(folder, 0o755) }
 
-        let reader = try desk.job("reader", "/ends, open, /given/closed", mounting: data)
-        try await desk.refuse("job plan \(reader)", saying: "godwit access accounts set bob")
-        try await desk.refuse("access accounts set bob 1000:1000", saying: "admin")
-        try await desk.cluster.refused("access accounts set bob 0:0", asking: desk.agent, because: "--allow-root")
-        try await desk.administer("access accounts set bob 1000:1000")
-        for remedy in ["access paths add \(data) --user bob --writable", "access paths add \(desk.root) --user bob"] {
-            try await desk.refuse("job submit \(reader)", saying: "`godwit \(remedy)`")
-            try await desk.administer(remedy)
+        let reader = try endpoint.job("reader", "/ends, open, /given/closed", mounting: data)
+        try await endpoint.refuse("job plan \(reader)", saying: "godwit access accounts set bob")
+        try await endpoint.refuse("access accounts set bob 1000:1000", saying: "admin")
+        try await endpoint.cluster.refused("access accounts set bob 0:0", asking: endpoint.agent, because: "--allow-root")
+        try await endpoint.administer("access accounts set bob 1000:1000")
+        for remedy in ["access paths add \(data) --user bob --writable", "access paths add \(endpoint.root) --user bob"] {
+            try await endpoint.refuse("job submit \(reader)", saying: "`godwit \(remedy)`")
+            try await endpoint.administer(remedy)
         }
-        try await desk.submit(reader)
-        try await desk.wait(for: "job logs reader", saying: "user 1000 group 1000 /given/closed is closed")
+        try await endpoint.submit(reader)
+        try await endpoint.wait(for: "job logs reader", saying: "user 1000 group 1000 /given/closed is closed")
 
-        try await desk.administer(
-            "job submit " + desk.job("key", "/ends", mounting: desk.agent.folder + "/node.pem", on: "n2")
+        try await endpoint.administer(
+            "job submit " + endpoint.job("key", "/ends", mounting: endpoint.agent.folder + "/node.pem", on: "n2")
         )
-        try await desk.wait(for: "job show key", saying: "open to no job")
-        try await move(desk, mounting: data)
+        try await endpoint.wait(for: "job show key", saying: "open to no job")
+        try await move(endpoint, mounting: data)
 
-        try await desk.administer("access open paths")
-        try await desk.cluster.expectStatus(
+        try await endpoint.administer("access open paths")
+        try await endpoint.cluster.expectStatus(
             "healthy",
             "n1: trusted like the authority",
             "godwit access close",
-            asking: desk.agent
+            asking: endpoint.agent
         )
-        try await desk.administer("access close")
-        try await desk.administer("access voters n2")
-        try await desk.wait(for: "status", saying: "learns n2: trusted like the authority")
+        try await endpoint.administer("access close")
+        try await endpoint.administer("access voters n2")
+        try await endpoint.wait(for: "status", saying: "learns n2: trusted like the authority")
     }
 
     /// As the account 0, since CRIU needs CAP_SYS_RESOURCE for any other.
-    private func move(_ desk: Desk, mounting data: String) async throws {
-        try await desk.administer("access accounts set bob 0:0 --allow-root")
-        try await desk.submit(desk.job("mover", #"/counter, "1000", "0", "48""#, mounting: data))
-        try await desk.wait(for: "job logs mover", saying: "count 2")
-        try await desk.administer("job migrate mover")
-        try await desk.administer("job checkpoint mover --stop")
-        try await desk.administer("access paths remove \(data) --user bob")
-        try await desk.cluster.refused("job restore mover", asking: desk.agent, because: "may not use \(data)")
-        try await desk.administer("access paths add \(data) --writable")
-        _ = try await desk.cluster.run.eventually("the restore") {
-            try await desk.agent.ask { try await $0.job("mover").job.runs() } ? true : nil
+    private func move(_ endpoint: Endpoint, mounting data: String) async throws {
+        try await endpoint.administer("access accounts set bob 0:0 --allow-root")
+        try await endpoint.submit(endpoint.job("mover", #"/counter, "1000", "0", "48""#, mounting: data))
+        try await endpoint.wait(for: "job logs mover", saying: "count 2")
+        try await endpoint.administer("job migrate mover")
+        try await endpoint.administer("job checkpoint mover --stop")
+        try await endpoint.administer("access paths remove \(data) --user bob")
+        try await endpoint.cluster.refused("job restore mover", asking: endpoint.agent, because: "may not use \(data)")
+        try await endpoint.administer("access paths add \(data) --writable")
+        _ = try await endpoint.cluster.run.eventually("the restore") {
+            try await endpoint.agent.ask { try await $0.job("mover").job.runs() } ? true : nil
         }
     }
 }
 
 /// Two agents, of which the user bob and an administrator ask the one that does not lead.
-private struct Desk {
+private struct Endpoint {
     let cluster: AgentCluster
     let root: String
     private let identity: String

@@ -19,7 +19,7 @@ struct NetworkOfASite: NetworkScenario {
         """
 
     func tell(_ sites: ThreeSites) async throws {
-        let (cluster, worker, desk) = (sites.cluster, sites["north3"], sites.machine("north4"))
+        let (cluster, worker, endpoint) = (sites.cluster, sites["north3"], sites.machine("north4"))
         var before: [String] = []
         for name in Self.nodes + ["north4"] {
             try await sites.machine(name).run(
@@ -36,9 +36,9 @@ struct NetworkOfASite: NetworkScenario {
             asking: worker
         )
         try await cluster.done("site rule add --from site:north --to containers", asking: worker)
-        try await desk.run("ip route add 10.208.0.0/12 via 10.1.0.9; ip route add fd67::/16 via fd01::9")
+        try await endpoint.run("ip route add 10.208.0.0/12 via 10.1.0.9; ip route add fd67::/16 via fd01::9")
         for address in [server.address, server.address6] {
-            try await sites.expectWay(from: desk, to: address, bytes: 9000)
+            try await sites.expectWay(from: endpoint, to: address, bytes: 9000)
         }
 
         let drained = try await handOver("drain", to: server, sites) {
@@ -113,9 +113,9 @@ struct NetworkOfASite: NetworkScenario {
                 return holders.count == 1 ? holders[0] : nil
             }
         }
-        let (gateways, desk) = (["north1", "north2"], sites.machine("north4"))
+        let (gateways, endpoint) = (["north1", "north2"], sites.machine("north4"))
         let node = try await holder(among: gateways)
-        let pings = try await (desk.pings(server.address), desk.pings(server.address6))
+        let pings = try await (endpoint.pings(server.address), endpoint.pings(server.address6))
         try await fault(node)
         _ = try await holder(among: gateways.filter { $0 != node })
         let (four, six) = try await (pings.0.finish(), pings.1.finish())

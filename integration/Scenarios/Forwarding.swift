@@ -100,8 +100,8 @@ struct Forwarding: SitesScenario {
         var (open, connect, forward) = (WirePortOpenRequest(), WirePortConnectRequest(), WireForwardRequest())
         (open.job, open.port) = ("web", 8000)
         (connect.node, connect.pass) = ("south3", try await ada.call(.portOpen, open).pass)
-        let signatory = try TLSContext(.client, IdentityBundle.load(sites.run.folder + "/ada.pem"))
-        forward.payload = .init(try Method.portConnect.payload(connect, signedBy: signatory).readableBytesView)
+        let signer = try TLSContext(.client, IdentityBundle.load(sites.run.folder + "/ada.pem"))
+        forward.payload = .init(try Method.portConnect.payload(connect, signedBy: signer).readableBytesView)
         (forward.method, forward.target) = (UInt32(WireMethod.portConnect.rawValue), .holder)
         (forward.identity, forward.organizationalUnit) = ("spiffe://scenario/user/ada", "submit")
         let gateway = try await ControlClient.connect(

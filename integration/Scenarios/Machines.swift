@@ -56,7 +56,7 @@ private struct Story {
     let cluster: AgentCluster
     let root: String
 
-    private var desk: AgentProcess { cluster.agents[3] }
+    private var endpoint: AgentProcess { cluster.agents[3] }
     private var work: String { run.folder + "/work" }
     private var machines: String { run.folder + ScenarioRun.machines }
 
@@ -73,10 +73,10 @@ private struct Story {
         try await cluster.expectVoters(3, within: .seconds(60))
         try await cluster.refused(
             "scale set burst --provider cloud",
-            asking: desk,
+            asking: endpoint,
             because: "No agent has provider cloud"
         )
-        try await cluster.refused("scale set burst --provider local", asking: desk, because: "--cpus")
+        try await cluster.refused("scale set burst --provider local", asking: endpoint, because: "--cpus")
         try await done(
             "scale set burst --provider local --option bootDelay=2s --cpus 1 --memory 1GiB --maximum 3 --boot 3s "
                 + "--site cloud --idle 1h --pause 1s --price 3.6 --currency EUR"
@@ -87,20 +87,20 @@ private struct Story {
         try await renewWhileSuspended()
 
         try await done("scale set burst --maximum 0")
-        try await cluster.expectMachines([], of: "burst", asking: desk)
+        try await cluster.expectMachines([], of: "burst", asking: endpoint)
         try await done("scale remove burst")
         let left = try FileSystem.list(machines).filter { !$0.hasPrefix(".") }
         try expect(left.isEmpty, "machines are left: \(left)")
-        try await cluster.expectWords("task 4", from: "job logs burst[4]", asking: desk)
+        try await cluster.expectWords("task 4", from: "job logs burst[4]", asking: endpoint)
         try await run.eventually("a status without the machines that went") {
-            let status = try await desk.ask { try await $0.call(.status) }
+            let status = try await endpoint.ask { try await $0.call(.status) }
             let lines = status.problems + status.health.lostNodes + status.health.suspectNodes
             guard lines.isEmpty else { throw NotYet("\(lines)") }
         }
     }
 
     @discardableResult
-    private func done(_ line: String) async throws -> String { try await cluster.done(line, asking: desk) }
+    private func done(_ line: String) async throws -> String { try await cluster.done(line, asking: endpoint) }
 
     /// Returns what the user is told.
     @discardableResult
@@ -125,7 +125,7 @@ private struct Story {
         try expectInTime(try FileSystem.readText(machines + "/burst-2/agent.log").isEmpty, "burst-2 had booted")
         try await first.end(SIGKILL)
         run.note("the leader \(first.name) and the agent of burst-2 are killed while three machines boot")
-        try await cluster.expectMachines(["on", "on", "on"], of: "burst", asking: desk)
+        try await cluster.expectMachines(["on", "on", "on"], of: "burst", asking: endpoint)
         try await first.start()
         let story = try await done("scale explain")
         try expect(story.contains("Machine burst-2 has failed"), "nothing is said of burst-2: \(story)")
@@ -136,8 +136,8 @@ private struct Story {
         try expect(identity.identity.node?.rawValue == "burst-3", "burst-3 is \(identity.identity)")
         try identity.save(to: work + "/burst-3.pem")
         for index in 0..<6 { try FileSystem.removeAll("\(work)/hold-\(index)") }
-        try await cluster.expectWords("6 done", from: "job show burst", asking: desk)
-        try await cluster.expectWords("Machine burst-1 may go in", from: "scale plan", asking: desk)
+        try await cluster.expectWords("6 done", from: "job show burst", asking: endpoint)
+        try await cluster.expectWords("Machine burst-1 may go in", from: "scale plan", asking: endpoint)
         // A job that comes first calls the going off.
         try FileSystem.replace(work + "/hold-", with: "")
         try FileSystem.createFolder(work + "/results")
@@ -149,9 +149,9 @@ private struct Story {
         // Its output cannot be stored, and must neither hold the machine nor go with it.
         try FileSystem.removeAll(work + "/results")
         try await done("scale set burst --idle 1s")
-        try await cluster.expectMachines(["on"], of: "burst", asking: desk)
+        try await cluster.expectMachines(["on"], of: "burst", asking: endpoint)
         try FileSystem.removeAll(work + "/hold-")
-        try await cluster.expectMachines([], of: "burst", asking: desk)
+        try await cluster.expectMachines([], of: "burst", asking: endpoint)
         try FileSystem.createFolder(work + "/results")
         try await done("output retry late")
         let printed = try FileSystem.readText(work + "/results/late/stdout")
@@ -159,7 +159,7 @@ private struct Story {
         let starts = try FileSystem.readText(work + "/starts").split(separator: "\n")
         try expect(starts.count == 7 && Set(starts).count == 7, "these started: \(starts)")
         _ = try await run.eventually("a refusal of the certificate of burst-3") {
-            try await cluster.godwit("status", asking: desk, identity: work + "/burst-3.pem").status == 6 ? true : nil
+            try await cluster.godwit("status", asking: endpoint, identity: work + "/burst-3.pem").status == 6 ? true : nil
         }
         run.note("three machines ran six tasks, each once, and went; their certificates are refused")
     }
@@ -173,14 +173,14 @@ private struct Story {
             "the user was told: \(told)"
         )
         run.note(told)
-        try await cluster.expectWords("before the deadline", from: "job explain due", asking: desk)
-        try await cluster.expectMachines([], of: "burst", asking: desk)
+        try await cluster.expectWords("before the deadline", from: "job explain due", asking: endpoint)
+        try await cluster.expectMachines([], of: "burst", asking: endpoint)
         try await submit(
             "name: next, after: [due], command: [/ends], resources: {cpus: 1}, objective: {cpuTime: 5s, frame: 5m}"
         )
-        try await cluster.expectWords("On time with one more `burst`", from: "job explain --all next", asking: desk)
-        try await cluster.expectWords("before the deadline", from: "job explain next", asking: desk)
-        try await cluster.expectMachines([], of: "burst", asking: desk)
+        try await cluster.expectWords("On time with one more `burst`", from: "job explain --all next", asking: endpoint)
+        try await cluster.expectWords("before the deadline", from: "job explain next", asking: endpoint)
+        try await cluster.expectMachines([], of: "burst", asking: endpoint)
         let sweep = try await submit(
             "name: sweep, command: [/ends], array: 2, resources: {cpus: 1}, objective: {cpuTime: 1m, frame: 100s}"
         )
@@ -189,14 +189,14 @@ private struct Story {
             "the user was told: \(sweep)"
         )
         run.note(sweep)
-        try await cluster.expectWords("2 done", from: "job show sweep", asking: desk)
-        try await cluster.expectMachines([], of: "burst", asking: desk)
+        try await cluster.expectWords("2 done", from: "job show sweep", asking: endpoint)
+        try await cluster.expectMachines([], of: "burst", asking: endpoint)
     }
 
     /// A job leaves a machine that is stopped by hand, and then one that its provider takes back.
     private func leaveByMoving() async throws {
         try await done("scale start burst --count 2")
-        try await cluster.expectMachines(["on", "on"], of: "burst", asking: desk)
+        try await cluster.expectMachines(["on", "on"], of: "burst", asking: endpoint)
         try await submit("name: stay, command: [/counter, '1', '0'], checkpoint: {recovery: restore}")
         let first = try await node(of: "stay")
         try await done("scale stop \(first)")
@@ -204,21 +204,21 @@ private struct Story {
         try await cluster.expectMachines(
             first == "burst-1" ? ["off", "on"] : ["on", "off"],
             of: "burst",
-            asking: desk
+            asking: endpoint
         )
 
         try await done("scale start \(first)")
-        try await cluster.expectMachines(["on", "on"], of: "burst", asking: desk)
+        try await cluster.expectMachines(["on", "on"], of: "burst", asking: endpoint)
         try await done("scale resume \(second)")
         let settings = try FileSystem.readText("\(machines)/\(second)/agent.yaml")
         let address = settings.firstMatch(of: /198\.\d+\.\d+\.1\d\d/).map { String($0.0) } ?? ""
         try FileSystem.replace(work + "/reclaimed", with: address)
         try await node(of: "stay", after: second)
-        try await cluster.expectMachines(["on"], of: "burst", asking: desk)
+        try await cluster.expectMachines(["on"], of: "burst", asking: endpoint)
         try FileSystem.replace(work + "/reclaimed", with: "")
-        try await cluster.expectWords("its provider takes it back", from: "scale explain \(second)", asking: desk)
+        try await cluster.expectWords("its provider takes it back", from: "scale explain \(second)", asking: endpoint)
         let seen = try await run.eventually("all output of the job") {
-            counts(try await desk.ask { try await $0.output("stay") })
+            counts(try await endpoint.ask { try await $0.output("stay") })
         }
         try expectInTime(!seen.isEmpty && seen == Array(0..<seen.count), "the job did not count on: \(seen)")
         try await done("job cancel --grace 1ms stay")
@@ -230,7 +230,7 @@ private struct Story {
     @discardableResult
     private func node(of name: String, after earlier: String = "") async throws -> String {
         try await run.eventually("the running of \(name)", within: .seconds(120), every: .milliseconds(200)) {
-            let job = try await desk.ask { try await $0.job(name) }.job
+            let job = try await endpoint.ask { try await $0.job(name) }.job
             guard try job.runs(), job.node != earlier else { throw NotYet("it is \(job.state) on \(job.node)") }
             return job.node
         }
@@ -242,20 +242,20 @@ private struct Story {
                 + "--certificate-life 40s"
         )
         try await done("scale start nap")
-        try await cluster.expectMachines(["on"], of: "nap", asking: desk)
+        try await cluster.expectMachines(["on"], of: "nap", asking: endpoint)
         let first = try IdentityBundle.load(machines + "/nap-1/node.pem").certificate.notAfter
         try await done("scale resume nap")
         try await cluster.expectWords(
             "Wake nap-1: its certificate is to be renewed",
             from: "scale explain nap",
-            asking: desk
+            asking: endpoint
         )
         _ = try await run.eventually("the renewal of nap-1") {
             try IdentityBundle.load(machines + "/nap-1/node.pem").certificate.notAfter > first ? true : nil
         }
-        try await cluster.expectMachines(["suspended"], of: "nap", asking: desk)
+        try await cluster.expectMachines(["suspended"], of: "nap", asking: endpoint)
         try await done("scale set nap --maximum 0")
-        try await cluster.expectMachines([], of: "nap", asking: desk)
+        try await cluster.expectMachines([], of: "nap", asking: endpoint)
         run.note("a suspended machine was woken, renewed its certificate and was suspended again")
     }
 }

@@ -14,17 +14,17 @@ struct RulesNamesGuests: NetworkScenario {
         try await sites.start()
         try await say("network enable", sites)
         try await say("network set south --lan 10.2.0.0/24 --gateway-address 10.2.0.200", sites)
-        let (web, desk) = (try await sites.container("web", on: "north3"), sites.machine("south4"))
+        let (web, endpoint) = (try await sites.container("web", on: "north3"), sites.machine("south4"))
         // For another user's job of that name: it opens nothing.
         try await say("site rule add --from job:other/web --to 10.1.0.4", sites)
-        try await desk.run("ip route add 10.208.0.0/12 via 10.2.0.200")
+        try await endpoint.run("ip route add 10.208.0.0/12 via 10.2.0.200")
         for machine in ["south2", "south4", "north4", "laptop"] { try await sites.machine(machine).serve() }
-        try await defaults(web, desk, sites)
-        try await guests(web, desk, sites)
-        try await rules(web, desk, sites)
+        try await defaults(web, endpoint, sites)
+        try await guests(web, endpoint, sites)
+        try await rules(web, endpoint, sites)
     }
 
-    private func defaults(_ web: Host, _ desk: Host, _ sites: ThreeSites) async throws {
+    private func defaults(_ web: Host, _ endpoint: Host, _ sites: ThreeSites) async throws {
         let plain = try await sites.container("plain", on: "north3", lines: "")
         let (node, server) = (sites.machine("north3"), sites["north3"].folder + "/run/name-server.pid")
         try await node.run("until [ -s \(server) ]; do sleep 0.05; done")
@@ -42,7 +42,7 @@ struct RulesNamesGuests: NetworkScenario {
         try await sites.machine("north").run("iptables -I FORWARD -s 10.1.0.3 -d 198.18.0.100 -j ACCEPT")
         try await sites.machine("laptop").run("ip route add 10.1.0.3 via 198.18.0.1")
         try await sites.expectWay(from: web, to: "198.18.0.100")
-        try await expectClosed((desk, web.address, 7000), (web, desk.address, 7000), (web, "10.1.0.4", 7000))
+        try await expectClosed((endpoint, web.address, 7000), (web, endpoint.address, 7000), (web, "10.1.0.4", 7000))
         try await say("site rule add --from job:web --to 10.1.0.4", sites)
         try await sites.expectWay(from: web, to: "10.1.0.4")
         try await say("site rule add --from containers --to job:web --port 7001 --deny", sites)
@@ -65,7 +65,7 @@ struct RulesNamesGuests: NetworkScenario {
         try await say("job cancel other --grace 1ms", sites)
     }
 
-    private func guests(_ web: Host, _ desk: Host, _ sites: ThreeSites) async throws {
+    private func guests(_ web: Host, _ endpoint: Host, _ sites: ThreeSites) async throws {
         let (laptop, file) = (sites.machine("laptop"), "\(sites.run.folder)/ada\(getpid()).conf")
         let said = try await say(
             "site guest add ada --gateway north2 --endpoint 198.19.1.2:7421 --qr --out \(file)",
@@ -82,7 +82,7 @@ struct RulesNamesGuests: NetworkScenario {
         for site in ["north", "south"] {
             try await say("site rule add --from guest:ada --to site:\(site) --port 7000", sites)
         }
-        for address in [web.address, web.address6, gateway, desk.address] {
+        for address in [web.address, web.address6, gateway, endpoint.address] {
             try await sites.expectWay(from: laptop, to: address, bytes: 20_000)
         }
         let line = "site guest add bob --gateway north2 --until 5s"
@@ -95,13 +95,13 @@ struct RulesNamesGuests: NetworkScenario {
         sites.chapter("a guest reached what it was allowed, until it was removed")
     }
 
-    private func rules(_ web: Host, _ desk: Host, _ sites: ThreeSites) async throws {
+    private func rules(_ web: Host, _ endpoint: Host, _ sites: ThreeSites) async throws {
         try await say("site rule add --from 10.2.0.4 --to names", sites)
-        try await expect(ask("web", from: desk).contains(web.address), "the site's resolver is told another address")
+        try await expect(ask("web", from: endpoint).contains(web.address), "the site's resolver is told another address")
         try await say("site rule add --from 10.2.0.0/24 --to job:web --port 7000 --port 7000/udp", sites)
-        try await sites.expectWay(from: desk, to: web.address, by: "udp", bytes: 4000)
-        try await expectClosed((desk, web.address, 7001), (web, desk.address, 7000))
-        let stream = try await desk.stream(to: web.address)
+        try await sites.expectWay(from: endpoint, to: web.address, by: "udp", bytes: 4000)
+        try await expectClosed((endpoint, web.address, 7001), (web, endpoint.address, 7000))
+        let stream = try await endpoint.stream(to: web.address)
         for gateway in ["south1", "south2"] {
             try await sites.unplug(gateway)
             _ = try await stream.flow(sites.run)
@@ -112,7 +112,7 @@ struct RulesNamesGuests: NetworkScenario {
         for gateway in ["south1", "south2", "north1", "north2"] {
             try await sites.machine(gateway).run("nft flush chain inet godwit-rules judge")
         }
-        try await expectClosed((desk, web.address, 7001))
+        try await expectClosed((endpoint, web.address, 7001))
         try await sites.expectAnswer("site guest list", at: "north1", has: "no guests")
         try await sites.expectAnswer(
             "site rule list",
@@ -120,7 +120,7 @@ struct RulesNamesGuests: NetworkScenario {
             has: "7 allow 10.2.0.0/24 job:tester/web 7000/tcp, 7000/udp"
         )
         try await say("site rule remove 7", sites)
-        try await awaitClosed(desk, web.address, port: 7000)
+        try await awaitClosed(endpoint, web.address, port: 7000)
         sites.chapter("a connection that a rule allows outlived both gateways in turn")
     }
 

@@ -1,4 +1,4 @@
-import Capabilities
+import SubsystemCore
 import ClusterModel
 import ClusterState
 import Control
@@ -59,7 +59,7 @@ struct AgentBase: Sendable {
             metrics: metrics,
             logger: logger,
             snapshotInterval: settings.snapshotInterval,
-            patience: settings.proposalPatience,
+            patience: settings.proposalTimeout,
             summary: ControlService.archivedSummary,
             clock: clock
         )
@@ -75,7 +75,7 @@ struct AgentBase: Sendable {
             try await replica.propose(.job(.configure(settings.limits)))
         }
         try await keys.begin(alone: replica, as: node, at: now())
-        let steps = try CheckpointKeyDuty.steps(await replica.state, at: now()) { try SecureRandom.bytes($0) }
+        let steps = try CheckpointKeyController.steps(await replica.state, at: now()) { try SecureRandom.bytes($0) }
         for case .propose(let command, let notice, let metadata) in steps {
             if try await replica.propose(command).acceptance != nil, let notice {
                 logger.notice(notice, metadata: metadata)

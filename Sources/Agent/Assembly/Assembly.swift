@@ -1,4 +1,4 @@
-import Capabilities
+import SubsystemCore
 import Certificates
 import Cluster
 import ClusterModel
@@ -18,12 +18,12 @@ import Sites
 /// An agent, put together from its capabilities: `godwitd run` and the clusters of the tests both get theirs here.
 struct Assembly: Sendable {
     /// In the order in which their services start.
-    let capabilities: [Capability]
+    let capabilities: [Subsystem]
     let leader: LeaderLoop
     let routes: RouteTable
     /// Answers everything that arrives at the agent's port.
     let handler: RoutingHandler
-    let gate: StartingGate
+    let gate: AgentReadiness
     let fence: LeaderFence
     let keeper: CopyKeeper
     let controller: NodeController
@@ -38,17 +38,17 @@ struct Assembly: Sendable {
     ///
     /// An agent that is alone takes over its containers here and lets users in. One among others has to find them
     /// first.
-    init(_ base: AgentBase, _ boundaries: Boundaries) async throws {
-        let (parts, settings) = (Parts(base, boundaries), base.settings)
-        let desk = MigrationDesk(bytesPerSecond: settings.rates.migrations.rawValue, facts: boundaries.migrationFacts)
+    init(_ base: AgentBase, _ dependencies: AgentDependencies) async throws {
+        let (parts, settings) = (Parts(base, dependencies), base.settings)
+        let endpoint = MigrationEndpoint(bytesPerSecond: settings.rates.migrations.rawValue, facts: dependencies.migrationFacts)
         let files = parts.files()
-        boundaries.systemHost?.connect(files)
+        dependencies.systemHost?.connect(files)
         fence = await parts.fence()
         keeper = parts.keeper()
-        controller = parts.controller(keeper, desk, fence)
+        controller = parts.controller(keeper, endpoint, fence)
         let gossip = parts.gossip(controller)
-        let reign = parts.reign(gossip)
-        cluster = parts.cluster(reign, fence, gossip, keeper)
+        let leadership = parts.leadership(gossip)
+        cluster = parts.cluster(leadership, fence, gossip, keeper)
         departure = parts.departure()
         sites = parts.sites()
         let networking = parts.network(cluster)
@@ -57,9 +57,9 @@ struct Assembly: Sendable {
         // Before any port opens.
         await trust?.look()
 
-        let listed: [Capability?] = [
+        let listed: [Subsystem?] = [
             .jobs(controller: controller),
-            .migrations(desk: desk, settings: controller.settings),
+            .migrations(endpoint: endpoint, settings: controller.settings),
             .secrets(parts.secrets, store: base.store, logger: base.logger, now: base.now),
             .files(files),
             .copies(keeper: keeper, sender: parts.sender()),
@@ -68,13 +68,13 @@ struct Assembly: Sendable {
             .gossip(gossip),
             .sites(sites),
             .archive(
-                ArchiveService(replica: base.replica, store: base.store, link: boundaries.link, logger: base.logger),
+                ArchiveService(replica: base.replica, store: base.store, link: dependencies.link, logger: base.logger),
                 limits: settings.limits
             ),
             .notifications(
                 NotificationService(
                     replica: base.replica,
-                    courier: Courier(settings.notify, sendmail: settings.sendmail),
+                    notifier: Notifier(settings.notify, sendmail: settings.sendmail),
                     unsealed: { [secrets = parts.secrets] in try await secrets.specification(of: $0) },
                     now: base.now
                 )
@@ -86,26 +86,26 @@ struct Assembly: Sendable {
             .ports(
                 of: base.node,
                 replica: base.replica,
-                link: boundaries.link,
-                group: boundaries.group,
-                containers: boundaries.containers
+                link: dependencies.link,
+                group: dependencies.group,
+                containers: dependencies.containers
             ),
             .nodeLogs(base.recentLines, of: base.node, replica: base.replica),
         ]
         let others = listed.compactMap(\.self) + networking.capabilities
-        control = parts.control(controller, reign, gossip, departure, keeper, reportingOn: others)
+        control = parts.control(controller, leadership, gossip, departure, keeper, reportingOn: others)
         capabilities = others + [.control(control)]
 
         leader = LeaderLoop(
-            capabilities.flatMap(\.duties),
-            reign: reign,
+            capabilities.flatMap(\.controllers),
+            leadership: leadership,
             replica: base.replica,
             hub: base.hub,
             logger: base.logger
         )
-        gate = StartingGate(
+        gate = AgentReadiness(
             problems: { [cluster] in
-                [cluster.obstacle].compactMap(\.self) + base.refusals.problems + (boundaries.relay?.seedProblems ?? [])
+                [cluster.obstacle].compactMap(\.self) + base.refusals.problems + (dependencies.relay?.seedProblems ?? [])
             },
             refuses: { [trust] in trust?.refuses($0) ?? false }
         )
@@ -118,19 +118,19 @@ struct Assembly: Sendable {
         handler = RoutingHandler(
             node: base.node,
             routes: routes,
-            link: boundaries.link,
+            link: dependencies.link,
             routing: cluster,
-            doorkeeper: Doorkeeper(
+            authenticator: Authenticator(
                 node: base.node,
                 replica: base.replica,
-                signatory: boundaries.signatory,
+                signer: dependencies.signer,
                 now: base.now
             ),
-            leaderPatience: settings.leaderPatience
+            leaderTimeout: settings.leaderTimeout
         )
         await cluster.learn()
         base.raftLink.connect(
-            PeerRaftLink(peers: boundaries.link) { [directory = base.directory] in directory.node(of: $0) }
+            PeerRaftLink(peers: dependencies.link) { [directory = base.directory] in directory.node(of: $0) }
         )
         guard base.isAlone else { return }
         await network.prepare()

@@ -1,5 +1,5 @@
 import AgentConfiguration
-import Capabilities
+import SubsystemCore
 import ClusterModel
 import ClusterState
 import Copies
@@ -18,12 +18,12 @@ struct AssemblySettings: Sendable {
     /// Entries of the log between two snapshots.
     var snapshotInterval = 2000
     /// How long a change may take before its fate is called unknown.
-    var proposalPatience = Duration.seconds(15)
+    var proposalTimeout = Duration.seconds(15)
     /// How long a call waits for a leader.
-    var leaderPatience = Duration.seconds(2)
+    var leaderTimeout = Duration.seconds(2)
     /// How long an answer to a user waits for what only another node knows.
-    var nodePatience = Duration.seconds(2)
-    /// In force when the agent starts alone; in a cluster see `ArchiveDuty`.
+    var nodeTimeout = Duration.seconds(2)
+    /// In force when the agent starts alone; in a cluster see `ArchiveController`.
     var limits = StateLimits()
     /// Jobs that this agent's archive holds at most.
     var archivedJobs = Int.max

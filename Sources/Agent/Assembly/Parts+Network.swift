@@ -1,5 +1,5 @@
 import AgentConfiguration
-import Capabilities
+import SubsystemCore
 import Cluster
 import ClusterModel
 import NIOCore
@@ -8,31 +8,31 @@ import Tunnels
 
 extension Parts {
     /// The cluster's network, with the capabilities of its parts.
-    func network(_ cluster: ClusterNode) -> (service: NetworkService, capabilities: [Capability]) {
+    func network(_ cluster: ClusterNode) -> (service: NetworkService, capabilities: [Subsystem]) {
         let context = NetworkContext(
             own: base.settings.facts,
             replica: base.replica,
-            kernel: boundaries.network.kernel,
-            folder: boundaries.network.configuration.folders.runtime + "/network",
+            kernel: dependencies.network.kernel,
+            folder: dependencies.network.configuration.folders.runtime + "/network",
             logger: base.logger,
             now: base.now
         )
-        let paths = Paths(context, boundaries.network.configuration, relay: boundaries.relay, peers: boundaries.link)
-        let configuration = boundaries.network.configuration
+        let paths = Paths(context, dependencies.network.configuration, relay: dependencies.relay, peers: dependencies.link)
+        let configuration = dependencies.network.configuration
         let (port, outside) = (configuration.listen.tunnelPort, configuration.cluster.tunnelAddress)
         let guests = GuestPart(
             context,
-            wireGuard: boundaries.relay == nil ? InMemoryWireGuard(context.kernel) : SystemWireGuard(context.kernel),
+            wireGuard: dependencies.relay == nil ? InMemoryWireGuard(context.kernel) : SystemWireGuard(context.kernel),
             keyFile: configuration.folders.state + "/guests.key",
             outside: (outside.flatMap { IPAddress($0.host) }, UInt16(outside?.port ?? port))
         )
         let service = NetworkService(
             context,
             hub: base.hub,
-            guards: [FirewallPart(context, filter: boundaries.filter, tunnelPort: port)],
+            guards: [FirewallPart(context, filter: dependencies.filter, tunnelPort: port)],
             parts: [
-                HostFirewallPart(boundaries.hostFirewall, tunnelPort: port), paths, guests,
-                NamePart(boundaries.nameServer),
+                HostFirewallPart(dependencies.hostFirewall, tunnelPort: port), paths, guests,
+                NamePart(dependencies.nameServer),
             ]
         ) {
             guard let host = cluster.advertised?.host else { return nil }

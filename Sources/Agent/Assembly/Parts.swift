@@ -1,4 +1,4 @@
-import Capabilities
+import SubsystemCore
 import Certificates
 import Cluster
 import ClusterModel
@@ -19,13 +19,13 @@ import Telemetry
 /// Makes each part of an agent from what all share and from the parts that it needs.
 struct Parts: Sendable {
     let base: AgentBase
-    let boundaries: Boundaries
+    let dependencies: AgentDependencies
     private let copyMetrics: CopyMetrics
     private var settings: AssemblySettings { base.settings }
-    var secrets: SecretKeeper { base.secrets(over: boundaries.link) }
+    var secrets: SecretKeeper { base.secrets(over: dependencies.link) }
 
-    init(_ base: AgentBase, _ boundaries: Boundaries) {
-        (self.base, self.boundaries) = (base, boundaries)
+    init(_ base: AgentBase, _ dependencies: AgentDependencies) {
+        (self.base, self.dependencies) = (base, dependencies)
         copyMetrics = CopyMetrics(registry: base.registry)
     }
 
@@ -34,7 +34,7 @@ struct Parts: Sendable {
         let isSettling = await base.replica.state.isSettling
         return LeaderFence(
             settings.fencing,
-            lease: boundaries.lease,
+            lease: dependencies.lease,
             isAlone: base.isAlone && !isSettling,
             logger: base.logger,
             clock: base.replica.clock
@@ -45,8 +45,8 @@ struct Parts: Sendable {
         CopyKeeper(
             node: base.node,
             replica: base.replica,
-            images: boundaries.images,
-            link: boundaries.link,
+            images: dependencies.images,
+            link: dependencies.link,
             hub: base.hub,
             settings: settings.copies,
             metrics: copyMetrics,
@@ -59,33 +59,33 @@ struct Parts: Sendable {
         FileService(
             node: base.node,
             replica: base.replica,
-            link: boundaries.link,
+            link: dependencies.link,
             secrets: secrets,
-            store: boundaries.fileStore,
-            host: boundaries.systemHost,
+            store: dependencies.fileStore,
+            host: dependencies.systemHost,
             logger: base.logger,
             now: base.now
         )
     }
 
     func sender() -> CopySender {
-        CopySender(images: boundaries.images, bytesPerSecond: settings.rates.copies.rawValue, metrics: copyMetrics)
+        CopySender(images: dependencies.images, bytesPerSecond: settings.rates.copies.rawValue, metrics: copyMetrics)
     }
 
-    func controller(_ keeper: CopyKeeper, _ desk: MigrationDesk, _ fence: LeaderFence) -> NodeController {
+    func controller(_ keeper: CopyKeeper, _ endpoint: MigrationEndpoint, _ fence: LeaderFence) -> NodeController {
         NodeController(
             node: base.node,
             replica: base.replica,
-            host: boundaries.host,
-            images: boundaries.images,
+            host: dependencies.host,
+            images: dependencies.images,
             qos: settings.policy,
             hub: base.hub,
             metrics: base.metrics,
             settings: settings.controller,
             copies: keeper,
             unsealed: { try await secrets.specification(of: $0) },
-            link: PeerMigrationLink(peers: boundaries.link),
-            desk: desk,
+            link: PeerMigrationLink(peers: dependencies.link),
+            endpoint: endpoint,
             fence: fence,
             logger: base.logger,
             now: base.now
@@ -97,19 +97,19 @@ struct Parts: Sendable {
         return GossipService(
             facts: settings.facts,
             replica: base.replica,
-            peers: boundaries.link,
-            ways: boundaries.relay,
-            group: boundaries.group,
+            peers: dependencies.link,
+            ways: dependencies.relay,
+            group: dependencies.group,
             profile: settings.gossip,
             registry: base.registry,
             logger: base.logger,
             now: base.now,
-            summary: { await .present(settings.facts, controller, boundaries.monitor, startedAt: startedAt) }
+            summary: { await .present(settings.facts, controller, dependencies.monitor, startedAt: startedAt) }
         )
     }
 
-    func reign(_ gossip: GossipService) -> Reign {
-        Reign(
+    func leadership(_ gossip: GossipService) -> Leadership {
+        Leadership(
             node: base.node,
             replica: base.replica,
             fencing: settings.fencing,
@@ -119,7 +119,7 @@ struct Parts: Sendable {
         )
     }
 
-    func cluster(_ reign: Reign, _ fence: LeaderFence, _ gossip: GossipService, _ keeper: CopyKeeper) -> ClusterNode {
+    func cluster(_ leadership: Leadership, _ fence: LeaderFence, _ gossip: GossipService, _ keeper: CopyKeeper) -> ClusterNode {
         let node = settings.controller
         var offer = NodeOffer(
             vcpus: node.capacity,
@@ -128,13 +128,13 @@ struct Parts: Sendable {
             takesJobs: node.startsContainers,
             network: node.network,
             platform: settings.platform,
-            hasRoom: { node.diskProblem() == nil && boundaries.hasCheckpointDisk() },
+            hasRoom: { node.diskProblem() == nil && dependencies.hasCheckpointDisk() },
             mayVote: settings.mayVote,
             isIssuer: settings.issuerFolder != nil,
             passingLabels: {
                 keeper.labels + machineLabels + LinuxCapability.labels(allowing: node.allowedCapabilities)
                     + (node.disk.map { [NodeRecord.label(disk: $0)] } ?? [])
-                    + (boundaries.systemHost?.keptOutputProblem == nil ? [] : [NodeRecord.keptOutputLabel])
+                    + (dependencies.systemHost?.keptOutputProblem == nil ? [] : [NodeRecord.keptOutputLabel])
             }
         )
         offer.gpus = node.gpus
@@ -142,10 +142,10 @@ struct Parts: Sendable {
             facts: settings.facts,
             seeds: settings.seeds,
             replica: base.replica,
-            reign: reign,
+            leadership: leadership,
             fence: fence,
             directory: base.directory,
-            peers: boundaries.link,
+            peers: dependencies.link,
             gossip: gossip,
             offer: offer,
             logger: base.logger,
@@ -155,31 +155,31 @@ struct Parts: Sendable {
 
     /// What the leader must know of this node to start machines, and to wake it in time if it is one.
     private var machineLabels: [JobSpecification.Label] {
-        let offered = boundaries.providers.keys.map { NodeRecord.label(provider: $0) }
-        guard !settings.mayVote, let certificate = boundaries.tls?.context.certificate else { return offered }
+        let offered = dependencies.providers.keys.map { NodeRecord.label(provider: $0) }
+        guard !settings.mayVote, let certificate = dependencies.tls?.context.certificate else { return offered }
         // Every node has begun to ask by then.
         return offered + [NodeRecord.label(renewal: certificate.issued + certificate.lifetime * 0.6)]
     }
 
-    func scaling(_ cluster: ClusterNode) -> Capability {
+    func scaling(_ cluster: ClusterNode) -> Subsystem {
         var means = ScalingMeans(
             facts: settings.facts,
             replica: base.replica,
-            link: boundaries.link,
+            link: dependencies.link,
             logger: base.logger,
             now: base.now
         )
-        (means.providers, means.output) = (boundaries.providers, boundaries.outputFolders)
-        (means.tls, means.issuerFolder) = (boundaries.tls?.context, settings.issuerFolder)
-        return .scaling(means, notice: boundaries.reclaimNotice, enlist: { try await cluster.enlist() })
+        (means.providers, means.output) = (dependencies.providers, dependencies.outputFolders)
+        (means.tls, means.issuerFolder) = (dependencies.tls?.context, settings.issuerFolder)
+        return .scaling(means, notice: dependencies.reclaimNotice, enlist: { try await cluster.enlist() })
     }
 
     func sites() -> SiteService {
         SiteService(
             settings.facts,
-            relay: boundaries.relay,
+            relay: dependencies.relay,
             replica: base.replica,
-            peers: boundaries.link,
+            peers: dependencies.link,
             fencing: settings.fencing
         )
     }
@@ -189,10 +189,10 @@ struct Parts: Sendable {
             node: base.node,
             replica: base.replica,
             directory: base.directory,
-            peers: boundaries.link,
+            peers: dependencies.link,
             keys: base.keys,
             forget: { node in
-                await boundaries.link.forget(node)
+                await dependencies.link.forget(node)
                 base.refusals.forget(node)
             },
             logger: base.logger,
@@ -200,32 +200,32 @@ struct Parts: Sendable {
         )
     }
 
-    func upkeep() -> Capability {
+    func upkeep() -> Subsystem {
         let maintenance = MaintenanceService(
             replica: base.replica,
             store: base.store,
-            host: boundaries.host,
+            host: dependencies.host,
             logger: base.logger,
             now: base.now,
             archivedJobs: base.settings.archivedJobs
         )
-        return Capability("upkeep", services: [maintenance, boundaries.monitor])
+        return Subsystem("upkeep", services: [maintenance, dependencies.monitor])
     }
 
     func trust() -> TrustService? {
-        guard let tls = boundaries.tls else { return nil }
+        guard let tls = dependencies.tls else { return nil }
         return TrustService(
             replica: base.replica,
             tls: tls.context,
             server: tls.server,
             peers: tls.peers,
-            sources: TrustSources(seeds: settings.seeds, directory: base.directory, link: boundaries.link),
+            sources: TrustSources(seeds: settings.seeds, directory: base.directory, link: dependencies.link),
             logger: base.logger,
             now: base.now
         )
     }
 
-    func certificates(_ trust: TrustService) -> Capability {
+    func certificates(_ trust: TrustService) -> Subsystem {
         let issuer = settings.issuerFolder.map { folder in
             CertificateIssuer(
                 node: base.node,
@@ -240,7 +240,7 @@ struct Parts: Sendable {
             node: base.node,
             replica: base.replica,
             tls: trust.tls,
-            peers: boundaries.link,
+            peers: dependencies.link,
             issuer: issuer,
             metrics: base.metrics,
             logger: base.logger,
@@ -251,11 +251,11 @@ struct Parts: Sendable {
 
     func control(
         _ controller: NodeController,
-        _ reign: Reign,
+        _ leadership: Leadership,
         _ gossip: GossipService,
         _ departure: DepartureService,
         _ keeper: CopyKeeper,
-        reportingOn others: [Capability]
+        reportingOn others: [Subsystem]
     ) -> ControlService {
         ControlService(
             node: settings.facts,
@@ -263,18 +263,18 @@ struct Parts: Sendable {
             controller: controller,
             store: base.store,
             hub: base.hub,
-            containerLogs: boundaries.output,
-            resources: boundaries.monitor,
+            containerLogs: dependencies.output,
+            resources: dependencies.monitor,
             metrics: base.metrics,
-            leader: reign,
+            leader: leadership,
             fencing: settings.fencing,
             gossip: gossip,
             reported: { await others.problems() },
-            trust: boundaries.tls.map { tls in TrustView(tls: tls.context) { tls.server.certificates } },
+            trust: dependencies.tls.map { tls in TrustView(tls: tls.context) { tls.server.certificates } },
             departure: departure,
-            checkpoints: CheckpointAccess(images: boundaries.images, link: boundaries.link, keeper: keeper),
+            checkpoints: CheckpointAccess(images: dependencies.images, link: dependencies.link, keeper: keeper),
             secrets: secrets,
-            others: OtherNodes(settings.facts, link: boundaries.link, patience: settings.nodePatience),
+            others: OtherNodes(settings.facts, link: dependencies.link, patience: settings.nodeTimeout),
             notifyRules: settings.notify,
             logger: base.logger,
             now: base.now

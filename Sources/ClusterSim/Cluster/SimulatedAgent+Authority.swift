@@ -2,7 +2,7 @@ import ClusterModel
 import ClusterState
 import Raft
 
-/// When an agent may ask for authority seldom: the model of `Calm`, with the times that it ships with.
+/// When an agent may ask for authority seldom: the model of `IdleBackoff`, with the times that it ships with.
 struct SimulatedCalm {
     /// It is calm after so long without news.
     static let delay = Duration.seconds(10)

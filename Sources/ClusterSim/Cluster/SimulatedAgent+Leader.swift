@@ -24,9 +24,9 @@ extension SimulatedAgent {
             world.noteDeclaringLost(record.node, by: number)
         }
         if world.options.hasFlows {
-            let isNewReign = world.flowTerm.map { $0 < raft.term } ?? true
-            if isNewReign { world.flowTerm = raft.term }
-            for (what, command) in flowCommands(isNewReign: isNewReign) { proposeHere(command, as: what) }
+            let isNewLeadership = world.flowTerm.map { $0 < raft.term } ?? true
+            if isNewLeadership { world.flowTerm = raft.term }
+            for (what, command) in flowCommands(isNewLeadership: isNewLeadership) { proposeHere(command, as: what) }
         }
         if bugs.contains(.takesJobsOfSilentNode) { takeJobs(of: suspects) }
         for command in Placement.plan(machine.state, suspects: suspects, now: wall) {

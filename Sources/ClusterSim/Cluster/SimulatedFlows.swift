@@ -37,13 +37,13 @@ extension ClusterSimulation {
 
 extension SimulatedAgent {
     /// What a leader proposes for schedules, and by mistake for tasks, each with a name for its pause.
-    func flowCommands(isNewReign: Bool) -> [(String, Command)] {
+    func flowCommands(isNewLeadership: Bool) -> [(String, Command)] {
         var commands: [(String, Command)] = []
         for case .flow(.takeTurn(let job, let due, var next, let time)) in machine.state.dueTurns(at: wall) {
-            if isNewReign, bugs.contains(.countsTurnsFromReign) { next = next.map { max($0, time) } }
+            if isNewLeadership, bugs.contains(.countsTurnsFromReign) { next = next.map { max($0, time) } }
             commands.append(("\(job) \(due)", .flow(.takeTurn(job: job, due: due, next: next, time: time))))
         }
-        for job in isNewReign ? machine.state.liveJobs : [] {
+        for job in isNewLeadership ? machine.state.liveJobs : [] {
             if bugs.contains(.beginsArraysAnew), job.tasks != nil {
                 let again = FlowCommand.restartTasks(
                     job: job.id,

@@ -15,7 +15,7 @@ struct ReplayedMachines {
     private(set) var kinds: [Int] = []
     private(set) var numbers: [NodeID: Int] = [:]
     var provider: SimulatedProvider
-    var (plan, sight) = (ScalingPlan(), MachineSight())
+    var (plan, observation) = (ScalingPlan(), MachineObservation())
     /// By machine: the step for which the provider has its order.
     var ordered: [Int: MachineStep] = [:]
     /// Machines of classes that suspend, which have lost their disks.
@@ -106,9 +106,9 @@ extension LeaderReplay {
     /// Lets the leader look, if it has a reason or has not for 10 s, and the provider carry out what comes of it.
     mutating func scale() throws(Refusal) {
         guard seconds >= min(machines.nextLook, machines.lastLook + 10) else { return }
-        machines.sight.silences = Dictionary(uniqueKeysWithValues: nodes.keys.map { (machines.names[$0], .zero) })
+        machines.observation.silences = Dictionary(uniqueKeysWithValues: nodes.keys.map { (machines.names[$0], .zero) })
         var count = machines.tokenCount
-        let outcome = machines.plan.look(at: state, machines.sight, now: now) {
+        let outcome = machines.plan.look(at: state, machines.observation, now: now) {
             count += 1
             return "t\(count)"
         }
@@ -125,9 +125,9 @@ extension LeaderReplay {
     private mutating func provide(_ record: MachineRecord) throws(Refusal) {
         guard let number = machines.numbers[record.name] else { return }
         let (step, kind) = (MachineStep(record), machines.kinds[number])
-        if let old = machines.ordered[number], old != step { machines.sight.reports[old] = nil }
-        if record.power == .draining, machines.sight.reports[step] == nil, state.jobsLeft(on: record.name).isEmpty {
-            machines.sight.reports[step] = .emptied(keeper: ReplayedMachines.leader)
+        if let old = machines.ordered[number], old != step { machines.observation.reports[old] = nil }
+        if record.power == .draining, machines.observation.reports[step] == nil, state.jobsLeft(on: record.name).isEmpty {
+            machines.observation.reports[step] = .emptied(keeper: ReplayedMachines.leader)
             machines.wantLook(at: seconds)
         }
         guard machines.ordered.updateValue(step, forKey: number) != step else { return }
@@ -161,11 +161,11 @@ extension LeaderReplay {
         switch (answer.news, record.power) {
         case (.joined, .booting): try join(number)
         case (.refused, .booting):
-            machines.sight.reports[MachineStep(record)] = .refused("its quota is used up")
+            machines.observation.reports[MachineStep(record)] = .refused("its quota is used up")
             machines.unjoined.remove(number)
             books.report.classes[kind].failures += 1
         case (.stopped, .stopping):
-            machines.sight.reports[MachineStep(record)] = record.suspends ? .suspended : .gone
+            machines.observation.reports[MachineStep(record)] = record.suspends ? .suspended : .gone
             if isDone { books.stopLate(kind: kind, paidSince: since, now: seconds) }
         case (.lost, _) where nodes[number] != nil:
             books.report.classes[kind].failures += 1

@@ -1,7 +1,7 @@
 package import ClusterModel
 
 /// A command together with whose it is; only a leader writes these, after it has seen who asks.
-package indirect enum AttributedCommand: CapabilityCommand {
+package indirect enum AttributedCommand: SubsystemCommand {
     /// What a user asked for: done once for each signature, and told to the audit.
     case ofUser(act: Act, command: Command)
     /// An act that the leader lets a node carry out: a resize where the job runs, or a node's leaving.

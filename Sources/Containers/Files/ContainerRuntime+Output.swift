@@ -57,9 +57,9 @@ extension ContainerRuntime {
         _ source: String?,
         to path: String,
         below names: [String] = [],
-        under confinement: Confinement?
+        under securityContext: SecurityContext?
     ) async throws {
-        let pathGuard = pathGuard(confinement)
+        let pathGuard = pathGuard(securityContext)
         try await tryOnThread {
             guard FileSystem.exists(FileSystem.parent(of: path)) else {
                 throw ContainerError(
@@ -68,7 +68,7 @@ extension ContainerRuntime {
                     remedy: "Make it there, or name nodes that have it in `constraints`."
                 )
             }
-            let account = confinement?.account ?? Self.owner(of: path)
+            let account = securityContext?.account ?? Self.owner(of: path)
             var held = path
             do {
                 try Self.makeFolder(path, mode: 0o755, as: account)

@@ -1,4 +1,4 @@
-import Capabilities
+import SubsystemCore
 import ClusterModel
 import ClusterState
 import ControlMessages
@@ -75,7 +75,7 @@ extension ControlService {
         all[0].idempotencyKey = request.idempotencyKey.isEmpty ? nil : request.idempotencyKey
         let estimate = await estimate(ofArray: all[0])
         let record = try await submit(all)
-        if let estimate { await controller.outlook.note(estimate, for: all[0].id) }
+        if let estimate { await controller.estimator.note(estimate, for: all[0].id) }
         return (record, estimate)
     }
 
@@ -209,7 +209,7 @@ extension ControlService {
             sentences.append("It runs after \(names)\(awaited.count > 5 ? " and others" : "").")
         }
         if let schedule = job.schedule {
-            let (turns, sentence) = try ScheduleDuty.turns(of: schedule, at: submission.time)
+            let (turns, sentence) = try ScheduleController.turns(of: schedule, at: submission.time)
             result.flow?.turns = turns
             sentences.append(sentence)
             if let last = try await lastRun(before: submission), last > 0 {
@@ -221,7 +221,7 @@ extension ControlService {
             let tasks = array.indices.count == 1 ? "one task" : "\(array.indices.count) tasks"
             sentences.append("It has \(tasks)\(array.atOnce.map { ", \($0) at once" } ?? "").")
         }
-        if earlier.isEmpty, var plan = await controller.outlook.admission(ofArray: result, mayPromise: mayPromise) {
+        if earlier.isEmpty, var plan = await controller.estimator.admission(ofArray: result, mayPromise: mayPromise) {
             guard !plan.verdict.isPromise else {
                 plan.reason = ([plan.reason] + sentences).joined(separator: " ")
                 result.admission = plan

@@ -1,4 +1,4 @@
-import Capabilities
+import SubsystemCore
 import ClusterModel
 import ClusterState
 import ControlMessages
@@ -33,7 +33,7 @@ extension ControlService {
     func imported(_ job: JobSpecification, as id: JobID, at time: Timestamp, _ call: RPCCall) async throws -> Submission
     {
         var plain = job
-        (plain.terms, plain.notify) = (JobTerms(), nil)
+        (plain.terms, plain.notify) = (SchedulingOptions(), nil)
         (plain.terms.longestRun, plain.terms.warning) = (job.terms.longestRun, job.terms.warning)
         let specification = try await settled(plain, call)
         var submission = Submission(id: id, specification: specification, submitter: user(call), time: time)
@@ -141,7 +141,7 @@ extension ControlService {
                 job.state != .queued || job.assignment != nil
                 ? job.occupiedNodes
                 : new.nodes.filter {
-                    state.node($0).flatMap { Obstacle.constraint(of: job.specification, on: $0) } == nil
+                    state.node($0).flatMap { UnschedulableReason.constraint(of: job.specification, on: $0) } == nil
                 }
             guard let deadline = job.deadline, deadline > max(new.start, now()),
                 job.specification.terms.reservation != new.name,

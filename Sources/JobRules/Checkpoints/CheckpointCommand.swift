@@ -2,7 +2,7 @@ package import ClusterModel
 package import StateCore
 
 /// Takes, restores and lets go the checkpoints of a job.
-package enum CheckpointCommand: CapabilityCommand {
+package enum CheckpointCommand: SubsystemCommand {
     case requestCheckpoint(job: JobID, stops: Bool, by: UserID, time: Timestamp)
     /// `generation` nil takes the newest good one; ``CheckpointGeneration/beginning`` begins the job anew, version 7.
     case requestRestore(job: JobID, generation: CheckpointGeneration?, by: UserID, time: Timestamp)
@@ -75,7 +75,7 @@ package enum CheckpointCommand: CapabilityCommand {
 
 extension JobTable {
     /// Carries a command out, or refuses it and changes nothing.
-    package mutating func apply(_ command: CheckpointCommand, in cluster: JobSurroundings) throws(Refusal) -> Acceptance
+    package mutating func apply(_ command: CheckpointCommand, in cluster: JobContext) throws(Refusal) -> Acceptance
     {
         switch command {
         case .requestCheckpoint(let job, let stops, let user, let time):

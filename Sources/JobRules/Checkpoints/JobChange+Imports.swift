@@ -157,7 +157,7 @@ extension JobTable {
     /// Takes in an imported checkpoint, and the job that it makes.
     mutating func importCheckpoint(
         _ imported: CheckpointImport,
-        in cluster: JobSurroundings
+        in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
         guard let submission = imported.submission else {
             return try change(imported.job, at: imported.time, in: cluster) { (change) throws(Refusal) in

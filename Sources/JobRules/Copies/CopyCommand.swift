@@ -2,7 +2,7 @@ package import ClusterModel
 package import StateCore
 
 /// Says which nodes have the files of a checkpoint, and which are to get them.
-package enum CopyCommand: CapabilityCommand {
+package enum CopyCommand: SubsystemCommand {
     /// Says which nodes are to fetch the files of a generation, instead of those that were to before.
     case placeCopies(job: JobID, generation: CheckpointGeneration, nodes: [NodeID], time: Timestamp)
     /// A node has the files of a generation, complete and durable.
@@ -36,7 +36,7 @@ package enum CopyCommand: CapabilityCommand {
 
 extension JobTable {
     /// Carries a command out, or refuses it and changes nothing.
-    package mutating func apply(_ command: CopyCommand, in cluster: JobSurroundings) throws(Refusal) -> Acceptance {
+    package mutating func apply(_ command: CopyCommand, in cluster: JobContext) throws(Refusal) -> Acceptance {
         switch command {
         case .placeCopies(let job, let generation, let nodes, let time):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in

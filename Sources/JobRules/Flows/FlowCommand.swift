@@ -2,7 +2,7 @@ package import ClusterModel
 package import StateCore
 
 /// What workflows, restarts, schedules, notifications and outputs need beyond the commands of single jobs.
-package enum FlowCommand: CapabilityCommand {
+package enum FlowCommand: SubsystemCommand {
     /// Submits all or none; `first` is the workflow, where there is a new one, and has the idempotency key.
     indirect case submitTogether(first: Submission, others: [Submission])
     /// Lets ended tasks of a live array wait again, or the one with an index, or those in a range.
@@ -62,7 +62,7 @@ extension Submission {
 
 extension JobTable {
     /// Carries a command out, or refuses it and changes nothing.
-    package mutating func apply(_ command: FlowCommand, in cluster: JobSurroundings) throws(Refusal) -> Acceptance {
+    package mutating func apply(_ command: FlowCommand, in cluster: JobContext) throws(Refusal) -> Acceptance {
         switch command {
         case .submitTogether(let first, let others):
             var table = self

@@ -54,7 +54,7 @@ extension JobTable {
     mutating func succeed(
         with job: JobRecord,
         at time: Timestamp,
-        in cluster: JobSurroundings,
+        in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
         let name = job.specification.name
@@ -79,7 +79,7 @@ extension JobTable {
         of job: JobRecord,
         in workflow: JobID,
         at time: Timestamp,
-        in cluster: JobSurroundings,
+        in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
         for sibling in Array(jobs(in: .children(of: workflow))) where sibling.onlyWaits && sibling.firstStarted == nil {
@@ -100,7 +100,7 @@ extension JobTable {
         of job: JobRecord,
         task: String? = nil,
         at time: Timestamp,
-        in cluster: JobSurroundings,
+        in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
         let group = JobGroup.after(task ?? job.specification.name)

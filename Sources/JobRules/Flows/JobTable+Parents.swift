@@ -6,7 +6,7 @@ extension JobTable {
     /// Draws all consequences of a command within that command, so that no change of leader can come between.
     ///
     /// Each step compares records, and does nothing a second time.
-    package mutating func settle(_ acceptance: inout Acceptance, at time: Timestamp, in cluster: JobSurroundings) {
+    package mutating func settle(_ acceptance: inout Acceptance, at time: Timestamp, in cluster: JobContext) {
         let count = acceptance.changed.count
         var (position, isTied, pending) = (0, false, PendingDependents())
         // The list grows meanwhile: a chain of any length needs no stack.
@@ -28,7 +28,7 @@ extension JobTable {
         _ child: JobRecord,
         _ pending: inout PendingDependents,
         at time: Timestamp,
-        in cluster: JobSurroundings,
+        in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
         guard let parent = child.parent.flatMap({ records[$0] }), !parent.state.isFinal else { return }
@@ -58,7 +58,7 @@ extension JobTable {
     private mutating func tend(
         _ id: JobID,
         at time: Timestamp,
-        in cluster: JobSurroundings,
+        in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
         guard let parent = records[id] else { return }
@@ -84,7 +84,7 @@ extension JobTable {
         grace: Duration?,
         by user: UserID,
         at time: Timestamp,
-        in cluster: JobSurroundings,
+        in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
         for child in Array(jobs(in: .children(of: parent))) {
@@ -101,7 +101,7 @@ extension JobTable {
         grace: Duration?,
         by user: UserID,
         at time: Timestamp,
-        in cluster: JobSurroundings
+        in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
         var acceptance = try change(job, at: time, in: cluster) { (change) throws(Refusal) in
             try change.requestCancel(grace: grace, by: user)
@@ -117,7 +117,7 @@ extension JobTable {
         grace: Duration?,
         by user: UserID,
         at time: Timestamp,
-        in cluster: JobSurroundings
+        in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
         let children = jobs(in: .children(of: id)).filter { $0.index.flatMap(indices.position(of:)) != nil }
         var acceptance = try change(id, at: time, in: cluster) { (change) throws(Refusal) in

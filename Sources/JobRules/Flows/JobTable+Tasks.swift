@@ -105,7 +105,7 @@ extension JobTable {
     mutating func throttleExcess(
         of id: JobID,
         at time: Timestamp,
-        in cluster: JobSurroundings,
+        in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
         guard let array = records[id], array.tasks != nil, let limit = array.specification.array?.atOnce else { return }

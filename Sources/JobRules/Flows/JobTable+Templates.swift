@@ -37,7 +37,7 @@ extension JobTable {
     mutating func endTemplates(
         of schedule: JobRecord,
         at time: Timestamp,
-        in cluster: JobSurroundings,
+        in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
         for template in Array(jobs(in: .templates(of: schedule.id))) {

@@ -34,7 +34,7 @@ package struct Turns: Sendable, Codable, Equatable {
 
 extension JobTable {
     /// What a leader proposes for the schedules that are due; `zone` reads its own files.
-    package func dueTurns(at now: Timestamp, in cluster: JobSurroundings, zone: (String) -> ZoneRules?) -> [FlowCommand]
+    package func dueTurns(at now: Timestamp, in cluster: JobContext, zone: (String) -> ZoneRules?) -> [FlowCommand]
     {
         jobs(in: .scheduled).compactMap { job in
             guard let turns = job.flow?.turns, let due = turns.due, due <= now, takesTurns(job, in: cluster),
@@ -51,7 +51,7 @@ extension JobTable {
     }
 
     /// At most one run waits for another; later ones stay due meanwhile, as do all while the cluster is full.
-    private func takesTurns(_ job: JobRecord, in cluster: JobSurroundings) -> Bool {
+    private func takesTurns(_ job: JobRecord, in cluster: JobContext) -> Bool {
         let replacesWaiting = job.hasBacklog(in: cluster) && job.specification.schedule?.overlap == .replace
         return job.mayBeget && !isFull && (replacesWaiting || count(of: .throttled(by: job.id)) == 0)
     }
@@ -61,7 +61,7 @@ extension JobTable {
         due: Timestamp,
         next: Timestamp?,
         at time: Timestamp,
-        in cluster: JobSurroundings
+        in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
         guard let job = records[id], let turns = job.flow?.turns, let schedule = job.specification.schedule,
             turns.due == due, next.map({ $0 > due }) ?? true, takesTurns(job, in: cluster)
@@ -108,7 +108,7 @@ extension JobTable {
         _ id: JobID,
         by user: UserID,
         at time: Timestamp,
-        in cluster: JobSurroundings
+        in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
         guard let job = records[id] else { throw Refusal(.notFound, "Job \(id) has ended. Submit it again.") }
         var (change, acceptance) = (JobChange(job, at: time, in: cluster), Acceptance())
@@ -135,7 +135,7 @@ extension JobTable {
     }
 
     /// Starts the oldest missed run of a schedule, once no other is live.
-    mutating func makeUpRun(of change: inout JobChange, in cluster: JobSurroundings, into acceptance: inout Acceptance)
+    mutating func makeUpRun(of change: inout JobChange, in cluster: JobContext, into acceptance: inout Acceptance)
     {
         guard let turns = change.record.flow?.turns, let backlog = turns.backlog, turns.live.isEmpty,
             change.record.mayBeget
@@ -153,7 +153,7 @@ extension JobTable {
         to change: inout JobChange,
         due: Timestamp,
         replaces: Bool,
-        in cluster: JobSurroundings,
+        in cluster: JobContext,
         into acceptance: inout Acceptance,
         sentence: (String) -> String
     ) {
@@ -200,7 +200,7 @@ extension JobRecord {
     }
 
     /// Whether missed runs wait in ``Turns/backlog``, so that `overlap` still applies to the runs that are on time.
-    fileprivate func hasBacklog(in cluster: JobSurroundings) -> Bool {
+    fileprivate func hasBacklog(in cluster: JobContext) -> Bool {
         guard cluster.usesVersion10Rules, let schedule = specification.schedule, schedule.missed == .all else {
             return false
         }

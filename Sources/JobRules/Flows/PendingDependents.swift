@@ -36,7 +36,7 @@ extension JobTable {
         task: String? = nil,
         for pending: inout PendingDependents,
         at time: Timestamp,
-        in cluster: JobSurroundings,
+        in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
         // Earlier releases record a decision for each end, and all members must number decisions alike.
@@ -50,7 +50,7 @@ extension JobTable {
     mutating func updateNext(
         of pending: inout PendingDependents,
         at time: Timestamp,
-        in cluster: JobSurroundings,
+        in cluster: JobContext,
         into acceptance: inout Acceptance
     ) -> Bool {
         guard let (id, ended) = pending.popFirst() else { return false }

@@ -2,7 +2,7 @@ package import ClusterModel
 package import StateCore
 
 /// Takes a job from its node: while it runs, or with a last checkpoint.
-package enum MigrationCommand: CapabilityCommand {
+package enum MigrationCommand: SubsystemCommand {
     /// Stops a job with a last checkpoint, because its node is being drained; it goes on from it elsewhere. Version 4.
     case moveAway(job: JobID, time: Timestamp)
     /// Stops a job with a last checkpoint, because another one needs its place more; it goes on when there is room.
@@ -52,7 +52,7 @@ package enum MigrationCommand: CapabilityCommand {
 
 extension JobTable {
     /// Carries a command out, or refuses it and changes nothing.
-    package mutating func apply(_ command: MigrationCommand, in cluster: JobSurroundings) throws(Refusal) -> Acceptance
+    package mutating func apply(_ command: MigrationCommand, in cluster: JobContext) throws(Refusal) -> Acceptance
     {
         switch command {
         case .moveAway(let job, let time):

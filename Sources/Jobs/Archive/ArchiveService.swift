@@ -1,4 +1,4 @@
-import Capabilities
+import SubsystemCore
 import ClusterModel
 import ClusterState
 import ControlMessages
@@ -39,7 +39,7 @@ package actor ArchiveService: Service {
     }
 
     package func run() async throws {
-        await repeatUntilShutdown(every: .seconds(2), unless: replica.calm) {
+        await repeatUntilShutdown(every: .seconds(2), unless: replica.idleBackoff) {
             await self.look()
             return await self.replica.state.lastArchived > self.complete ? nil : .jobs
         }

@@ -37,6 +37,6 @@ package protocol MigrationHost: Sendable {
         _ specification: JobSpecification,
         of job: JobID,
         _ facts: MigrationFacts,
-        under confinement: Confinement?
+        under securityContext: SecurityContext?
     ) async throws
 }

@@ -36,7 +36,7 @@ actor MigrationSourceShell {
     private let subject: Subject
     private let voice: Voice
     private let host: any ContainerHost
-    private let desk: MigrationDesk
+    private let endpoint: MigrationEndpoint
     private let logger: Logger
     private let now: @Sendable () -> Timestamp
     private let onFreeze: @Sendable (Bool) async -> Void
@@ -60,17 +60,17 @@ actor MigrationSourceShell {
         of subject: Subject,
         voice: Voice,
         host: any ContainerHost,
-        desk: MigrationDesk,
+        endpoint: MigrationEndpoint,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp,
         onFreeze: @escaping @Sendable (Bool) async -> Void
     ) {
         self.core = core
-        (self.subject, self.voice, self.host, self.desk) = (subject, voice, host, desk)
+        (self.subject, self.voice, self.host, self.endpoint) = (subject, voice, host, endpoint)
         (self.logger, self.now, self.onFreeze) = (logger, now, onFreeze)
     }
 
-    private var place: MigrationDesk.Key { MigrationDesk.Key(job: subject.key.job, number: core.request.number) }
+    private var place: MigrationEndpoint.Key { MigrationEndpoint.Key(job: subject.key.job, number: core.request.number) }
 
     /// Tells the core that the container is gone.
     nonisolated func containerEnded() { events.send(.core(.containerEnded)) }
@@ -96,12 +96,12 @@ actor MigrationSourceShell {
 
     /// Runs the source's side to its end.
     func run() async -> MigrationSourceOutcome {
-        if core.request.hasAddress { desk.frames.expect(place) }
+        if core.request.hasAddress { endpoint.frames.expect(place) }
         await events.drive(deadline: { await self.core.deadline }) { event in await self.advance(event) }
         // A thaw that comes late must not meet the next move.
         await step?.value
-        desk.withdraw(place)
-        _ = await desk.frames.withdraw(place)
+        endpoint.withdraw(place)
+        _ = await endpoint.frames.withdraw(place)
         return outcome ?? .keptRunning(reason: "the agent stops")
     }
 
@@ -167,13 +167,13 @@ actor MigrationSourceShell {
             }
         case .serve: serve()
         case .stopServing:
-            desk.withdraw(place)
-            given = await desk.frames.withdraw(place)
+            endpoint.withdraw(place)
+            given = await endpoint.frames.withdraw(place)
         case .offerNetwork:
             if let destination = subject.destination {
-                desk.frames.offer(place, to: destination) { [host] in try await host.handOverNetwork(key) }
+                endpoint.frames.offer(place, to: destination) { [host] in try await host.handOverNetwork(key) }
             }
-        case .leaveNetwork: desk.frames.leave(place)
+        case .leaveNetwork: endpoint.frames.leave(place)
         case .takeNetworkBack:
             do {
                 try await host.announce(key)
@@ -239,10 +239,10 @@ actor MigrationSourceShell {
         if dump == nil, let held = host.heldFolders(subject.key) {
             folders = held
             // The memory went with the agent before; whoever asks is to know at once that it cannot be had.
-            if host.lacksMemory(held) { return desk.withdraw(place) }
+            if host.lacksMemory(held) { return endpoint.withdraw(place) }
             do { try open() } catch { warn("migration.dump.unreadable", error) }
         }
-        if let dump { desk.offer(dump, memory: memory, place) }
+        if let dump { endpoint.offer(dump, memory: memory, place) }
     }
 
     private func open() throws {

@@ -72,12 +72,12 @@ extension NodeController {
     private func handOver(_ record: JobRecord, _ key: ContainerKey, _ migration: Migration) {
         // Of now: one that has just arrived had little when it was last looked at.
         let memory = host.sample(key)?.memory ?? containers[key.job]?.recent.last?.memory ?? .zero
-        let place = MigrationDesk.Key(job: key.job, number: migration.number)
+        let place = MigrationEndpoint.Key(job: key.job, number: migration.number)
         let request = MigrationSourceRequest(
             job: key.job,
             number: migration.number,
             incarnation: key.incarnation,
-            isLazy: MigrationFacts.isLazy(memory, obstacle: host.lazyRestoreObstacle) && desk.takesLazily(place),
+            isLazy: MigrationFacts.isLazy(memory, obstacle: host.lazyRestoreObstacle) && endpoint.takesLazily(place),
             hasAddress: record.address != nil,
             expectedBytes: memory
         )
@@ -118,7 +118,7 @@ extension NodeController {
                 ),
                 voice: voice(of: key, move: number),
                 host: host,
-                desk: desk,
+                endpoint: endpoint,
                 logger: logger,
                 now: now,
                 onFreeze: { [self] isFrozen in await setFrozen(key, isFrozen, cpuLimit: cpuLimit) }
@@ -195,7 +195,7 @@ extension NodeController {
 
     /// Calls off what would leave containers frozen with nobody to thaw them, and waits until none is.
     func endMigrations() async {
-        let end = ContinuousClock.now + settings.checkpointPatience
+        let end = ContinuousClock.now + settings.checkpointTimeout
         while ContinuousClock.now < end {
             var isOpen = false
             for operation in operations.values where operation.kind == .migrate {
@@ -225,7 +225,7 @@ extension NodeController {
                     record.specification,
                     of: job,
                     facts,
-                    under: newestState.confinement(of: record)
+                    under: newestState.securityContext(of: record)
                 )
             }
             await offerGivingUp(of: job) { _ in preparing.cancel() }

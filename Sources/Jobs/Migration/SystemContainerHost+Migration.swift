@@ -103,11 +103,11 @@ extension SystemContainerHost: MigrationHost {
         _ specification: JobSpecification,
         of job: JobID,
         _ facts: MigrationFacts,
-        under confinement: Confinement?
+        under securityContext: SecurityContext?
     ) async throws {
         try runtime.requireRestorable()
-        try confinement?.check(specification)
-        try runtime.requireMounts(specification.mounts, under: confinement)
+        try securityContext?.check(specification)
+        try runtime.requireMounts(specification.mounts, under: securityContext)
         for mount in specification.mounts where !FileSystem.exists(mount.source) {
             throw ContainerError(
                 .settingInvalid,
@@ -129,7 +129,7 @@ extension SystemContainerHost: MigrationHost {
         let prepared = try await images.prepare(
             specification.image,
             pinned: facts.image,
-            under: confinement,
+            under: securityContext,
             access: access
         )
         note(facts.image?.completed(by: prepared.pin) ?? prepared.pin, of: job, isStored: prepared.size > .zero)

@@ -1,4 +1,4 @@
-package import Capabilities
+package import SubsystemCore
 import ClusterModel
 import ClusterState
 import ControlMessages
@@ -12,15 +12,15 @@ import TLS
 import Transport
 import Tunnels
 
-extension Capability {
+extension Subsystem {
     /// Shows how packets go between sites, and says what keeps them from it.
-    package static func paths(_ paths: Paths) -> Capability {
+    package static func paths(_ paths: Paths) -> Subsystem {
         let routes = [
             Route(.siteRoutes) { request, _ in try await paths.routes(from: request.from) },
             Route(.siteLinks) { request, _ in try await paths.links(from: request.from) },
             Route(.packetTrace) { request, _ in try await paths.trace(request) },
         ]
-        return Capability("paths", routes: routes, services: [paths]) { await paths.problems() }
+        return Subsystem("paths", routes: routes, services: [paths]) { await paths.problems() }
     }
 }
 

@@ -1,5 +1,5 @@
 package import AgentConfiguration
-import Capabilities
+import SubsystemCore
 import ClusterModel
 package import ClusterState
 import LinuxSystem

@@ -10,19 +10,19 @@ struct AbsentMachines: Sendable {
 
     init(in state: ClusterState, now: Timestamp) {
         guard !state.machines.classes.isEmpty else { return }
-        let stock = Stock(state, now: now)
-        let supposed = stock.supposedState()
-        for number in stock.records.indices where stock.isSupposed(number) && !stock.isSurplus(number) {
-            guard let node = supposed.node(stock.records[number].name) else { continue }
-            machines.append((NodeView(node), stock.settings(of: number).name))
+        let inventory = MachineInventory(state, now: now)
+        let supposed = inventory.supposedState()
+        for number in inventory.records.indices where inventory.isSupposed(number) && !inventory.isSurplus(number) {
+            guard let node = supposed.node(inventory.records[number].name) else { continue }
+            machines.append((NodeView(node), inventory.settings(of: number).name))
         }
-        for kind in stock.classes.indices { progress[stock.classes[kind].name] = stock.progress(of: kind) }
+        for kind in inventory.classes.indices { progress[inventory.classes[kind].name] = inventory.progress(of: kind) }
     }
 
     /// Nil when no class has a machine for the job, or a present node will do once it has room.
     func reason(for job: PlacementCandidate, beside present: [NodeView]) -> String? {
-        let classes = Set(machines.filter { Obstacle.first(to: job, on: $0.view) == nil }.map(\.className)).sorted()
-        let isOnlyFull = { (view: NodeView) in Obstacle.first(to: job, on: view)?.shortage.map { $0.total >= $0.wanted }
+        let classes = Set(machines.filter { UnschedulableReason.first(to: job, on: $0.view) == nil }.map(\.className)).sorted()
+        let isOnlyFull = { (view: NodeView) in UnschedulableReason.first(to: job, on: view)?.shortage.map { $0.total >= $0.wanted }
         }
         guard !classes.isEmpty, !present.contains(where: { isOnlyFull($0) == true }) else { return nil }
         let news = classes.compactMap { progress[$0] }.prefix(3)
@@ -31,7 +31,7 @@ struct AbsentMachines: Sendable {
     }
 }
 
-extension Stock {
+extension MachineInventory {
     /// Nil when a machine is started as soon as the queue needs one.
     fileprivate func progress(of kind: Int) -> String? {
         let settings = classes[kind]
@@ -56,9 +56,9 @@ extension Stock {
 extension ClusterState {
     /// By name of the class: why its budget keeps it from starting a first machine.
     package func budgetShortfalls(at now: Timestamp) -> [String: String] {
-        let stock = Stock(self, now: now)
+        let inventory = MachineInventory(self, now: now)
         var lines: [String: String] = [:]
-        for kind in stock.classes.indices { lines[stock.classes[kind].name] = stock.budgetShortfall(of: kind) }
+        for kind in inventory.classes.indices { lines[inventory.classes[kind].name] = inventory.budgetShortfall(of: kind) }
         return lines
     }
 }

@@ -56,7 +56,7 @@ extension Placement {
                     return nil
                 }
                 let used = with.lastUse.sorted { $0.key < $1.key }.map { ($0.key, $0.value - now.seconds) }
-                let reason = "On time with \(growth.stock.offer(used)), which the leader has started or is about to."
+                let reason = "On time with \(growth.inventory.offer(used)), which the leader has started or is about to."
                 return AdmissionSummary(
                     verdict: verdict,
                     reason: reason,
@@ -73,7 +73,7 @@ extension Placement {
             return AdmissionSummary(
                 verdict: verdict,
                 reason:
-                    "\(outcome) with \(growth.stock.offer(used)); without \(used.count == 1 ? "it" : "them") \(otherwise).",
+                    "\(outcome) with \(growth.inventory.offer(used)); without \(used.count == 1 ? "it" : "them") \(otherwise).",
                 predictedEnd: Timestamp(seconds: min(with.end, 9e9)),
                 deadline: deadline
             )
@@ -122,25 +122,25 @@ extension Placement {
 
     /// The machines of a state with the work for them, to be rehearsed.
     private struct Growth {
-        private(set) var stock: Stock
+        private(set) var inventory: MachineInventory
         private let demand: Demand
 
         init(_ state: ClusterState, suspects: Set<NodeID>, now: Timestamp) {
             var scheduler = Scheduler()
-            stock = Stock(state, now: now)
-            demand = scheduler.demand(on: stock, supposed: stock.supposedState(), suspects: suspects)
+            inventory = MachineInventory(state, now: now)
+            demand = scheduler.demand(on: inventory, supposed: inventory.supposedState(), suspects: suspects)
         }
 
         /// Starts those that the leader would, and gives their numbers.
         mutating func startMachines() -> [Int] {
-            let orders = stock.fleet.look(at: demand, now: stock.now.seconds).orders
+            let orders = inventory.fleet.look(at: demand, now: inventory.now.seconds).orders
             return orders.filter { $0.action == .start || $0.action == .wake }.map(\.machine)
         }
 
-        func course(of array: JobRecord) -> Fleet.Course? { stock.course(of: array, demand) }
+        func course(of array: JobRecord) -> Fleet.Course? { inventory.course(of: array, demand) }
 
         func isSurely(_ end: Double, before deadline: Timestamp) -> Bool {
-            Stock.stretched(end - stock.now.seconds) <= (deadline - stock.now).inSeconds
+            MachineInventory.stretched(end - inventory.now.seconds) <= (deadline - inventory.now).inSeconds
         }
     }
 }

@@ -19,9 +19,9 @@ struct ArrayDeadlines: Sendable {
 
     /// The warnings that are due after the orders of a look; `arrays` are all that have not ended.
     mutating func warnings(for arrays: some Sequence<JobID>, _ demand: Demand, _ look: MachineLook) -> [Command] {
-        let (state, now) = (look.stock.state, look.stock.now)
+        let (state, now) = (look.inventory.state, look.inventory.now)
         let failure = look.failures.min { $0.key < $1.key }?.value
-        if let news = failure ?? (now >= nextLook && unchecked.isEmpty ? Self.delay(in: look.stock) : nil) {
+        if let news = failure ?? (now >= nextLook && unchecked.isEmpty ? Self.delay(in: look.inventory) : nil) {
             told.formIntersection(arrays)
             let due = arrays.filter { !told.contains($0) }.compactMap { id in
                 state.job(id)?.deadlineOfTasks.map { (deadline: $0, id: id) }
@@ -30,48 +30,48 @@ struct ArrayDeadlines: Sendable {
         }
         let turn = unchecked.suffix(Self.limit).compactMap(state.job)
         unchecked = unchecked.dropLast(Self.limit)
-        return turn.compactMap { warning(for: $0, demand, look.stock) } + withdrawals(demand, look.stock)
+        return turn.compactMap { warning(for: $0, demand, look.inventory) } + withdrawals(demand, look.inventory)
     }
 
     /// Ends the promises that are past, or for whose held vCPUs no node comes: their tasks would wait for ever.
-    private mutating func withdrawals(_ demand: Demand, _ stock: Stock) -> [Command] {
-        guard stock.now >= nextReview else { return [] }
-        nextReview = stock.now + Self.period
-        return stock.state.jobs(in: .promisedArray).compactMap { array in
-            let isPast = array.deadlineOfTasks ?? stock.now <= stock.now
-            let runs = stock.state.jobs(in: .children(of: array.id)).contains { !$0.occupiedNodes.isEmpty }
+    private mutating func withdrawals(_ demand: Demand, _ inventory: MachineInventory) -> [Command] {
+        guard inventory.now >= nextReview else { return [] }
+        nextReview = inventory.now + Self.period
+        return inventory.state.jobs(in: .promisedArray).compactMap { array in
+            let isPast = array.deadlineOfTasks ?? inventory.now <= inventory.now
+            let runs = inventory.state.jobs(in: .children(of: array.id)).contains { !$0.occupiedNodes.isEmpty }
             // These end by themselves, or by a word.
             let isHalted =
-                stock.classes.indices.contains { stock.fleet.isPaused($0, now: stock.now.seconds) }
-                || array.specification.terms.queue.flatMap(stock.state.shares.queue)?.isStopped == true
-            guard isPast || !runs && !isHalted && stock.course(of: array, demand)?.end == .infinity else { return nil }
+                inventory.classes.indices.contains { inventory.fleet.isPaused($0, now: inventory.now.seconds) }
+                || array.specification.terms.queue.flatMap(inventory.state.shares.queue)?.isStopped == true
+            guard isPast || !runs && !isHalted && inventory.course(of: array, demand)?.end == .infinity else { return nil }
             let cause = isPast ? "Its deadline has passed" : "No node with the vCPUs for a task is there or on its way"
             let sentence = "\(cause); its tasks wait for their turns like any others."
-            return .machine(.withdrawPromise(job: array.id, sentence: sentence, end: nil, time: stock.now))
+            return .machine(.withdrawPromise(job: array.id, sentence: sentence, end: nil, time: inventory.now))
         }
     }
 
-    private mutating func warning(for array: JobRecord, _ demand: Demand, _ stock: Stock) -> Command? {
-        guard let deadline = array.deadlineOfTasks, deadline > stock.now,
-            let end = stock.course(of: array, demand)?.end, end > deadline.seconds
+    private mutating func warning(for array: JobRecord, _ demand: Demand, _ inventory: MachineInventory) -> Command? {
+        guard let deadline = array.deadlineOfTasks, deadline > inventory.now,
+            let end = inventory.course(of: array, demand)?.end, end > deadline.seconds
         else { return nil }
         told.insert(array.id)
-        let outlook = (end < 9e9 ? Timestamp(seconds: end) : nil).map {
+        let estimator = (end < 9e9 ? Timestamp(seconds: end) : nil).map {
             "On the nodes that are there or on their way it ends at \($0.secondsText), \(($0 - deadline).text) late."
         }
-        let sentence = "\(cause) \(outlook ?? "No node that is there or on its way can run its tasks.")"
-        return .job(.note([Decision(time: stock.now, job: array.id, kind: .deadlineAtRisk, sentence: sentence)]))
+        let sentence = "\(cause) \(estimator ?? "No node that is there or on its way can run its tasks.")"
+        return .job(.note([Decision(time: inventory.now, job: array.id, kind: .deadlineAtRisk, sentence: sentence)]))
     }
 
-    private static func delay(in stock: Stock) -> String? {
-        let now = stock.now.seconds
-        return stock.records.indices.first {
-            stock.records[$0].power == .booting && stock.fleet.readiness(of: $0, now: now) < now
-        }.map { "Machine \(stock.records[$0].name) takes longer than expected." }
+    private static func delay(in inventory: MachineInventory) -> String? {
+        let now = inventory.now.seconds
+        return inventory.records.indices.first {
+            inventory.records[$0].power == .booting && inventory.fleet.readiness(of: $0, now: now) < now
+        }.map { "Machine \(inventory.records[$0].name) takes longer than expected." }
     }
 }
 
-extension Stock {
+extension MachineInventory {
     /// How long a wait may really take: boots differ, and the leader has to look and the provider to answer first.
     static func stretched(_ seconds: Double) -> Double { 1.1 * seconds + 3 }
 

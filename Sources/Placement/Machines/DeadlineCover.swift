@@ -18,17 +18,17 @@ struct DeadlineCover {
     /// Jobs that one look finds machines for, the earliest deadlines first.
     static let limit = 256
 
-    private let stock: Stock
+    private let inventory: MachineInventory
     @Boxed private var supposed: ClusterState
     private(set) var present: [NodeView]
     /// By machine: with the jobs that count on it.
     private var counted: [Int: NodeView] = [:]
     private var allowances: [Int]
 
-    init(_ stock: Stock, supposed: ClusterState, suspects: Set<NodeID>) {
-        (self.stock, self.supposed) = (stock, supposed)
-        present = NodeView.all(of: stock.state, suspects: suspects, now: stock.now)
-        allowances = stock.classes.indices.map(stock.fleet.allowance)
+    init(_ inventory: MachineInventory, supposed: ClusterState, suspects: Set<NodeID>) {
+        (self.inventory, self.supposed) = (inventory, supposed)
+        present = NodeView.all(of: inventory.state, suspects: suspects, now: inventory.now)
+        allowances = inventory.classes.indices.map(inventory.fleet.allowance)
     }
 
     /// The jobs that were admitted with a machine and lack nothing else.
@@ -55,12 +55,12 @@ struct DeadlineCover {
         for number in candidates() {
             let wait = wait(for: number)
             guard var view = view(of: number), let later = job.paused(for: .seconds(stretch(wait))),
-                Obstacle.first(to: job, on: view) == nil, view.keepsDeadline(of: later)
+                UnschedulableReason.first(to: job, on: view) == nil, view.keepsDeadline(of: later)
             else { continue }
             let isNew = isNew(number)
             view.add(later)
             counted[number] = view
-            if isNew, !stock.fleet.machines[number].power.isPaid { allowances[stock.fleet.machines[number].kind] -= 1 }
+            if isNew, !inventory.fleet.machines[number].power.isPaid { allowances[inventory.fleet.machines[number].kind] -= 1 }
             return .machine(number, wait: wait, isNew: isNew)
         }
         return nil
@@ -68,13 +68,13 @@ struct DeadlineCover {
 
     /// Seconds until a job would be done on the best node that is there; nil when none can take it.
     func timeWithoutMachines(of job: PlacementCandidate) -> Double? {
-        present.filter { Obstacle.first(to: job, on: $0)?.isPassing ?? true }.compactMap { $0.time(for: job) }.min()
+        present.filter { UnschedulableReason.first(to: job, on: $0)?.isPassing ?? true }.compactMap { $0.time(for: job) }.min()
     }
 
     /// The machine that boots and would have a job done first, with the seconds until then.
     func soonest(for job: PlacementCandidate) -> (machine: Int, time: Double)? {
-        stock.records.indices.filter { stock.fleet.machines[$0].power == .booting }.compactMap { number in
-            guard let view = view(of: number), Obstacle.first(to: job, on: view) == nil else { return nil }
+        inventory.records.indices.filter { inventory.fleet.machines[$0].power == .booting }.compactMap { number in
+            guard let view = view(of: number), UnschedulableReason.first(to: job, on: view) == nil else { return nil }
             return view.time(for: job).map { (machine: number, time: wait(for: number) + $0) }
         }.min { $0.time < $1.time }
     }
@@ -87,28 +87,28 @@ struct DeadlineCover {
     }
 
     private func view(of number: Int) -> NodeView? {
-        counted[number] ?? supposed.node(stock.records[number].name).map { NodeView($0) }
+        counted[number] ?? supposed.node(inventory.records[number].name).map { NodeView($0) }
     }
 
     private func isNew(_ number: Int) -> Bool {
-        counted[number] == nil && ![.on, .booting].contains(stock.fleet.machines[number].power)
+        counted[number] == nil && ![.on, .booting].contains(inventory.fleet.machines[number].power)
     }
 
     /// What is paid for anyway, then what can be had now by its price, then what has just failed.
     private func candidates() -> [Int] {
-        let (fleet, now) = (stock.fleet, stock.now.seconds)
+        let (fleet, now) = (inventory.fleet, inventory.now.seconds)
         var tried: Set<[Int]> = []
         let usable = fleet.machines.indices.filter { number in
             let machine = fleet.machines[number]
-            guard stock.isSupposed(number), !machine.isBarred, machine.jobCount == 0 else { return false }
+            guard inventory.isSupposed(number), !machine.isBarred, machine.jobCount == 0 else { return false }
             // Nothing calls off a drain for lack of money: the job would wait, and keep the machine from going.
-            if stock.records[number].power == .draining, fleet.isSpent(machine.kind) { return false }
+            if inventory.records[number].power == .draining, fleet.isSpent(machine.kind) { return false }
             guard isNew(number) else { return true }
             let settings = fleet.classes[machine.kind]
             guard machine.power == .stopping ? settings.isAvailable && !settings.isFrozen : allowances[machine.kind] > 0
             else { return false }
             // New machines of a class are all alike.
-            return !stock.classes[machine.kind].nodes.isEmpty
+            return !inventory.classes[machine.kind].nodes.isEmpty
                 || tried.insert([machine.kind, Int(wait(for: number))]).inserted
         }
         func rank(_ number: Int) -> (Int, Double, Double, Int) {
@@ -121,9 +121,9 @@ struct DeadlineCover {
 
     /// Seconds until a machine can take a job.
     private func wait(for number: Int) -> Double {
-        let (machine, now) = (stock.fleet.machines[number], stock.now.seconds)
-        let left = max(0, stock.fleet.readiness(of: number, now: now) - now)
-        let pause = max(0, stock.fleet.pauseEnd(of: machine.kind) - now)
+        let (machine, now) = (inventory.fleet.machines[number], inventory.now.seconds)
+        let left = max(0, inventory.fleet.readiness(of: number, now: now) - now)
+        let pause = max(0, inventory.fleet.pauseEnd(of: machine.kind) - now)
         return switch machine.power {
         case .on, .draining: 0
         case .booting: left
@@ -158,16 +158,16 @@ extension Placement {
     ) -> AdmissionSummary? {
         // A job with a reservation runs on the nodes of that, so nobody would start the machine.
         guard !state.machines.classes.isEmpty, job.specification.terms.reservation == nil else { return nil }
-        let stock = Stock(state, now: now)
-        var cover = DeadlineCover(stock, supposed: stock.supposedState(), suspects: suspects)
+        let inventory = MachineInventory(state, now: now)
+        var cover = DeadlineCover(inventory, supposed: inventory.supposedState(), suspects: suspects)
         let waiting = DeadlineCover.waiting(in: state, now: now)
         guard waiting.count < DeadlineCover.limit else { return nil }
         for record in waiting { _ = cover.cover(PlacementCandidate(record, now: now)) }
         guard let deadline = job.deadline,
-            case .machine(let number, _, let isNew) = cover.cover(job, stretch: Stock.stretched)
+            case .machine(let number, _, let isNew) = cover.cover(job, stretch: MachineInventory.stretched)
         else { return nil }
-        let (settings, time) = (stock.settings(of: number), cover.time(of: job, on: number))
-        let plan = isNew ? stock.offer([(number, time)]) : "\(stock.records[number].name), which comes anyway"
+        let (settings, time) = (inventory.settings(of: number), cover.time(of: job, on: number))
+        let plan = isNew ? inventory.offer([(number, time)]) : "\(inventory.records[number].name), which comes anyway"
         let end =
             without.flatMap { $0 > deadline ? $0 : nil }
             ?? cover.timeWithoutMachines(of: job).map { now + .seconds($0) }

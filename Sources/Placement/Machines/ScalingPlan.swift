@@ -13,7 +13,7 @@ package struct ScalingPlan: Sendable {
         /// To be proposed in this order.
         package var commands: [Command] = []
         /// What is decided now, and what will be unless something changes: a sentence each.
-        package var outlook: [String] = []
+        package var estimator: [String] = []
         /// When the fleet wants another look if nothing happens, in seconds since 1970; deadlines are not counted.
         package var nextLook = Double.infinity
     }
@@ -45,50 +45,50 @@ package struct ScalingPlan: Sendable {
     /// - Returns: no command when nothing has changed.
     package mutating func look(
         at state: ClusterState,
-        _ sight: MachineSight,
+        _ observation: MachineObservation,
         now: Timestamp,
         token: () throws -> String
     ) rethrows -> Outcome {
-        var look = MachineLook(Stock(state, sight: sight, lastUsed: lastUsed, now: now), sight: sight)
-        let (numbers, supposed) = (look.stock.records.indices, look.stock.supposedState())
-        let (names, stored) = (look.stock.records.map(\.name), look.stock)
+        var look = MachineLook(MachineInventory(state, observation: observation, lastUsed: lastUsed, now: now), observation: observation)
+        let (numbers, supposed) = (look.inventory.records.indices, look.inventory.supposedState())
+        let (names, stored) = (look.inventory.records.map(\.name), look.inventory)
         for number in numbers { look.hear(of: number) }
         for number in numbers { look.oblige(number) }
         var limits = Plan()
-        look.stock.fleet.enforceLimits(&limits, now: now.seconds)
+        look.inventory.fleet.enforceLimits(&limits, now: now.seconds)
         for order in limits.orders { look.carryOut(order) }
 
         var outcome = Outcome()
         keepDeadlines(&look, supposed: supposed, &outcome)
-        let demand = scheduler.demand(on: stored, supposed: supposed, suspects: sight.doubted)
-        let plan = look.stock.fleet.look(at: demand, now: now.seconds)
+        let demand = scheduler.demand(on: stored, supposed: supposed, suspects: observation.doubted)
+        let plan = look.inventory.fleet.look(at: demand, now: now.seconds)
         for order in plan.orders { look.carryOut(order) }
         outcome.commands += arrays.warnings(for: scheduler.arrays.keys, demand, look)
         outcome.nextLook = min(limits.deadline, plan.deadline)
 
         lastUsed = [:]
-        for number in numbers where [.on, .draining].contains(look.stock.records[number].power) {
-            lastUsed[names[number]] = Timestamp(seconds: look.stock.fleet.machines[number].lastUsed)
-            outcome.commands += evictions(from: look.stock.records[number], state, now: now)
+        for number in numbers where [.on, .draining].contains(look.inventory.records[number].power) {
+            lastUsed[names[number]] = Timestamp(seconds: look.inventory.fleet.machines[number].lastUsed)
+            outcome.commands += evictions(from: look.inventory.records[number], state, now: now)
         }
         if let decision = try look.decision(warnings: plan.warnings, token: token) {
             outcome.commands.insert(.machine(.decideMachines(decision)), at: 0)
         }
-        outcome.outlook = look.sentences + outcome.outlook + look.hindrances + Self.outlook(of: look.stock)
+        outcome.estimator = look.sentences + outcome.estimator + look.hindrances + Self.estimator(of: look.inventory)
         return outcome
     }
 
     // MARK: Deadlines
 
     private mutating func keepDeadlines(_ look: inout MachineLook, supposed: ClusterState, _ outcome: inout Outcome) {
-        let (state, now) = (look.stock.state, look.stock.now)
+        let (state, now) = (look.inventory.state, look.inventory.now)
         let waiting = DeadlineCover.waiting(in: state, now: now)
         let before = awaited
         awaited = [:]
         guard !waiting.isEmpty || state.activeJobs.contains(where: { $0.deadline != nil }) else {
             return troubleSince = [:]
         }
-        var cover = DeadlineCover(look.stock, supposed: supposed, suspects: look.sight.doubted)
+        var cover = DeadlineCover(look.inventory, supposed: supposed, suspects: look.observation.doubted)
         for record in waiting {
             let (job, old) = (PlacementCandidate(record, now: now), before[record.id])
             let failure = old.flatMap { look.failures[$0.machine] }
@@ -100,9 +100,9 @@ package struct ScalingPlan: Sendable {
             let way = cover.cover(job)
             follow(way, for: record, &look)
             if case .machine(let number, _, _) = way {
-                let (name, end) = (look.stock.records[number].name, now + .seconds(cover.time(of: job, on: number)))
+                let (name, end) = (look.inventory.records[number].name, now + .seconds(cover.time(of: job, on: number)))
                 awaited[record.id] = (name, old?.isLate ?? false)
-                outcome.outlook.append("Job '\(record.specification.name)' waits for \(name), to keep its deadline.")
+                outcome.estimator.append("Job '\(record.specification.name)' waits for \(name), to keep its deadline.")
                 if let failure {
                     tell(.warned, "\(failure) With \(name) the job is still on time: \(end.secondsText).")
                 }
@@ -110,7 +110,7 @@ package struct ScalingPlan: Sendable {
             guard way == nil else { continue }
             let alone = cover.timeWithoutMachines(of: job)
             if let (number, time) = cover.soonest(for: job), time < alone ?? .infinity {
-                let (name, end) = (look.stock.records[number].name, now + .seconds(time))
+                let (name, end) = (look.inventory.records[number].name, now + .seconds(time))
                 awaited[record.id] = (name, true)
                 guard old?.isLate != true else { continue }
                 tell(.deadlineAtRisk, "Machine \(name) comes too late; the job ends at \(end.secondsText) at best.")
@@ -127,7 +127,7 @@ package struct ScalingPlan: Sendable {
 
     /// Starts machines to which `RescuePlan` can move the jobs of nodes that cannot keep their deadlines.
     private mutating func relieve(_ look: inout MachineLook, _ cover: inout DeadlineCover) {
-        let (state, now, before) = (look.stock.state, look.stock.now, troubleSince)
+        let (state, now, before) = (look.inventory.state, look.inventory.now, troubleSince)
         troubleSince = [:]
         for view in cover.present where !view.isSuspect && view.record.state == .active && !view.demands.isEmpty {
             let node = view.record.node
@@ -146,21 +146,21 @@ package struct ScalingPlan: Sendable {
 
     /// Starts the machine that a job counts on, or keeps it from going.
     private func follow(_ way: DeadlineCover.Way?, for job: JobRecord, _ look: inout MachineLook) {
-        let now = look.stock.now.seconds
+        let now = look.inventory.now.seconds
         let number: Int? =
             switch way {
-            case .node(let name): look.stock.records.firstIndex { $0.name == name }
+            case .node(let name): look.inventory.records.firstIndex { $0.name == name }
             case .machine(let number, _, _): number
             case nil: nil
             }
         guard let number else { return }
-        let machine = look.stock.fleet.machines[number]
-        if machine.power == .on { look.stock.fleet.hold(Room(), on: number, now: now) }
+        let machine = look.inventory.fleet.machines[number]
+        if machine.power == .on { look.inventory.fleet.hold(Room(), on: number, now: now) }
         guard case .machine(_, let wait, _) = way, !machine.power.isPaid,
-            !look.stock.fleet.isPaused(machine.kind, now: now)
+            !look.inventory.fleet.isPaused(machine.kind, now: now)
         else { return }
         look.carryOut(
-            look.stock.fleet.start(number, because: .deadline(job: job.specification.name, ready: wait), now: now)
+            look.inventory.fleet.start(number, because: .deadline(job: job.specification.name, ready: wait), now: now)
         )
     }
 
@@ -176,12 +176,12 @@ package struct ScalingPlan: Sendable {
         }
     }
 
-    private static func outlook(of stock: Stock) -> [String] {
-        let (fleet, now) = (stock.fleet, stock.now.seconds)
+    private static func estimator(of inventory: MachineInventory) -> [String] {
+        let (fleet, now) = (inventory.fleet, inventory.now.seconds)
         func text(until moment: Double) -> String { Duration.seconds(max(0, moment - now).rounded(.up)).text }
         var lines: [String] = []
-        for (number, record) in stock.records.enumerated() {
-            let (end, settings) = (fleet.idleEnd(of: number), stock.settings(of: number))
+        for (number, record) in inventory.records.enumerated() {
+            let (end, settings) = (fleet.idleEnd(of: number), inventory.settings(of: number))
             if record.power == .booting {
                 let limit = text(until: (record.since + settings.effectiveBootLimit).seconds)
                 let ready = text(until: fleet.readiness(of: number, now: now))
@@ -190,22 +190,22 @@ package struct ScalingPlan: Sendable {
                 lines.append("Machine \(record.name) may go in \(text(until: end)), unless a job wants it.")
             }
         }
-        for kind in stock.classes.indices where fleet.isPaused(kind, now: now) {
+        for kind in inventory.classes.indices where fleet.isPaused(kind, now: now) {
             let pause = text(until: fleet.pauseEnd(of: kind))
-            lines.append("Class \(stock.classes[kind].name) starts no machine for \(pause), since one has failed.")
+            lines.append("Class \(inventory.classes[kind].name) starts no machine for \(pause), since one has failed.")
         }
-        return lines + stock.classes.indices.compactMap(stock.budgetShortfall)
+        return lines + inventory.classes.indices.compactMap(inventory.budgetShortfall)
     }
 }
 
 extension ClusterState {
     /// What each class has cost until now, today and this month.
     package func spendings(at now: Timestamp) -> [String: (day: Double, month: Double)] {
-        let stock = Stock(self, now: now)
+        let inventory = MachineInventory(self, now: now)
         return Dictionary(
-            uniqueKeysWithValues: stock.classes.enumerated().map { kind, settings in
+            uniqueKeysWithValues: inventory.classes.enumerated().map { kind, settings in
                 var history = ClassHistory()
-                stock.fleet.write(kind, into: &history, now: now.seconds)
+                inventory.fleet.write(kind, into: &history, now: now.seconds)
                 return (settings.name, (history.spendings[0].amount, history.spendings[1].amount))
             }
         )

@@ -8,12 +8,12 @@ extension Scheduler {
     private static let turnLimit = 1000
 
     /// Looks at the state in which all machines of a stock are there, and gives the work for them.
-    mutating func demand(on stock: Stock, supposed: ClusterState, suspects: Set<NodeID>) -> Demand {
-        let machines = stock.records.map(\.name)
-        let imagined = machines.indices.filter(stock.isSupposed).map { machines[$0] }
-        look(at: supposed, suspects: suspects.subtracting(imagined), now: stock.now)
+    mutating func demand(on inventory: MachineInventory, supposed: ClusterState, suspects: Set<NodeID>) -> Demand {
+        let machines = inventory.records.map(\.name)
+        let imagined = machines.indices.filter(inventory.isSupposed).map { machines[$0] }
+        look(at: supposed, suspects: suspects.subtracting(imagined), now: inventory.now)
         // Tickets first: they may bring accounts and pools.
-        let (rests, end) = (rests(), now + .seconds(stock.fleet.foresight))
+        let (rests, end) = (rests(), now + .seconds(inventory.fleet.foresight))
         var upcoming = sleeping().filter { $0.moment <= end }.map { (ticket: $0.ticket, time: $0.moment.seconds) }
         for schedule in state.jobs(in: .scheduled) where schedule.nextRunNeedsCapacity {
             guard let due = schedule.flow?.turns?.due, due <= end else { continue }

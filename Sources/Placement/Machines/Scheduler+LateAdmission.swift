@@ -66,7 +66,7 @@ extension Scheduler {
             return
         }
         let job = PlacementCandidate(record, now: now)
-        let hasHome = roster.present.contains { Obstacle.first(to: job, on: roster.views[$0])?.isPassing ?? true }
+        let hasHome = roster.present.contains { UnschedulableReason.first(to: job, on: roster.views[$0])?.isPassing ?? true }
         if !hasHome { unkept.insert(record.id) }
     }
 }

@@ -150,8 +150,8 @@ struct Roster: Sendable {
         return present.filter { view in
             guard views[view].record.deviceCount >= wish.gpus else { return false }
             // An agent alone has what its checkpoints and addresses need, or says itself what is missing.
-            if isLone { return Obstacle.constraint(of: job.specification, on: views[view].record) == nil }
-            switch Obstacle.first(to: job, on: views[view]) {
+            if isLone { return UnschedulableReason.constraint(of: job.specification, on: views[view].record) == nil }
+            switch UnschedulableReason.first(to: job, on: views[view]) {
             case nil, .memory, .devices, .addresses: return views[view].means.isOpen
             case .disk(_, let total, let wanted): return wanted <= total && views[view].means.isOpen
             default: return false

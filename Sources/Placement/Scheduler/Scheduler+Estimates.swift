@@ -3,7 +3,7 @@ package import ClusterState
 package import Queueing
 
 /// What would become of a job that was submitted now.
-package struct Prospect: Sendable {
+package struct DryRun: Sendable {
     /// Where it would begin at once.
     package var start: Scheduler.Start?
     /// Whether only a pass of the leader may give it that room: two submissions at once would both find it free.
@@ -66,7 +66,7 @@ extension Scheduler {
     }
 
     /// Tries a job on a copy; its estimate is rehearsed unless more than `limit` jobs are before it.
-    package mutating func prospect(of specification: JobSpecification, by user: UserID, limit: Int) -> Prospect {
+    package mutating func prospect(of specification: JobSpecification, by user: UserID, limit: Int) -> DryRun {
         let admission = specification.objective.map { _ in AdmissionSummary(verdict: .feasible, reason: "") }
         let id = JobID(rawValue: "candidate")
         let record = JobRecord(
@@ -80,12 +80,12 @@ extension Scheduler {
         copy.read(id, record)
         var unpassed = copy
         let (starts, booked) = copy.pass(limit: 512)
-        var prospect = Prospect(start: starts.first { $0.job == id }, needsPass: isCounted(record))
+        var prospect = DryRun(start: starts.first { $0.job == id }, needsPass: isCounted(record))
         if prospect.start == nil {
             prospect.reason = copy.reason(for: record, booked)
             prospect.later =
                 booked.first { $0.job == id }.map { roster.node($0.node) }
-                ?? roster.present.first { Obstacle.first(to: job, on: roster.views[$0])?.isPassing ?? true }.map {
+                ?? roster.present.first { UnschedulableReason.first(to: job, on: roster.views[$0])?.isPassing ?? true }.map {
                     roster.views[$0].record.node
                 }
             prospect.isBound = copy.line.hindrance(to: ticket, now: now.seconds) != .nodes

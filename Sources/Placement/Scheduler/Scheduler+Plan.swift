@@ -161,7 +161,7 @@ extension Scheduler {
         // A node that only hesitates may keep what nobody else can take, and one that knows more of what is in the way
         // says it itself. It must not keep what the line has given to others meanwhile: vCPUs and quota.
         if let place = state.node(node), place.acceptsAssignments, !isCounted(record),
-            !Obstacle.isDiskFull(place) || record.restoreObstacle != nil
+            !UnschedulableReason.isDiskFull(place) || record.restoreObstacle != nil
         {
             return nil
         }
@@ -214,13 +214,13 @@ extension Scheduler {
         }
         roster.refresh(roster.present, for: job, state, now: now)
         let views = roster.present.map { roster.views[$0] }.filter { own?.nodes.contains($0.record.node) ?? true }
-        guard views.contains(where: { Obstacle.first(to: job, on: $0) == nil }) else {
+        guard views.contains(where: { UnschedulableReason.first(to: job, on: $0) == nil }) else {
             if absentMachines == nil { absentMachines = AbsentMachines(in: state, now: now) }
             return Placement.unfitNodes(for: job, of: record, among: views)
                 ?? (own == nil ? absentMachines?.reason(for: job, beside: views) : nil)
                 ?? Placement.obstacles(to: job, among: views)
         }
-        let fit = roster.present.filter { Obstacle.first(to: job, on: roster.views[$0]) == nil }
+        let fit = roster.present.filter { UnschedulableReason.first(to: job, on: roster.views[$0]) == nil }
         if fit.allSatisfy({ isInTheWayOfPromises(job, on: $0, booked) }) {
             return "Waits for vCPUs: admitted deadlines need those that are to be held for it."
         }

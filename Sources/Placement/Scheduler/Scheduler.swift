@@ -174,7 +174,7 @@ package struct Scheduler: Sendable {
         if let lone { return job.state.mayHaveContainer ? [lone.registration.node] : [] }
         guard job.state == .queued else { return job.state.mayHaveContainer ? job.occupiedNodes : [] }
         guard let node = job.assignedNode, !roster.suspects.contains(node), let record = state.node(node),
-            record.acceptsAssignments, !Obstacle.isRefused(job.specification, by: record), !Obstacle.isDiskFull(record),
+            record.acceptsAssignments, !UnschedulableReason.isRefused(job.specification, by: record), !UnschedulableReason.isDiskFull(record),
             job.resumption == nil || PlacementCandidate(job, now: now).platformObstacle(on: record) == nil
         else { return [] }
         return [node]
@@ -257,7 +257,7 @@ extension JobRecord {
     var holdsCPU: Bool {
         isTask || specification.array != nil
             || specification.objective == nil
-                && (specification.terms != JobTerms() || specification.requiredCPUs != nil)
+                && (specification.terms != SchedulingOptions() || specification.requiredCPUs != nil)
     }
 }
 

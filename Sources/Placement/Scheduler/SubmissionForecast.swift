@@ -6,7 +6,7 @@ package import QoS
 package struct SubmissionForecast: Sendable {
     /// What keeps the job from running comes first in its reason, and what no waiting changes makes it infeasible.
     package var admission: AdmissionSummary
-    package var prospect: Prospect
+    package var prospect: DryRun
     /// Whether time is what its deadline lacks.
     package private(set) var isLate: Bool
     /// The node where it would begin, as far as that is known.
@@ -16,7 +16,7 @@ package struct SubmissionForecast: Sendable {
     package var isWaiting: Bool { prospect.start == nil }
 
     /// `admission` is the answer of the node that the job gets, now or when others have ended.
-    package init(_ admission: AdmissionSummary, _ prospect: Prospect) {
+    package init(_ admission: AdmissionSummary, _ prospect: DryRun) {
         (self.admission, self.prospect) = (admission, prospect)
         (isLate, node) = (admission.verdict == .infeasible, prospect.start?.node)
     }

@@ -28,8 +28,8 @@ struct AccessShow: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.printAccess(.accessShow, WireAccessShowRequest(), in: surroundings)
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.printAccess(.accessShow, WireAccessShowRequest(), in: context)
     }
 }
 
@@ -57,9 +57,9 @@ struct AccessClose: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireAccessGatesRequest.with { $0.gates = gates.map(\.rawValue) }
-        return try await options.printAccess(.accessGates, request, in: surroundings)
+        return try await options.printAccess(.accessGates, request, in: context)
     }
 }
 
@@ -79,9 +79,9 @@ struct AccessOpen: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireAccessGatesRequest.with { ($0.gates, $0.open) = (gates.map(\.rawValue), true) }
-        return try await options.printAccess(.accessGates, request, in: surroundings)
+        return try await options.printAccess(.accessGates, request, in: context)
     }
 }
 
@@ -120,10 +120,10 @@ struct AccessPathAdd: GodwitCommand {
         if user == "" { throw ValidationError("--user is empty; leave it out to mean all users") }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireAccessPathRequest()
         request.path = .with { ($0.path, $0.user, $0.isWritable) = (path, user ?? "", writable) }
-        return try await options.printAccess(.accessPath, request, in: surroundings)
+        return try await options.printAccess(.accessPath, request, in: context)
     }
 }
 
@@ -150,11 +150,11 @@ struct AccessPathRemove: GodwitCommand {
         if user == "" { throw ValidationError("--user is empty; leave it out to mean all users") }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireAccessPathRequest()
         request.path = .with { ($0.path, $0.user) = (path, user ?? "") }
         request.remove = true
-        return try await options.printAccess(.accessPath, request, in: surroundings)
+        return try await options.printAccess(.accessPath, request, in: context)
     }
 }
 
@@ -204,12 +204,12 @@ struct AccessAccountSet: GodwitCommand {
         return (uid, gid)
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         let (uid, gid) = try numbers()
         var request = WireAccessAccountRequest()
         request.account = .with { ($0.user, $0.uid, $0.gid, $0.groups) = (user, uid, gid, group) }
         request.allowRoot = allowRoot
-        return try await options.printAccess(.accessAccount, request, in: surroundings)
+        return try await options.printAccess(.accessAccount, request, in: context)
     }
 }
 
@@ -229,9 +229,9 @@ struct AccessAccountRemove: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireAccessAccountRequest.with { ($0.account.user, $0.remove) = (user, true) }
-        return try await options.printAccess(.accessAccount, request, in: surroundings)
+        return try await options.printAccess(.accessAccount, request, in: context)
     }
 }
 
@@ -278,8 +278,8 @@ struct AccessAddressAdd: GodwitCommand {
     @OptionGroup var address: OpenAddressArguments
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.printAccess(.accessAddress, address.request(remove: false), in: surroundings)
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.printAccess(.accessAddress, address.request(remove: false), in: context)
     }
 }
 
@@ -294,8 +294,8 @@ struct AccessAddressRemove: GodwitCommand {
     @OptionGroup var address: OpenAddressArguments
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.printAccess(.accessAddress, address.request(remove: true), in: surroundings)
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.printAccess(.accessAddress, address.request(remove: true), in: context)
     }
 }
 
@@ -331,11 +331,11 @@ struct AccessScripts: GodwitCommand {
         if image == nil, onNodes == nil { throw ValidationError("give --image, --on-nodes or --no-on-nodes") }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireAccessScriptsRequest()
         if let image { request.image = image == "none" ? "" : image }
         if let onNodes { request.runsOnNodes = onNodes }
-        return try await options.printAccess(.accessScripts, request, in: surroundings)
+        return try await options.printAccess(.accessScripts, request, in: context)
     }
 }
 
@@ -363,9 +363,9 @@ struct AccessVoters: GodwitCommand {
         if anyNode != nodes.isEmpty { throw ValidationError("name the nodes that may vote, or say --any") }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireAccessVotersRequest.with { ($0.nodes, $0.anyNode) = (nodes, anyNode) }
-        return try await options.printAccess(.accessVoters, request, in: surroundings)
+        return try await options.printAccess(.accessVoters, request, in: context)
     }
 }
 
@@ -373,10 +373,10 @@ extension ClusterOptions {
     fileprivate func printAccess<Request>(
         _ method: Method<Request, WireAccessReply>,
         _ request: Request,
-        in surroundings: Surroundings
+        in context: CommandContext
     ) async throws -> ExitStatus {
-        let reply = try await withConnection(in: surroundings) { try await $0.call(method, request) }
-        try print(reply, in: surroundings) { $0.access(reply) }
+        let reply = try await withConnection(in: context) { try await $0.call(method, request) }
+        try print(reply, in: context) { $0.access(reply) }
         return .success
     }
 }

@@ -26,8 +26,8 @@ struct AccountList: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.ask(.sharesShow, WireSharesShowRequest(), in: surroundings) { $0.accountTable($1) }
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.ask(.sharesShow, WireSharesShowRequest(), in: context) { $0.accountTable($1) }
     }
 }
 
@@ -46,8 +46,8 @@ struct AccountShow: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.ask(.sharesShow, .with { $0.account = name }, in: surroundings) { $0.account(name, $1) }
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.ask(.sharesShow, .with { $0.account = name }, in: context) { $0.account(name, $1) }
     }
 }
 
@@ -98,7 +98,7 @@ struct AccountSet: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireAccountSetRequest()
         (request.account.name, request.account.members, request.removeMembers) = (name, addMember, removeMember)
         if let weight { request.account.weight = weight }
@@ -108,7 +108,7 @@ struct AccountSet: GodwitCommand {
         if let jobs { request.account.quota.jobs = jobs }
         if let longestRun { request.account.longestRunSeconds = longestRun }
         if let highestPriority { request.account.highestPriority = highestPriority }
-        return try await options.ask(.accountSet, request, in: surroundings) { $0.account(name, $1) }
+        return try await options.ask(.accountSet, request, in: context) { $0.account(name, $1) }
     }
 }
 
@@ -127,9 +127,9 @@ struct AccountRemove: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireAccountSetRequest.with { ($0.account.name, $0.remove) = (name, true) }
-        return try await options.ask(.accountSet, request, in: surroundings) { _, _ in ["account \(name) is removed"] }
+        return try await options.ask(.accountSet, request, in: context) { _, _ in ["account \(name) is removed"] }
     }
 }
 
@@ -148,8 +148,8 @@ struct AccountHalfLife: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireAccountSetRequest.with { $0.halfLifeSeconds = duration.inSeconds }
-        return try await options.ask(.accountSet, request, in: surroundings) { $0.accountTable($1) }
+        return try await options.ask(.accountSet, request, in: context) { $0.accountTable($1) }
     }
 }

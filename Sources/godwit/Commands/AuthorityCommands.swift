@@ -27,13 +27,13 @@ struct AuthorityFolder: ParsableArguments {
     var folder: String?
 
     /// The folder's path.
-    func path(in surroundings: Surroundings) throws -> String { try folder ?? userFolder(in: surroundings) + "/ca" }
+    func path(in context: CommandContext) throws -> String { try folder ?? userFolder(in: context) + "/ca" }
 }
 
 /// Where the user's own credentials are: `~/.config/godwit`.
-func userFolder(in surroundings: Surroundings) throws -> String {
-    if let base = surroundings.environment("XDG_CONFIG_HOME"), base.hasPrefix("/") { return base + "/godwit" }
-    guard let home = surroundings.environment("HOME"), !home.isEmpty else {
+func userFolder(in context: CommandContext) throws -> String {
+    if let base = context.environment("XDG_CONFIG_HOME"), base.hasPrefix("/") { return base + "/godwit" }
+    guard let home = context.environment("HOME"), !home.isEmpty else {
         throw CommandFailure(.usage, "HOME is not set, so there is no default place; name the file or folder")
     }
     return home + "/.config/godwit"
@@ -58,16 +58,16 @@ struct AuthorityInit: GodwitCommand {
     @OptionGroup var place: AuthorityFolder
     @OptionGroup(title: "Global options") var options: OutputOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        let folder = try place.path(in: surroundings)
-        let now = Timestamp(seconds: surroundings.now())
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let folder = try place.path(in: context)
+        let now = Timestamp(seconds: context.now())
         let authority = try reporting {
             let authority = try CertificateAuthority.create(cluster: ClusterID(rawValue: cluster), now: now)
             try authority.save(to: folder)
             return authority
         }
         let facts = try CertificateFacts(authority.certificate, file: "\(folder)/ca.crt")
-        try facts.print(options, in: surroundings)
+        try facts.print(options, in: context)
         return .success
     }
 }
@@ -133,9 +133,9 @@ struct AuthorityIssue: GodwitCommand {
         }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        let folder = try place.path(in: surroundings)
-        let now = Timestamp(seconds: surroundings.now())
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let folder = try place.path(in: context)
+        let now = Timestamp(seconds: context.now())
         let file = out ?? "\(node ?? user ?? "identity").pem"
         let bundle = try reporting {
             let authority = try CertificateAuthority.load(from: folder)
@@ -162,7 +162,7 @@ struct AuthorityIssue: GodwitCommand {
             try complete.save(to: file)
             return complete
         }
-        try CertificateFacts(bundle.certificate, file: file).print(options, in: surroundings)
+        try CertificateFacts(bundle.certificate, file: file).print(options, in: context)
         return .success
     }
 }
@@ -202,9 +202,9 @@ struct AuthorityRenew: GodwitCommand {
     @OptionGroup var place: AuthorityFolder
     @OptionGroup(title: "Global options") var options: OutputOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        let folder = try place.path(in: surroundings)
-        let now = Timestamp(seconds: surroundings.now())
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let folder = try place.path(in: context)
+        let now = Timestamp(seconds: context.now())
         let bundle = try reporting {
             let renewed = try CertificateAuthority.load(from: folder).renew(
                 IdentityBundle.load(file),
@@ -215,7 +215,7 @@ struct AuthorityRenew: GodwitCommand {
             if let out { try renewed.save(to: out) } else { try renewed.replace(file) }
             return renewed
         }
-        try CertificateFacts(bundle.certificate, file: out ?? file).print(options, in: surroundings)
+        try CertificateFacts(bundle.certificate, file: out ?? file).print(options, in: context)
         return .success
     }
 }
@@ -250,11 +250,11 @@ struct AuthorityShow: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: OutputOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         let certificates = try reporting { try loadCertificates(file) }
         for (index, certificate) in certificates.enumerated() {
-            if index > 0, options.output == .table { try surroundings.output.send("\n") }
-            try CertificateFacts(certificate, file: file).print(options, in: surroundings)
+            if index > 0, options.output == .table { try context.output.send("\n") }
+            try CertificateFacts(certificate, file: file).print(options, in: context)
         }
         return .success
     }
@@ -313,14 +313,14 @@ struct CertificateFacts {
     }
 
     /// Prints the facts as the user asked for them: a list, or one JSON object of texts on a line.
-    func print(_ options: OutputOptions, in surroundings: Surroundings) throws {
+    func print(_ options: OutputOptions, in context: CommandContext) throws {
         if options.output == .json {
             let pairs = facts.filter { !$0.value.isEmpty }.map { "\(jsonString($0.key)):\(jsonString($0.value))" }
             let line = "{\(pairs.joined(separator: ","))}"
-            try surroundings.output.send((surroundings.output.isTerminal ? indentedJSON(line) : line) + "\n")
+            try context.output.send((context.output.isTerminal ? indentedJSON(line) : line) + "\n")
             return
         }
-        let style = options.presentation(on: surroundings.output, in: surroundings)
+        let style = options.presentation(on: context.output, in: context)
         var list = FieldList()
         for fact in facts {
             guard fact.key == "notAfter" else {
@@ -334,6 +334,6 @@ struct CertificateFacts {
                 isPast ? .bad : .plain
             )
         }
-        try surroundings.output.send(list.lines(style).joined(separator: "\n") + "\n")
+        try context.output.send(list.lines(style).joined(separator: "\n") + "\n")
     }
 }

@@ -36,8 +36,8 @@ struct CheckpointExport: GodwitCommand {
         if file == "" { throw ValidationError("The name of the file is empty") }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        if file == "-", surroundings.output.isTerminal {
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        if file == "-", context.output.isTerminal {
             throw CommandFailure(
                 .usage,
                 "a tar would only confuse the terminal; name a file with --file, or redirect the output"
@@ -49,7 +49,7 @@ struct CheckpointExport: GodwitCommand {
         var result = WireCheckpointExportReply()
         var target: ArchiveFile?
         var received: UInt64 = 0
-        try await options.withConnection(in: surroundings) { connection in
+        try await options.withConnection(in: context) { connection in
             try await connection.stream(.checkpointExport, question) { reply in
                 if received == 0 {
                     (result.generation, result.totalBytes) = (reply.generation, reply.totalBytes)
@@ -60,7 +60,7 @@ struct CheckpointExport: GodwitCommand {
                 }
                 received += UInt64(reply.data.count)
                 let bytes = [UInt8](reply.data)
-                if let target { try target.write(bytes) } else { try surroundings.output.send(bytes) }
+                if let target { try target.write(bytes) } else { try context.output.send(bytes) }
             }
         }
         guard received > 0, received == result.totalBytes else {
@@ -71,7 +71,7 @@ struct CheckpointExport: GodwitCommand {
         }
         guard let target else { return .success }
         try target.finish()
-        try options.print(result, in: surroundings) { style in
+        try options.print(result, in: context) { style in
             [
                 "checkpoint \(result.generation) of \(job.job) is in \(printable(target.path)), \(style.bytes(received)), mode 0600; it holds the "
                     + "job's memory and is not encrypted"
@@ -158,7 +158,7 @@ struct CheckpointImport: GodwitCommand {
     /// Bytes of one piece; a request of them fits a frame.
     private static let pieceBytes = 1 << 20
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         let descriptor = file == "-" ? STDIN_FILENO : unsafe open(file, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else {
             throw CommandFailure(.failure, "cannot open \(file): \(unsafe String(cString: strerror(errno)))")
@@ -167,8 +167,8 @@ struct CheckpointImport: GodwitCommand {
         var generator = SystemRandomNumberGenerator()
         let upload = String(generator.next() as UInt64, radix: 16) + "-upload"
         var reply = WireCheckpointImportReply()
-        try await options.withConnection(in: surroundings) { connection in
-            reply = try await options.withProgress("importing \(file)", in: surroundings) {
+        try await options.withConnection(in: context) { connection in
+            reply = try await options.withProgress("importing \(file)", in: context) {
                 var offset: UInt64 = 0
                 // One piece ahead, so that the last one is known to be.
                 var piece = try Self.read(descriptor, name: file)
@@ -189,7 +189,7 @@ struct CheckpointImport: GodwitCommand {
                 }
             }
         }
-        try options.print(reply, in: surroundings) { _ in
+        try options.print(reply, in: context) { _ in
             let what = "checkpoint \(reply.generation) of \(printable(reply.jobName)) (\(printable(reply.jobID)))"
             return [
                 into == nil

@@ -47,13 +47,13 @@ struct CheckpointList: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireCheckpointListRequest()
         if let job { request.job.nameOrID = job }
         request.node = node ?? ""
         let question = request
-        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.checkpointList, question) }
-        try options.print(reply, in: surroundings) { $0.checkpointList(reply.checkpoints) }
+        let reply = try await options.withConnection(in: context) { try await $0.call(.checkpointList, question) }
+        try options.print(reply, in: context) { $0.checkpointList(reply.checkpoints) }
         return .success
     }
 }
@@ -70,12 +70,12 @@ struct CheckpointShow: GodwitCommand {
     @OptionGroup var which: GenerationOption
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireCheckpointShowRequest()
         (request.job, request.generation) = (job.reference, which.generation ?? 0)
         let question = request
-        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.checkpointShow, question) }
-        try options.print(reply, in: surroundings) { $0.checkpointDetails(reply) }
+        let reply = try await options.withConnection(in: context) { try await $0.call(.checkpointShow, question) }
+        try options.print(reply, in: context) { $0.checkpointDetails(reply) }
         return .success
     }
 }
@@ -95,23 +95,23 @@ struct CheckpointVerify: GodwitCommand {
     @OptionGroup var which: GenerationOption
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireCheckpointVerifyRequest()
         (request.job, request.generation) = (job.reference, which.generation ?? 0)
         let question = request
-        let isLive = surroundings.output.isTerminal && options.outputOptions.output == .table
-        let style = options.outputOptions.presentation(on: surroundings.output, in: surroundings)
+        let isLive = context.output.isTerminal && options.outputOptions.output == .table
+        let style = options.outputOptions.presentation(on: context.output, in: context)
         var last = WireCheckpointVerifyReply()
-        try await options.withConnection(in: surroundings) { connection in
-            if isLive { surroundings.onInterrupt(LiveScreen.restoration) }
-            var screen = LiveScreen(height: surroundings.output.height ?? 24)
+        try await options.withConnection(in: context) { connection in
+            if isLive { context.onInterrupt(LiveScreen.restoration) }
+            var screen = LiveScreen(height: context.output.height ?? 24)
             try await connection.stream(.checkpointVerify, question) { reply in
                 last = reply
-                if isLive { try surroundings.output.send(screen.redraw(style.checkTable(reply))) }
+                if isLive { try context.output.send(screen.redraw(style.checkTable(reply))) }
             }
         }
         if !isLive || !last.holders.allSatisfy({ $0.damaged.isEmpty }) {
-            try options.print(last, in: surroundings) {
+            try options.print(last, in: context) {
                 (isLive ? [] : $0.checkTable(last)) + $0.damageLines(last)
             }
         }
@@ -153,14 +153,14 @@ struct CheckpointRemove: GodwitCommand {
         if generation == 0 { throw ValidationError("Generations count from 1; 'godwit checkpoint list' shows them") }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireCheckpointRemoveRequest()
         (request.job, request.generation, request.force) = (job.reference, generation, force)
         let question = request
-        let reply = try await options.withConnection(in: surroundings) {
+        let reply = try await options.withConnection(in: context) {
             try await $0.call(.checkpointRemove, question)
         }
-        try options.print(reply, in: surroundings) { _ in
+        try options.print(reply, in: context) { _ in
             let nodes = reply.nodes.joined(separator: ", ")
             return ["checkpoint \(generation) of \(job.job) is being deleted" + (nodes.isEmpty ? "" : " on \(nodes)")]
         }

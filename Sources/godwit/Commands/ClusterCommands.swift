@@ -16,8 +16,8 @@ struct StatusCommand: GodwitCommand {
     @OptionGroup var watching: WatchOptions
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.printStatus(watching, in: surroundings)
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.printStatus(watching, in: context)
     }
 }
 
@@ -43,14 +43,14 @@ struct ClusterStatus: GodwitCommand {
     @OptionGroup var watching: WatchOptions
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.printStatus(watching, in: surroundings)
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.printStatus(watching, in: context)
     }
 }
 
 extension ClusterOptions {
-    fileprivate func printStatus(_ watching: WatchOptions, in surroundings: Surroundings) async throws -> ExitStatus {
-        try await printRepeatedly(every: watching.period, in: surroundings) {
+    fileprivate func printStatus(_ watching: WatchOptions, in context: CommandContext) async throws -> ExitStatus {
+        try await printRepeatedly(every: watching.period, in: context) {
             try await $0.call(.status)
         } table: {
             $1.status($0)
@@ -73,8 +73,8 @@ struct ClusterMembers: GodwitCommand {
     @OptionGroup var watching: WatchOptions
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.printRepeatedly(every: watching.period, in: surroundings) {
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.printRepeatedly(every: watching.period, in: context) {
             try await $0.call(.clusterMembers)
         } table: {
             $1.memberTable($0)
@@ -94,8 +94,8 @@ struct ClusterVoters: GodwitCommand {
     @OptionGroup var watching: WatchOptions
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.printRepeatedly(every: watching.period, in: surroundings) {
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.printRepeatedly(every: watching.period, in: context) {
             try await $0.call(.clusterVoters)
         } table: {
             $1.consensus($0)
@@ -145,14 +145,14 @@ struct ClusterEvents: GodwitCommand {
         if limit == 0, !watch { throw ValidationError("--limit 0 without --watch would print nothing") }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireClusterEventsRequest()
         (request.limit, request.follow, request.node) = (max(1, limit), watch, node ?? "")
         (request.user, request.job) = (user ?? "", job ?? "")
-        request.sinceUnixSeconds = since?.seconds(in: surroundings) ?? 0
-        request.untilUnixSeconds = until?.seconds(in: surroundings) ?? 0
-        if watch { surroundings.onInterrupt("") }
-        let style = options.outputOptions.presentation(on: surroundings.output, in: surroundings)
+        request.sinceUnixSeconds = since?.seconds(in: context) ?? 0
+        request.untilUnixSeconds = until?.seconds(in: context) ?? 0
+        if watch { context.onInterrupt("") }
+        let style = options.outputOptions.presentation(on: context.output, in: context)
         // An agent that is asked again begins before what was told last; by number, since times are of many clocks.
         var last: UInt64 = 0
         var wasAnswered = false
@@ -160,15 +160,15 @@ struct ClusterEvents: GodwitCommand {
         while true {
             do {
                 let question = request
-                try await options.withConnection(in: surroundings) { connection in
+                try await options.withConnection(in: context) { connection in
                     try await connection.stream(.clusterEvents, question) { reply in
                         (attempts, wasAnswered) = (0, true)
                         for event in reply.events where question.matches(event) && event.index > last {
                             last = event.index
                             if options.outputOptions.output == .json {
-                                try surroundings.output.send(jsonText(event, isIndented: false))
+                                try context.output.send(jsonText(event, isIndented: false))
                             } else {
-                                try surroundings.output.send(style.eventLine(event) + "\n")
+                                try context.output.send(style.eventLine(event) + "\n")
                             }
                         }
                     }
@@ -176,12 +176,12 @@ struct ClusterEvents: GodwitCommand {
                 return .success
             } catch let failure as CommandFailure where watch && failure.status == .unreachable && wasAnswered {
                 if attempts == 0 {
-                    surroundings.diagnostics.write("godwit: \(oneLine(failure.message)); looking for it again\n")
+                    context.diagnostics.write("godwit: \(oneLine(failure.message)); looking for it again\n")
                 }
                 guard attempts < Self.reconnectLimit else { throw failure }
                 attempts += 1
                 request.limit = 100
-                try await surroundings.sleep(.seconds(1))
+                try await context.sleep(.seconds(1))
             }
         }
     }
@@ -206,11 +206,11 @@ struct KeyringList: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        let reply = try await options.withConnection(in: surroundings) {
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let reply = try await options.withConnection(in: context) {
             try await $0.call(.keyringList)
         }
-        try options.print(reply, in: surroundings) { $0.keyTable(reply) }
+        try options.print(reply, in: context) { $0.keyTable(reply) }
         return .success
     }
 }
@@ -225,11 +225,11 @@ struct KeyringRotate: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        let reply = try await options.withConnection(in: surroundings) {
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let reply = try await options.withConnection(in: context) {
             try await $0.call(.keyringRotate)
         }
-        try options.print(reply, in: surroundings) { _ in
+        try options.print(reply, in: context) { _ in
             let message = oneLine(reply.message)
             return ["made key \(reply.id)" + (message.isEmpty ? "" : ": \(message)")]
         }

@@ -28,15 +28,15 @@ struct CompletionsCommand: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         if let script = Self.script(for: kind) {
-            try surroundings.output.send(script)
+            try context.output.send(script)
             return .success
         }
         var asking = options
         // A shell waits for this; no names are better than late ones.
         asking.timeout = asking.timeout ?? .milliseconds(500)
-        let found = try await asking.withConnection(in: surroundings) { connection in
+        let found = try await asking.withConnection(in: context) { connection in
             guard kind != .nodes else {
                 return try await connection.call(.nodeList).nodes.map(\.name)
             }
@@ -45,7 +45,7 @@ struct CompletionsCommand: GodwitCommand {
             return try await connection.call(.jobList, request).jobs.map(\.name)
         }
         let names = Set(found.map(printable)).sorted()
-        if !names.isEmpty { try surroundings.output.send(names.joined(separator: "\n") + "\n") }
+        if !names.isEmpty { try context.output.send(names.joined(separator: "\n") + "\n") }
         return .success
     }
 

@@ -32,18 +32,18 @@ struct JobRestart: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        let reply = try await options.ask(about: envFrom, outcome: "nothing was restarted", in: surroundings) { file in
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let reply = try await options.ask(about: envFrom, outcome: "nothing was restarted", in: context) { file in
             let request = WireJobRestartRequest.with {
                 ($0.job, $0.onlyFailed) = (job.reference, failed)
                 if let file { $0.document = file }
             }
-            return try await options.withConnection(in: surroundings) { try await $0.call(.jobRestart, request) }
+            return try await options.withConnection(in: context) { try await $0.call(.jobRestart, request) }
         }
-        try options.print(reply, in: surroundings) { _ in [printable("\(reply.name) was restarted. \(reply.message)")] }
+        try options.print(reply, in: context) { _ in [printable("\(reply.name) was restarted. \(reply.message)")] }
         guard wait else { return .success }
         let note = "godwit: job \(reply.name) goes on; follow it again with 'godwit job watch \(reply.id)'\n"
-        return try await JobFollower(options: options, interruptNote: note).follow(reply.id, in: surroundings)
+        return try await JobFollower(options: options, interruptNote: note).follow(reply.id, in: context)
     }
 }
 
@@ -65,14 +65,14 @@ struct JobTrigger: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        let reply = try await options.withConnection(in: surroundings) {
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let reply = try await options.withConnection(in: context) {
             try await $0.call(.jobTrigger, .with { $0.job = job.reference })
         }
-        try options.print(reply, in: surroundings) { _ in [printable("\(reply.name) was submitted. \(reply.message)")] }
+        try options.print(reply, in: context) { _ in [printable("\(reply.name) was submitted. \(reply.message)")] }
         guard wait else { return .success }
         let note = "godwit: job \(reply.name) goes on; follow it again with 'godwit job watch \(reply.id)'\n"
-        return try await JobFollower(options: options, interruptNote: note).follow(reply.id, in: surroundings)
+        return try await JobFollower(options: options, interruptNote: note).follow(reply.id, in: context)
     }
 }
 
@@ -99,16 +99,16 @@ struct JobGraph: GodwitCommand {
         if (job == nil) == (file == nil) { throw ValidationError("Name either a job, or a job file with --file") }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        let reply = try await options.ask(about: file, outcome: "there is nothing to draw", in: surroundings) { file in
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let reply = try await options.ask(about: file, outcome: "there is nothing to draw", in: context) { file in
             let request = WireJobGraphRequest.with {
                 if let file { $0.document = file } else { $0.job.nameOrID = job ?? "" }
             }
-            return try await options.withConnection(in: surroundings) { try await $0.call(.jobGraph, request) }
+            return try await options.withConnection(in: context) { try await $0.call(.jobGraph, request) }
         }
-        try options.print(reply, in: surroundings) { dot ? reply.dotLines : $0.graphLines(reply) }
+        try options.print(reply, in: context) { dot ? reply.dotLines : $0.graphLines(reply) }
         if reply.isCut {
-            surroundings.diagnostics.write("godwit: only the nearest \(reply.jobs.count) jobs are drawn\n")
+            context.diagnostics.write("godwit: only the nearest \(reply.jobs.count) jobs are drawn\n")
         }
         return .success
     }
@@ -119,7 +119,7 @@ extension ClusterOptions {
     fileprivate func ask<Reply>(
         about file: String?,
         outcome: String,
-        in surroundings: Surroundings,
+        in context: CommandContext,
         _ question: (WireDocument?) async throws -> Reply
     ) async throws -> Reply {
         guard let file else { return try await question(nil) }
@@ -129,7 +129,7 @@ extension ClusterOptions {
                 accepting: Difference.allCases,
                 enclosing: .variables,
                 options: self,
-                in: surroundings
+                in: context
             ) {
                 try await question($0)
             }

@@ -13,14 +13,14 @@ struct ForeignSubmission {
     /// What became of the file when it is refused.
     let outcome: String
     let options: ClusterOptions
-    let surroundings: Surroundings
+    let context: CommandContext
 
     /// Lists the remarks, and refuses a job that differs in more than is accepted.
     func announce(accepting accepted: [Difference]) throws {
         let lines = job.remarks.map {
             printable("\(source.name):\($0.line > 0 ? "\($0.line):" : "") \($0.text)") + "\n"
         }
-        surroundings.diagnostics.write(lines.joined())
+        context.diagnostics.write(lines.joined())
         let names = job.differences(beyond: accepted)
         guard !names.isEmpty else { return }
         let all = (accepted + names).map(\.rawValue).joined(separator: ",")
@@ -49,13 +49,13 @@ struct ForeignSubmission {
                     leftOut.insert("notify").inserted
                 {
                     let note = "\(source.name): note: no mail is sent: administrators do not allow its address here"
-                    surroundings.diagnostics.write(printable(note) + "\n")
+                    context.diagnostics.write(printable(note) + "\n")
                 } else if Self.needsUpgrade(failure), leftOut.isDisjoint(with: ForeignJob.newerKeys) {
                     leftOut.formUnion(ForeignJob.newerKeys)
                     let note =
                         "until all nodes are upgraded, the time limit kills a job without a grace, a cancellation "
                         + "signals only its first process, and it may get fewer CPUs than it asks for"
-                    surroundings.diagnostics.write(printable("\(source.name): note: \(note)") + "\n")
+                    context.diagnostics.write(printable("\(source.name): note: \(note)") + "\n")
                 } else if failure.status == .forbidden, job.isScript, job.has("user"), leftOut.insert("user").inserted {
                     // Where administrators gave the user an account, the script runs as that, whatever its number.
                     continue
@@ -64,7 +64,7 @@ struct ForeignSubmission {
                         in: document,
                         outcome: outcome,
                         options: options.outputOptions,
-                        in: surroundings
+                        in: context
                     )
                 }
             }
@@ -79,7 +79,7 @@ struct ForeignSubmission {
 
     /// The names of the jobs that have not ended; none for a user who may not list them.
     private func takenNames() async throws -> Set<String> {
-        try await options.withConnection(in: surroundings) { connection in
+        try await options.withConnection(in: context) { connection in
             var names: Set<String> = []
             do {
                 try await WireJobListRequest().forEachPage {

@@ -54,19 +54,19 @@ struct ForwardCommand: GodwitCommand {
         }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WirePortOpenRequest.with { ($0.port, $0.node) = (UInt32(target.port), node ?? "") }
         if isForJob { request.job = target.name } else { request.address = target.name }
-        let pass = try await options.withConnection(in: surroundings) { try await $0.call(.portOpen, request) }
+        let pass = try await options.withConnection(in: context) { try await $0.call(.portOpen, request) }
         // Later the name may be another job's, and the agent that answers one in another network.
         (request.job, request.node) = (pass.jobID, pass.node)
         let agents = ConnectionRequest(agents: options.agents, identity: options.identity, timeout: options.timeout)
-        let forwarder = Forwarder(request, pass) { try await surroundings.connect(agents) }
+        let forwarder = Forwarder(request, pass) { try await context.connect(agents) }
         let listener = try await listen(on: forwarder.loop)
         try await listener.executeThenClose { sockets in
             var bound = local
             bound.port = UInt16(listener.channel.localAddress?.port ?? 0)
-            try surroundings.output.send(
+            try context.output.send(
                 options.outputOptions.output == .json
                     ? "\"\(bound)\"\n"
                     : oneLine("Forwarding \(bound) to \(target) through node \(pass.node). Ctrl-C ends it.") + "\n"
@@ -77,7 +77,7 @@ struct ForwardCommand: GodwitCommand {
                     if count < Self.connectionLimit { count += 1 } else { try await group.next() }
                     group.addTask(name: "forward") {
                         guard let failure = await forwarder.carry(socket) else { return }
-                        surroundings.diagnostics.write("godwit: \(oneLine(failure.message))\n")
+                        context.diagnostics.write("godwit: \(oneLine(failure.message))\n")
                     }
                 }
             }

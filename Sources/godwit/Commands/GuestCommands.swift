@@ -56,18 +56,18 @@ struct GuestAdd: GodwitCommand {
         }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         // What can fail does so before there is a guest whose key nobody has.
         let secret = try SecureRandom.bytes(SealingKey.byteCount)
         var request = WireGuest.with {
-            ($0.name, $0.gateway, $0.untilUnixSeconds) = (name, gateway ?? "", end(in: surroundings))
+            ($0.name, $0.gateway, $0.untilUnixSeconds) = (name, gateway ?? "", end(in: context))
         }
         request.publicKey = Data(try SealingKey(secret: secret).publicKey)
         if qr { _ = try Self.code(of: "trial") }
         if let out { try SecretStore.reserve(out) }
         var reply: WireGuestAddReply
         do {
-            reply = try await options.withConnection(in: surroundings) { [request] in
+            reply = try await options.withConnection(in: context) { [request] in
                 try await $0.call(.guestAdd, request)
             }
             reply.endpoint = endpoint ?? reply.endpoint
@@ -83,16 +83,16 @@ struct GuestAdd: GodwitCommand {
         }
         let text = reply.configuration
         if let out { try SecretStore.replace(out, with: Array(exchange(&reply.configuration, with: "").utf8)) }
-        try options.print(reply, in: surroundings) { _ in [out.map { "wrote \($0)" } ?? String(text.dropLast())] }
-        if qr { surroundings.diagnostics.write(try Self.code(of: text)) }
-        advise(reply, in: surroundings)
+        try options.print(reply, in: context) { _ in [out.map { "wrote \($0)" } ?? String(text.dropLast())] }
+        if qr { context.diagnostics.write(try Self.code(of: text)) }
+        advise(reply, in: context)
         return .success
     }
 
-    private func end(in surroundings: Surroundings) -> Double {
+    private func end(in context: CommandContext) -> Double {
         guard let moment = try? PastMoment(until) else { return 0 }
-        if case .ago(let length) = moment { return surroundings.now() + length.inSeconds }
-        return max(1, moment.seconds(in: surroundings))
+        if case .ago(let length) = moment { return context.now() + length.inSeconds }
+        return max(1, moment.seconds(in: context))
     }
 
     private static func isPlain(_ word: String) -> Bool {
@@ -123,8 +123,8 @@ struct GuestAdd: GodwitCommand {
             """
     }
 
-    private func advise(_ reply: WireGuestAddReply, in surroundings: Surroundings) {
-        let style = options.outputOptions.presentation(on: surroundings.diagnostics, in: surroundings)
+    private func advise(_ reply: WireGuestAddReply, in context: CommandContext) {
+        let style = options.outputOptions.presentation(on: context.diagnostics, in: context)
         var lines = [
             "guest \(name) dials gateway \(oneLine(reply.guest.gateway)); it ends: \(style.end(of: reply.guest))",
             "it needs a rule, such as: godwit site rule add --from guest:\(name) --to containers",
@@ -134,7 +134,7 @@ struct GuestAdd: GodwitCommand {
                 "\(reply.endpoint) is a private address: from outside, put the public one into the line Endpoint"
             )
         }
-        surroundings.diagnostics.write(lines.joined(separator: "\n") + "\n")
+        context.diagnostics.write(lines.joined(separator: "\n") + "\n")
     }
 
     /// Through a pipe, since everybody can read a program's arguments.
@@ -169,9 +169,9 @@ struct GuestList: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.guestList) }
-        try options.print(reply, in: surroundings) { style in
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let reply = try await options.withConnection(in: context) { try await $0.call(.guestList) }
+        try options.print(reply, in: context) { style in
             var table = Table(
                 columns: ["GUEST", "ADDRESS", "GATEWAY", "ENDS", "PROBLEM"].map { .init(title: $0, isOptional: true) }
             )
@@ -199,11 +199,11 @@ struct GuestRemove: GodwitCommand {
     var name: String
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        let reply = try await options.withConnection(in: surroundings) {
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let reply = try await options.withConnection(in: context) {
             try await $0.call(.guestRemove, .with { $0.name = name })
         }
-        try options.print(reply, in: surroundings) { _ in ["guest \(name) is removed, with its rules"] }
+        try options.print(reply, in: context) { _ in ["guest \(name) is removed, with its rules"] }
         return .success
     }
 }

@@ -18,17 +18,17 @@ struct JobCheckpoint: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireJobCheckpointRequest()
         request.job = job.reference
         request.stop = stop
         let question = request
-        try await options.withConnection(in: surroundings) { connection in
-            let reply = try await options.withProgress("taking a checkpoint of", job, on: connection, in: surroundings)
+        try await options.withConnection(in: context) { connection in
+            let reply = try await options.withProgress("taking a checkpoint of", job, on: connection, in: context)
             {
                 try await connection.call(.jobCheckpoint, question)
             }
-            try options.print(reply, in: surroundings) { style in
+            try options.print(reply, in: context) { style in
                 let checkpoint = reply.checkpoint
                 let sizes = "\(style.bytes(checkpoint.rawBytes)) stored as \(style.bytes(checkpoint.storedBytes))"
                 return [
@@ -70,18 +70,18 @@ struct JobRestore: GodwitCommand {
         }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireJobRestoreRequest()
         request.job = job.reference
         // An older agent, which knows of no beginning, refuses this number; 0 would have it go on from a checkpoint.
         request.generation = fromBeginning ? .max : generation ?? 0
         request.fromBeginning = fromBeginning
         let question = request
-        try await options.withConnection(in: surroundings) { connection in
-            let reply = try await options.withProgress("restoring", job, on: connection, in: surroundings) {
+        try await options.withConnection(in: context) { connection in
+            let reply = try await options.withProgress("restoring", job, on: connection, in: context) {
                 try await connection.call(.jobRestore, question)
             }
-            try options.print(reply, in: surroundings) { style in
+            try options.print(reply, in: context) { style in
                 // The message names the checkpoint.
                 if !reply.message.isEmpty { return ["\(job.job): \(oneLine(reply.message))"] }
                 guard reply.generation > 0 else { return ["\(job.job) runs from its beginning"] }
@@ -137,12 +137,12 @@ struct JobResize: GodwitCommand {
         }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         // Not as a validation, which would hide an option that was mistyped.
         if cpus == nil, !auto, cpuLimit == nil, memory == nil {
             throw CommandFailure(.usage, "nothing to change; give --cpus, --auto, --cpu-limit or --memory")
         }
-        try await options.withConnection(in: surroundings) { connection in
+        try await options.withConnection(in: context) { connection in
             var request = WireJobResizeRequest()
             request.job = job.reference
             if cpus != nil || auto { request.vcpus = cpus ?? 0 }
@@ -157,7 +157,7 @@ struct JobResize: GodwitCommand {
             case nil: request.memoryBytes = 0
             }
             let reply = try await connection.call(.jobResize, request)
-            try options.print(reply, in: surroundings) { style in
+            try options.print(reply, in: context) { style in
                 // Who did it knows that; behind it stands what was changed.
                 let message = oneLine(reply.message)
                 let change = message.firstRange(of: ": ").map { String(message[$0.upperBound...]) } ?? message
@@ -193,15 +193,15 @@ struct JobMigrate: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireJobMigrateRequest()
         (request.job, request.to, request.noWait) = (job.reference, to, noWait)
         let question = request
-        try await options.withConnection(in: surroundings) { connection in
-            let reply = try await options.withProgress("moving", job, on: connection, in: surroundings) {
+        try await options.withConnection(in: context) { connection in
+            let reply = try await options.withProgress("moving", job, on: connection, in: context) {
                 try await connection.call(.jobMigrate, question)
             }
-            try options.print(reply, in: surroundings) { style in
+            try options.print(reply, in: context) { style in
                 let way = "from \(printable(reply.from)) to \(printable(reply.to))"
                 guard !noWait else {
                     return ["\(job.job) is on its way \(way); follow with 'godwit job show \(job.job) --watch'"]

@@ -55,18 +55,18 @@ struct JobCancel: GodwitCommand {
         }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         guard jobs.count == 1 else {
-            let chosen = jobs.isEmpty ? try await choose(in: surroundings) : jobs.map { ($0, $0) }
-            return try await cancel(chosen, in: surroundings)
+            let chosen = jobs.isEmpty ? try await choose(in: context) : jobs.map { ($0, $0) }
+            return try await cancel(chosen, in: context)
         }
         var job = JobArgument()
         job.job = jobs[0]
-        try await options.withConnection(in: surroundings) { connection in
-            let reply = try await options.withProgress("cancelling", job, on: connection, in: surroundings) {
+        try await options.withConnection(in: context) { connection in
+            let reply = try await options.withProgress("cancelling", job, on: connection, in: context) {
                 try await connection.call(.jobCancel, request(job.job))
             }
-            try options.print(reply, in: surroundings) { _ in ["\(job.job) is \(printable(reply.state))"] }
+            try options.print(reply, in: context) { _ in ["\(job.job) is \(printable(reply.state))"] }
         }
         return .success
     }
@@ -76,8 +76,8 @@ struct JobCancel: GodwitCommand {
     }
 
     /// The jobs that the options choose, once the user has agreed.
-    private func choose(in surroundings: Surroundings) async throws -> [(id: String, name: String)] {
-        let (user, found) = try await options.withConnection(in: surroundings) { connection in
+    private func choose(in context: CommandContext) async throws -> [(id: String, name: String)] {
+        let (user, found) = try await options.withConnection(in: context) { connection in
             guard let user = filter.user ?? connection.user else {
                 throw CommandFailure(.usage, "the certificate is not a user's; say whose jobs with --user")
             }
@@ -91,9 +91,9 @@ struct JobCancel: GodwitCommand {
         let chosen = found.filter { !ids.contains($0.parentID) }
         let what = "\(chosen.count) \(chosen.count == 1 ? "job" : "jobs") of \(user) (\(someOf(chosen.map(\.name))))"
         if chosen.isEmpty {
-            surroundings.diagnostics.write("godwit: \(user) has no such jobs; nothing was cancelled\n")
+            context.diagnostics.write("godwit: \(user) has no such jobs; nothing was cancelled\n")
         } else if !yes {
-            guard let answer = surroundings.ask("Cancel \(what)? [y/N] ") else {
+            guard let answer = context.ask("Cancel \(what)? [y/N] ") else {
                 throw CommandFailure(.usage, "this would cancel \(what), and there is no terminal to ask on; add --yes")
             }
             guard ["y", "yes"].contains(trimmed(answer).lowercased()) else {
@@ -106,10 +106,10 @@ struct JobCancel: GodwitCommand {
     }
 
     /// Tries all, and ends with the status of the last that failed.
-    private func cancel(_ jobs: [(id: String, name: String)], in surroundings: Surroundings) async throws -> ExitStatus
+    private func cancel(_ jobs: [(id: String, name: String)], in context: CommandContext) async throws -> ExitStatus
     {
-        let answers = try await options.withConnection(in: surroundings) { connection in
-            try await options.withProgress("cancelling", in: surroundings) {
+        let answers = try await options.withConnection(in: context) { connection in
+            try await options.withProgress("cancelling", in: context) {
                 try await jobs.mapAtOnce { job -> Result<String, CommandFailure> in
                     do {
                         return .success(try await connection.call(.jobCancel, request(job.id)).state)
@@ -123,9 +123,9 @@ struct JobCancel: GodwitCommand {
             case .success(let state):
                 let summary = WireJobSummary.with { ($0.name, $0.state) = (job.name, state) }
                 // A reader that went away must not hide the failures.
-                try? options.print(summary, in: surroundings) { _ in [printable("\(job.name) is \(state)")] }
+                try? options.print(summary, in: context) { _ in [printable("\(job.name) is \(state)")] }
             case .failure(let failure):
-                CommandFailure(failure.status, "\(job.name): \(failure.message)").tell(in: surroundings)
+                CommandFailure(failure.status, "\(job.name): \(failure.message)").tell(in: context)
                 status = failure.status
             }
         }

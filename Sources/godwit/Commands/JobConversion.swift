@@ -23,8 +23,8 @@ struct JobConvert: GodwitCommand {
 
     @OptionGroup var document: DocumentArgument
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        let source = try document.load(in: surroundings)
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let source = try document.load(in: context)
         let (outcome, options) = ("nothing was converted", try OutputOptions.parse([]))
         guard
             let job = try document.translate(
@@ -33,16 +33,16 @@ struct JobConvert: GodwitCommand {
                 outcome: outcome,
                 options: options,
                 isPrinted: true,
-                in: surroundings
+                in: context
             )
         else {
             let help = "'godwit job convert --help' names them, and a file of Godwit is submitted as it is"
             throw CommandFailure(.failure, "\(source.name) is of no other system that is known; \(help)")
         }
-        try surroundings.output.send(job.text(named: job.name))
+        try context.output.send(job.text(named: job.name))
         let names = job.differences(beyond: []).map(\.rawValue).joined(separator: ", ")
         if !names.isEmpty {
-            surroundings.diagnostics.write("godwit: the job differs in \(names); its comments say how\n")
+            context.diagnostics.write("godwit: the job differs in \(names); its comments say how\n")
         }
         return .success
     }
@@ -120,7 +120,7 @@ extension DocumentArgument {
         isExpected: Bool,
         outcome: String,
         asking cluster: ClusterOptions,
-        in surroundings: Surroundings
+        in context: CommandContext
     ) async throws -> ForeignJob? {
         func translated(in supply: ClusterSupply) throws -> ForeignJob? {
             try translate(
@@ -129,7 +129,7 @@ extension DocumentArgument {
                 outcome: outcome,
                 options: cluster.outputOptions,
                 supply: supply,
-                in: surroundings
+                in: context
             )
         }
         var supply = ClusterSupply()
@@ -142,7 +142,7 @@ extension DocumentArgument {
         }
         // An older agent has neither a default nor secrets, and a user who may only plan has no secrets.
         func ask(_ question: (any AgentConnection) async throws -> Void) async throws {
-            try await cluster.withConnection(in: surroundings) {
+            try await cluster.withConnection(in: context) {
                 do { try await question($0) } catch let failure as CommandFailure
                     where [.failure, .forbidden].contains(failure.status)
                 {}
@@ -167,12 +167,12 @@ extension DocumentArgument {
         options: OutputOptions,
         supply: ClusterSupply = ClusterSupply(),
         isPrinted: Bool = false,
-        in surroundings: Surroundings
+        in context: CommandContext
     ) throws -> ForeignJob? {
         let bytes = Array(source.content)
         do throws(DocumentProblems) {
             if let text = ForeignJob.text(ofScript: bytes) ?? (try? SavedText.read(bytes)) {
-                var submitter = submitter(of: source, in: surroundings)
+                var submitter = submitter(of: source, in: context)
                 (submitter.defaultImage, submitter.openFolders) = (supply.image, supply.openFolders)
                 (submitter.secretNames, submitter.allowedFolders) = (supply.secretNames, supply.allowedFolders)
                 (submitter.bytes, submitter.isPrinted) = (bytes, isPrinted)
@@ -181,7 +181,7 @@ extension DocumentArgument {
             if isExpected { _ = try YAMLDocument.read(bytes) }
             return nil
         } catch {
-            throw CommandFailure(error).located(in: source, outcome: outcome, options: options, in: surroundings)
+            throw CommandFailure(error).located(in: source, outcome: outcome, options: options, in: context)
         }
     }
 
@@ -189,20 +189,20 @@ extension DocumentArgument {
         try YAMLDocument.read(Array(text.utf8))
     }
 
-    private func submitter(of source: WireDocument, in surroundings: Surroundings) -> Submitter {
+    private func submitter(of source: WireDocument, in context: CommandContext) -> Submitter {
         var submitter = Submitter()
         submitter.fileName = file == "-" ? "script" : String(file.split(separator: "/").last ?? "")
         (submitter.fileFolder, submitter.isStandardInput) = (source.workingDirectory, file == "-")
         submitter.folder = (try? File.workingDirectory()) ?? source.workingDirectory
-        (submitter.arguments, submitter.environment) = (arguments, surroundings.environment)
+        (submitter.arguments, submitter.environment) = (arguments, context.environment)
         (submitter.sbatchOptions, submitter.qsubOptions) = (sbatch, qsub)
-        (submitter.environmentNames, submitter.files) = (surroundings.environmentNames, .local)
+        (submitter.environmentNames, submitter.files) = (context.environmentNames, .local)
         // umask(2) can only be read by changing it, which other threads would notice.
         let status = (try? FileSystem.readText("/proc/self/status"))?.split(whereSeparator: \.isWhitespace) ?? []
         submitter.umask = status.drop { $0 != "Umask:" }.dropFirst().first.flatMap { Int($0, radix: 8) } ?? 0o077
         submitter.user = "\(getuid()):\(getgid())"
         let known = unsafe getpwuid(getuid()).map { unsafe String(cString: $0.pointee.pw_name) }
-        submitter.userName = surroundings.environment("USER") ?? known ?? "\(getuid())"
+        submitter.userName = context.environment("USER") ?? known ?? "\(getuid())"
         var host = [CChar](repeating: 0, count: 256)
         _ = unsafe gethostname(&host, host.count - 1)
         submitter.host = String(decoding: host.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)

@@ -68,9 +68,9 @@ struct JobCopy: GodwitCommand {
             || !["No such file", "Not a directory"].contains { String(decoding: said, as: UTF8.self).contains($0) }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         let isInward = source.job == nil
-        return try await options.withConnection(in: surroundings) { agent in
+        return try await options.withConnection(in: context) { agent in
             let job = source.job ?? destination.job ?? ""
             let intoFolder =
                 isInward ? try await isFolder(destination.path, in: job, through: agent) : isFolder(destination.path)

@@ -30,14 +30,14 @@ struct JobEdit: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        let (shown, user) = try await options.withConnection(in: surroundings) {
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let (shown, user) = try await options.withConnection(in: context) {
             (try await $0.call(.jobShow, .with { $0.job = job.reference }), $0.user)
         }
-        let now = Timestamp(seconds: surroundings.now())
+        let now = Timestamp(seconds: context.now())
         guard shown.job.parentID.isEmpty, let old = Self.parse(Array(shown.specificationJson.utf8), in: "/", now: now),
             !shown.job.hasCounts || old.array != nil || old.schedule != nil,
-            try await !hasTemplates(shown.job, old, in: surroundings)
+            try await !hasTemplates(shown.job, old, in: context)
         else {
             throw CommandFailure(
                 .failure,
@@ -46,21 +46,21 @@ struct JobEdit: GodwitCommand {
         }
         // It holds the values of `env`.
         let path =
-            "\(surroundings.environment("TMPDIR") ?? "/tmp")/godwit-\(old.name)-\(UInt32.random(in: 0 ... .max)).yaml"
+            "\(context.environment("TMPDIR") ?? "/tmp")/godwit-\(old.name)-\(UInt32.random(in: 0 ... .max)).yaml"
         try File.replace(path, with: Array(old.document.yamlText.utf8), mode: 0o600)
         do {
-            guard surroundings.edit(path) else {
+            guard context.edit(path) else {
                 throw CommandFailure(.failure, "the editor has failed; name another in $EDITOR")
             }
-            var document = try DocumentArgument.only(path).load(in: surroundings)
+            var document = try DocumentArgument.only(path).load(in: context)
             document.workingDirectory = try File.workingDirectory()
             let new = Self.parse(Array(document.content), in: document.workingDirectory, now: now)
             if new == old {
-                surroundings.diagnostics.write("godwit: nothing was changed\n")
+                context.diagnostics.write("godwit: nothing was changed\n")
             } else if let new, !shown.job.hasEnded, Self.canChange(old, to: new, isParent: shown.job.hasCounts) {
-                try await change(shown.job.id, from: old, to: new, in: surroundings)
+                try await change(shown.job.id, from: old, to: new, in: context)
             } else {
-                try await replace(shown.job, old, with: new, as: document, by: user, in: surroundings)
+                try await replace(shown.job, old, with: new, as: document, by: user, in: context)
             }
         } catch var failure as CommandFailure {
             failure.message = "\(withoutStop(failure.message)); your file is \(path)"
@@ -74,10 +74,10 @@ struct JobEdit: GodwitCommand {
     private func hasTemplates(
         _ job: WireJobSummary,
         _ old: JobSpecification,
-        in surroundings: Surroundings
+        in context: CommandContext
     ) async throws -> Bool {
         guard old.schedule != nil, old.command.isEmpty else { return false }
-        let graph = try await options.withConnection(in: surroundings) {
+        let graph = try await options.withConnection(in: context) {
             try await $0.call(.jobGraph, .with { $0.job.nameOrID = job.id })
         }
         return graph.jobs.contains { $0.name.hasPrefix(job.name + ".") }
@@ -112,7 +112,7 @@ struct JobEdit: GodwitCommand {
         _ id: String,
         from old: JobSpecification,
         to new: JobSpecification,
-        in surroundings: Surroundings
+        in context: CommandContext
     ) async throws {
         if new.terms != old.terms || new.array != old.array {
             let (was, terms) = (old.terms, new.terms)
@@ -125,7 +125,7 @@ struct JobEdit: GodwitCommand {
             if terms.longestRun != was.longestRun {
                 request.longestRunSeconds = try terms.longestRun?.inSeconds ?? Limit.seconds("none")
             }
-            guard try await options.steer(request, "updated", in: surroundings) != .failure else {
+            guard try await options.steer(request, "updated", in: context) != .failure else {
                 throw CommandFailure(.failure, "\(old.name) stays as it was")
             }
         }
@@ -135,10 +135,10 @@ struct JobEdit: GodwitCommand {
             request.cpuLimitVcpus = new.resources.cpuLimit?.rawValue ?? -1
         }
         if new.resources.memory != old.resources.memory { request.memoryBytes = new.resources.memory?.rawValue ?? 0 }
-        let reply = try await options.withConnection(in: surroundings) { [request] in
+        let reply = try await options.withConnection(in: context) { [request] in
             try await $0.call(.jobResize, request)
         }
-        try options.print(reply, in: surroundings) { _ in ["\(old.name) was resized"] }
+        try options.print(reply, in: context) { _ in ["\(old.name) was resized"] }
     }
 
     /// Nothing is cancelled before the leader has seen the new job and all its files.
@@ -148,7 +148,7 @@ struct JobEdit: GodwitCommand {
         with new: JobSpecification?,
         as document: WireDocument,
         by user: String?,
-        in surroundings: Surroundings
+        in context: CommandContext
     ) async throws {
         guard job.user == user else {
             throw CommandFailure(
@@ -184,9 +184,9 @@ struct JobEdit: GodwitCommand {
             accepting: [],
             enclosing: .content,
             options: options,
-            in: surroundings
+            in: context
         ) { document in
-            try await options.withConnection(in: surroundings) {
+            try await options.withConnection(in: context) {
                 try await $0.call(.jobPlan, .with { $0.document = document })
             }
         }
@@ -195,18 +195,18 @@ struct JobEdit: GodwitCommand {
                 old.objective == nil || job.hasEnded ? "" : " (it is judged beside the old one; cancel that first)"
             throw CommandFailure(.refused, "\(withoutStop(plan.admission.reason))\(hint); \(outcome)")
         }
-        if !job.hasEnded { try await cancel(job, in: surroundings) }
+        if !job.hasEnded { try await cancel(job, in: context) }
         let reply = try await Submission(options: options).submit(
             document,
             as: file,
             outcome: "it was not submitted",
-            in: surroundings
+            in: context
         )
-        try options.print(reply, in: surroundings) { [$0.submissionText(reply)] }
+        try options.print(reply, in: context) { [$0.submissionText(reply)] }
     }
 
-    private func cancel(_ job: WireJobSummary, in surroundings: Surroundings) async throws {
-        let graph = try await options.withConnection(in: surroundings) {
+    private func cancel(_ job: WireJobSummary, in context: CommandContext) async throws {
+        let graph = try await options.withConnection(in: context) {
             try await $0.call(.jobGraph, .with { $0.job.nameOrID = job.id })
         }
         let own = graph.jobs.firstIndex { $0.id == job.id }
@@ -222,7 +222,7 @@ struct JobEdit: GodwitCommand {
             ? "a run that has not ended is cancelled"
             : job.startedUnixSeconds > 0 ? "what it has done is lost" : "it loses its place in the queue"
         if !yes {
-            guard let answer = surroundings.ask("Cancel \(printable(job.name)) and submit it anew (\(loss))? [y/N] ")
+            guard let answer = context.ask("Cancel \(printable(job.name)) and submit it anew (\(loss))? [y/N] ")
             else {
                 throw CommandFailure(
                     .usage,
@@ -233,9 +233,9 @@ struct JobEdit: GodwitCommand {
                 throw CommandFailure(.failure, "nothing was changed")
             }
         }
-        _ = try await options.withConnection(in: surroundings) {
+        _ = try await options.withConnection(in: context) {
             try await $0.call(.jobCancel, .with { $0.job.nameOrID = job.id })
         }
-        _ = try await JobFollower(options: options).wait(for: job.id, in: surroundings) { $0.hasEnded }
+        _ = try await JobFollower(options: options).wait(for: job.id, in: context) { $0.hasEnded }
     }
 }

@@ -38,13 +38,13 @@ struct JobExec: GodwitCommand {
         if line[1].hasPrefix("-") { throw ValidationError("Options stand before the job; '\(line[1])' is no program") }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.withConnection(in: surroundings) { agent in
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.withConnection(in: context) { agent in
             let (interruptions, receiver) = AsyncStream<ExitStatus>.makeStream()
             // The terminal has to be restored first.
-            surroundings.divertInterrupt(receiver)
+            context.divertInterrupt(receiver)
             return try await Session(interactive: interactive, tty: tty, isRaw: options.outputOptions.raw)
-                .run(Array(line.dropFirst()), in: line[0], through: agent, until: interruptions, in: surroundings)
+                .run(Array(line.dropFirst()), in: line[0], through: agent, until: interruptions, in: context)
         }
     }
 }

@@ -84,34 +84,34 @@ struct JobList: GodwitCommand {
         }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         let options = global.printing(format == .json ? .json : .table)
         var request = WireJobListRequest()
         // Who asks for a state that only ended jobs have wants to see those.
         request.includeEnded = all || since != nil || state.contains { JobState(rawValue: $0)?.isFinal == true }
         (request.states, request.tasksOf) = (state, tasksOf ?? "")
         let none = [request.includeEnded ? "no jobs" : "no jobs; --all shows those that have ended"]
-        let start = since?.seconds(in: surroundings)
+        let start = since?.seconds(in: context)
         let isSorted = sort != nil || reverse
         guard watching.watch || format == .json || isSorted else {
             var (layout, hasJobs) = (Table.Layout(), false)
-            try await options.withConnection(in: surroundings) { connection in
+            try await options.withConnection(in: context) { connection in
                 try await request.forEachPage {
                     try await filter.page($0, since: start, on: connection)
                 } _: { page in
                     if !page.nextPageToken.isEmpty { layout.isContinued = true }
                     guard !page.jobs.isEmpty || page.nextPageToken.isEmpty && !hasJobs else { return }
                     hasJobs = true
-                    try options.print(shown(page), in: surroundings) { lines(page.jobs, or: none, $0, &layout) }
+                    try options.print(shown(page), in: context) { lines(page.jobs, or: none, $0, &layout) }
                 }
             }
             return .success
         }
         // A picture shows no more than its first page.
-        let isPicture = watching.watch && surroundings.output.isTerminal && format != .json
+        let isPicture = watching.watch && context.output.isTerminal && format != .json
         let needsAll = !isPicture || isSorted || !filter.isEmpty || start != nil
         request.pageSize = 250
-        try await options.printRepeatedly(every: watching.period, in: surroundings) { connection in
+        try await options.printRepeatedly(every: watching.period, in: context) { connection in
             guard needsAll else { return try await connection.call(.jobList, request) }
             var reply = try await request.allPages { try await filter.page($0, since: start, on: connection) }
             if let sort { reply.jobs.sort { sort.key(of: $0) < sort.key(of: $1) } }

@@ -59,25 +59,25 @@ struct JobLogs: GodwitCommand {
         if tail == 0 { throw ValidationError("--tail 0 would print nothing; leave it out to print all") }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireJobLogsRequest()
         request.follow = follow
         request.tailLines = tail ?? 0
         request.noStdout = stderr && !stdout
         request.noStderr = stdout && !stderr
-        if follow { surroundings.onInterrupt("") }
+        if follow { context.onInterrupt("") }
         var reader = LogReader(request: request, options: options, showsTimes: timestamps)
-        reader.since = since?.seconds(in: surroundings) ?? -.infinity
+        reader.since = since?.seconds(in: context) ?? -.infinity
         guard jobs.count > 1 else {
-            try await reader.print(jobs[0], in: surroundings)
+            try await reader.print(jobs[0], in: context)
             return .success
         }
         reader.nameWidth = jobs.map { printable($0).count }.max()
         let statuses = try await jobs.mapAtOnce(limit: follow ? jobs.count : 1) { [reader] job -> ExitStatus in
-            do { try await reader.print(job, in: surroundings) } catch let failure as CommandFailure {
+            do { try await reader.print(job, in: context) } catch let failure as CommandFailure {
                 // When nobody reads any more the others are cancelled, which is no news.
                 try Task.checkCancellation()
-                CommandFailure(failure.status, "\(job): \(failure.message)").tell(in: surroundings)
+                CommandFailure(failure.status, "\(job): \(failure.message)").tell(in: context)
                 return failure.status
             }
             return .success
@@ -103,32 +103,32 @@ struct LogReader {
     var isJobKnown = false
 
     /// Prints the job's lines, until it has ended if the request says so.
-    func print(_ job: String, in surroundings: Surroundings) async throws {
+    func print(_ job: String, in context: CommandContext) async throws {
         var request = request
         request.job.nameOrID = job
-        let style = options.outputOptions.presentation(on: surroundings.output, in: surroundings)
+        let style = options.outputOptions.presentation(on: context.output, in: context)
         // Whether the last bytes of each stream ended a line.
         var isOpen = (output: false, error: false)
         var place = LogPlace()
         var attempts = 0
         var begun: [Bool: WireLogLine] = [:]
-        defer { try? show([false, true].compactMap { begun[$0] }, of: job, &isOpen, style, surroundings) }
+        defer { try? show([false, true].compactMap { begun[$0] }, of: job, &isOpen, style, context) }
         while true {
             do {
                 let question = request
-                try await options.withConnection(in: surroundings) { connection in
+                try await options.withConnection(in: context) { connection in
                     try await connection.stream(.jobLogs, question) { reply in
                         let lines = place.new(reply.lines)
                         // An agent that has nothing new to say is not better than none.
                         if !lines.isEmpty { attempts = 0 }
                         if place.hasGap {
-                            surroundings.diagnostics.write(
+                            context.diagnostics.write(
                                 "godwit: lines are missing here; 'godwit job logs \(job)' has all that are kept\n"
                             )
                             place.hasGap = false
                         }
                         let wanted = lines.filter { $0.timeUnixSeconds >= since }
-                        try show(whole(wanted, &begun), of: job, &isOpen, style, surroundings)
+                        try show(whole(wanted, &begun), of: job, &isOpen, style, context)
                     }
                 }
                 return
@@ -136,15 +136,15 @@ struct LogReader {
                 guard request.follow, place.isKnown || isJobKnown else { throw failure }
                 // The job lives on while its agent restarts.
                 if attempts == 0 {
-                    surroundings.diagnostics.write("godwit: \(oneLine(failure.message)); looking for it again\n")
+                    context.diagnostics.write("godwit: \(oneLine(failure.message)); looking for it again\n")
                 }
                 // What has ended writes nothing more: then the reason is another one.
-                if attempts > 0, await hasEnded(job, in: surroundings) { throw failure }
+                if attempts > 0, await hasEnded(job, in: context) { throw failure }
                 guard attempts < JobFollower.reconnectLimit else { throw failure }
                 attempts += 1
                 place.begin(isTail: self.request.tailLines > 0)
                 request.tailLines = LogPlace.tailLineCount
-                try await surroundings.sleep(.seconds(1))
+                try await context.sleep(.seconds(1))
             }
         }
     }
@@ -164,11 +164,11 @@ struct LogReader {
     }
 
     /// Whether an agent says that the job has ended.
-    private func hasEnded(_ job: String, in surroundings: Surroundings) async -> Bool {
+    private func hasEnded(_ job: String, in context: CommandContext) async -> Bool {
         var request = WireJobShowRequest()
         request.job.nameOrID = job
         let question = request
-        let reply = try? await options.withConnection(in: surroundings) { try await $0.call(.jobShow, question) }
+        let reply = try? await options.withConnection(in: context) { try await $0.call(.jobShow, question) }
         return reply?.job.hasEnded ?? false
     }
 
@@ -177,13 +177,13 @@ struct LogReader {
         of job: String,
         _ isOpen: inout (output: Bool, error: Bool),
         _ style: Presentation,
-        _ surroundings: Surroundings
+        _ context: CommandContext
     ) throws {
         if options.outputOptions.output == .json {
             let start = nameWidth == nil ? "{" : "{\"job\":\(try Google_Protobuf_StringValue(job).jsonString()),"
             for line in lines {
                 let text = start + (try jsonText(line, isIndented: false)).dropFirst()
-                try Self.writing.withLock { _ in try surroundings.output.send(text) }
+                try Self.writing.withLock { _ in try context.output.send(text) }
             }
             return
         }
@@ -195,9 +195,9 @@ struct LogReader {
         func flush() throws {
             try Self.writing.withLock { [pending, isError] _ in
                 if isError {
-                    try? surroundings.diagnostics.send(pending)
+                    try? context.diagnostics.send(pending)
                 } else {
-                    try surroundings.output.send(pending)
+                    try context.output.send(pending)
                 }
             }
             pending = []

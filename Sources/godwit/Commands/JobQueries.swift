@@ -33,11 +33,11 @@ struct JobShow: GodwitCommand {
     @OptionGroup var watching: WatchOptions
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireJobShowRequest()
         request.job = job.reference
         let question = request
-        try await options.printRepeatedly(every: watching.period, in: surroundings) {
+        try await options.printRepeatedly(every: watching.period, in: context) {
             try await $0.call(.jobShow, question)
         } table: {
             $1.jobDetail($0)
@@ -68,8 +68,8 @@ struct JobWatch: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await JobFollower(options: options, interval: interval).watch(job, in: surroundings)
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await JobFollower(options: options, interval: interval).watch(job, in: context)
         return .success
     }
 }
@@ -89,11 +89,11 @@ struct JobFollower {
     ///
     /// Jobs live on while their agent restarts; so does the watch. Returns the jobs as they were shown last.
     @discardableResult
-    func watch(_ job: String?, in surroundings: Surroundings) async throws -> [WireJobSummary] {
-        let isLive = surroundings.output.isTerminal && options.outputOptions.output == .table
-        surroundings.onInterrupt((isLive ? LiveScreen.restoration : "") + interruptNote)
-        var picture = WatchPicture(options: options.outputOptions, surroundings: surroundings, isLive: isLive)
-        defer { if isLive { surroundings.output.write(LiveScreen.restoration) } }
+    func watch(_ job: String?, in context: CommandContext) async throws -> [WireJobSummary] {
+        let isLive = context.output.isTerminal && options.outputOptions.output == .table
+        context.onInterrupt((isLive ? LiveScreen.restoration : "") + interruptNote)
+        var picture = WatchPicture(options: options.outputOptions, context: context, isLive: isLive)
+        defer { if isLive { context.output.write(LiveScreen.restoration) } }
         var request = WireJobWatchRequest()
         if let job { request.job.nameOrID = job }
         request.intervalMilliseconds = UInt32(clamping: max(100, interval.nanoseconds / 1_000_000))
@@ -101,7 +101,7 @@ struct JobFollower {
         while true {
             do {
                 let question = request
-                try await options.withConnection(in: surroundings) { connection in
+                try await options.withConnection(in: context) { connection in
                     try await connection.follow(.jobWatch, question) { reply in
                         attempts = 0
                         try picture.show(reply)
@@ -111,12 +111,12 @@ struct JobFollower {
                 return picture.jobs
             } catch let failure as CommandFailure where failure.status == .unreachable && picture.hasShown {
                 if attempts == 0 {
-                    surroundings.diagnostics.write("godwit: \(oneLine(failure.message)); looking for it again\n")
+                    context.diagnostics.write("godwit: \(oneLine(failure.message)); looking for it again\n")
                 }
                 guard attempts < Self.reconnectLimit else { throw failure }
                 attempts += 1
                 picture.forgetScreen()
-                try await surroundings.sleep(.seconds(1))
+                try await context.sleep(.seconds(1))
             }
         }
     }
@@ -135,14 +135,14 @@ struct JobFollower {
     }
 
     /// Watches the job to its end and reports its fate.
-    func follow(_ id: String, in surroundings: Surroundings) async throws -> ExitStatus {
-        let shown = try await watch(id, in: surroundings).first
+    func follow(_ id: String, in context: CommandContext) async throws -> ExitStatus {
+        let shown = try await watch(id, in: context).first
         var request = WireJobShowRequest()
         request.job.nameOrID = id
         let question = request
         var reply = WireJobShowReply()
         do {
-            reply = try await options.withConnection(in: surroundings) { try await $0.call(.jobShow, question) }
+            reply = try await options.withConnection(in: context) { try await $0.call(.jobShow, question) }
         } catch let
             failure as CommandFailure where failure.status == .unreachable
         {
@@ -158,12 +158,12 @@ struct JobFollower {
             )
         }
         if options.outputOptions.output == .json {
-            try surroundings.output.send(jsonText(reply, isIndented: surroundings.output.isTerminal))
+            try context.output.send(jsonText(reply, isIndented: context.output.isTerminal))
         }
         if let failure = Self.failure(of: job) { throw failure }
         if options.outputOptions.output == .table {
-            let style = options.outputOptions.presentation(on: surroundings.output, in: surroundings)
-            try surroundings.output.send(style.ending(job) + "\n")
+            let style = options.outputOptions.presentation(on: context.output, in: context)
+            try context.output.send(style.ending(job) + "\n")
         }
         return .success
     }
@@ -172,16 +172,16 @@ struct JobFollower {
 /// The watch as it is shown: a picture in place, lines, or JSON.
 private struct WatchPicture {
     private let options: OutputOptions
-    private let surroundings: Surroundings
+    private let context: CommandContext
     private let isLive: Bool
     private let height: Int
     private var view = WatchView()
     private var screen: LiveScreen
     private(set) var hasShown = false
 
-    init(options: OutputOptions, surroundings: Surroundings, isLive: Bool) {
-        (self.options, self.surroundings, self.isLive) = (options, surroundings, isLive)
-        height = surroundings.output.height ?? 24
+    init(options: OutputOptions, context: CommandContext, isLive: Bool) {
+        (self.options, self.context, self.isLive) = (options, context, isLive)
+        height = context.output.height ?? 24
         screen = LiveScreen(height: height)
     }
 
@@ -197,16 +197,16 @@ private struct WatchPicture {
     mutating func show(_ reply: WireJobWatchReply) throws {
         view.receive(reply)
         hasShown = true
-        var style = options.presentation(on: surroundings.output, in: surroundings)
+        var style = options.presentation(on: context.output, in: context)
         // Distances are told from the agent's clock, to which all its times belong.
         if reply.timeUnixSeconds > 0 { style.now = reply.timeUnixSeconds }
         if options.output == .json {
-            try surroundings.output.send(jsonText(reply, isIndented: false))
+            try context.output.send(jsonText(reply, isIndented: false))
         } else if isLive {
-            try surroundings.output.send(screen.redraw(view.lines(style, height: height)))
+            try context.output.send(screen.redraw(view.lines(style, height: height)))
         } else {
             let lines = view.newLines(style)
-            if !lines.isEmpty { try surroundings.output.send(lines.joined(separator: "\n") + "\n") }
+            if !lines.isEmpty { try context.output.send(lines.joined(separator: "\n") + "\n") }
         }
     }
 }
@@ -244,20 +244,20 @@ struct JobExplain: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireJobExplainRequest()
         request.job = job.reference
         request.limit = limit
-        try await options.withConnection(in: surroundings) { connection in
+        try await options.withConnection(in: context) { connection in
             let reply = try await connection.call(.jobExplain, request)
-            try options.print(reply, in: surroundings) { $0.story(reply, tellsAll: all) }
+            try options.print(reply, in: context) { $0.story(reply, tellsAll: all) }
             guard let figure else { return }
-            let style = options.outputOptions.presentation(on: surroundings.output, in: surroundings)
+            let style = options.outputOptions.presentation(on: context.output, in: context)
             let drawing = Figure(reply: reply, style: style.plain)
             try File.replace(figure, with: Array(drawing.svg().utf8))
-            surroundings.diagnostics.write("wrote \(figure)\n")
+            context.diagnostics.write("wrote \(figure)\n")
             let missing = style.plain.missingSamples(reply)
-            if !missing.isEmpty { surroundings.diagnostics.write("godwit: \(missing)\n") }
+            if !missing.isEmpty { context.diagnostics.write("godwit: \(missing)\n") }
         }
         return .success
     }

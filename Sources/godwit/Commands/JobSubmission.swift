@@ -62,16 +62,16 @@ struct DocumentArgument: ParsableArguments {
         about loaded: WireDocument? = nil,
         outcome: String,
         accepting accepted: [Difference],
-        enclosing extent: Encloser.Extent,
+        enclosing extent: FileAttacher.Extent,
         options: ClusterOptions,
-        in surroundings: Surroundings,
+        in context: CommandContext,
         _ plainQuestion: (WireDocument) async throws -> Reply
     ) async throws -> Reply {
-        let encloser = Encloser(extent, options: options, in: surroundings)
+        let encloser = FileAttacher(extent, options: options, in: context)
         func question(_ document: WireDocument) async throws -> Reply {
             try await plainQuestion(encloser.enclose(document))
         }
-        let source = try loaded ?? load(in: surroundings)
+        let source = try loaded ?? load(in: context)
         let given = [
             ("--image is", image != nil), ("--volume is", !volumes.isEmpty), ("--sbatch is", !sbatch.isEmpty),
             ("--qsub is", !qsub.isEmpty), ("further arguments are", !arguments.isEmpty),
@@ -82,14 +82,14 @@ struct DocumentArgument: ParsableArguments {
             isExpected: foreign != nil,
             outcome: outcome,
             asking: options,
-            in: surroundings
+            in: context
         ) {
             let submission = ForeignSubmission(
                 job: job,
                 source: source,
                 outcome: outcome,
                 options: options,
-                surroundings: surroundings
+                context: context
             )
             try submission.announce(accepting: accepted)
             return try await submission.ask(question)
@@ -106,22 +106,22 @@ struct DocumentArgument: ParsableArguments {
             do {
                 return try await question(document)
             } catch let failure as CommandFailure {
-                guard let zoned = withTimeZone(written, failure.problems, surroundings.calendar) else { throw failure }
-                if !zoned.remark.isEmpty { surroundings.diagnostics.write("godwit: \(zoned.remark)\n") }
+                guard let zoned = withTimeZone(written, failure.problems, context.calendar) else { throw failure }
+                if !zoned.remark.isEmpty { context.diagnostics.write("godwit: \(zoned.remark)\n") }
                 document.content = Data(zoned.content)
                 return try await question(document)
             }
         } catch let failure as CommandFailure {
-            throw failure.located(in: source, outcome: outcome, options: options.outputOptions, in: surroundings)
+            throw failure.located(in: source, outcome: outcome, options: options.outputOptions, in: context)
         }
     }
 
     /// The document as it is sent.
-    func load(in surroundings: Surroundings) throws -> WireDocument {
+    func load(in context: CommandContext) throws -> WireDocument {
         var document = WireDocument()
         let bytes: [UInt8]
         if file == "-" {
-            bytes = try surroundings.readStandardInput()
+            bytes = try context.readStandardInput()
             document.name = "<stdin>"
             document.workingDirectory = try File.workingDirectory()
         } else {
@@ -136,7 +136,7 @@ struct DocumentArgument: ParsableArguments {
     }
 }
 
-extension Surroundings {
+extension CommandContext {
     /// Prints an agent's warning, if there is one.
     fileprivate func warn(_ warning: String) {
         if !warning.isEmpty { diagnostics.write("godwit: warning: \(oneLine(warning))\n") }
@@ -149,11 +149,11 @@ extension CommandFailure {
         in document: WireDocument,
         outcome: String,
         options: OutputOptions,
-        in surroundings: Surroundings
+        in context: CommandContext
     ) -> CommandFailure {
         guard !problems.isEmpty else { return self }
         var located = self
-        let style = options.presentation(on: surroundings.diagnostics, in: surroundings)
+        let style = options.presentation(on: context.diagnostics, in: context)
         let content =
             ForeignJob.text(ofScript: Array(document.content)).map { Array($0.utf8) } ?? Array(document.content)
         located.excerpt = documentExcerpt(problems, name: document.name, content: content, style: style)
@@ -246,18 +246,18 @@ struct JobSubmit: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         let submission = Submission(options: options, accepted: accepted.all, allowInfeasible: allowInfeasible)
-        let files = try document.files(in: surroundings)
+        let files = try document.files(in: context)
         guard files.count == 1, let (file, source) = files.first else {
-            let jobs = try await surroundings.keepingConnection { try await submission.submitAll(files, in: $0) }
-            return wait ? try await JobFollower(options: options).waitForAll(jobs, in: surroundings) : .success
+            let jobs = try await context.keepingConnection { try await submission.submitAll(files, in: $0) }
+            return wait ? try await JobFollower(options: options).waitForAll(jobs, in: context) : .success
         }
-        let reply = try await submission.submit(source, as: file, outcome: "nothing was submitted", in: surroundings)
-        try options.print(reply, in: surroundings) { [$0.submissionText(reply)] }
+        let reply = try await submission.submit(source, as: file, outcome: "nothing was submitted", in: context)
+        try options.print(reply, in: context) { [$0.submissionText(reply)] }
         guard wait else { return .success }
         let note = "godwit: job \(reply.name) goes on; follow it again with 'godwit job watch \(reply.id)'\n"
-        return try await JobFollower(options: options, interruptNote: note).follow(reply.id, in: surroundings)
+        return try await JobFollower(options: options, interruptNote: note).follow(reply.id, in: context)
     }
 }
 
@@ -274,7 +274,7 @@ struct Submission {
         _ source: WireDocument,
         as document: DocumentArgument,
         outcome: String,
-        in surroundings: Surroundings
+        in context: CommandContext
     ) async throws -> WireJobSubmitReply {
         var request = WireJobSubmitRequest()
         request.allowInfeasible = allowInfeasible
@@ -292,26 +292,26 @@ struct Submission {
             accepting: accepted,
             enclosing: .content,
             options: options,
-            in: surroundings
+            in: context
         ) { document in
             var request = submission
             request.document = document
             willSubmit()
-            return try await submit(request, in: surroundings)
+            return try await submit(request, in: context)
         }
         if reply.id.isEmpty { throw refusal(reply) }
-        surroundings.warn(reply.sizeWarning)
+        context.warn(reply.sizeWarning)
         return reply
     }
 
     /// Sends the request, once more when the agent went away meanwhile: the key makes that harmless.
     private func submit(
         _ request: WireJobSubmitRequest,
-        in surroundings: Surroundings
+        in context: CommandContext
     ) async throws -> WireJobSubmitReply {
         var wasConnected = false
         func attempt() async throws -> WireJobSubmitReply {
-            try await options.withConnection(in: surroundings) {
+            try await options.withConnection(in: context) {
                 wasConnected = true
                 return try await $0.call(.jobSubmit, request)
             }
@@ -324,7 +324,7 @@ struct Submission {
             }
         } catch let failure as CommandFailure {
             if failure.problems.isEmpty, failure.status == .failure, !allowInfeasible,
-                await isInfeasible(request, in: surroundings)
+                await isInfeasible(request, in: context)
             {
                 throw CommandFailure(.refused, failure.message)
             }
@@ -333,11 +333,11 @@ struct Submission {
     }
 
     /// Whether the agent said no because the job is not possible: its failure has no code for that, its plan has.
-    private func isInfeasible(_ request: WireJobSubmitRequest, in surroundings: Surroundings) async -> Bool {
+    private func isInfeasible(_ request: WireJobSubmitRequest, in context: CommandContext) async -> Bool {
         var question = WireJobPlanRequest()
         question.document = request.document
         let plan = question
-        let reply = try? await options.withConnection(in: surroundings) { try await $0.call(.jobPlan, plan) }
+        let reply = try? await options.withConnection(in: context) { try await $0.call(.jobPlan, plan) }
         return reply?.admission.verdict == .infeasible
     }
 
@@ -365,21 +365,21 @@ struct JobPlan: GodwitCommand {
     @OptionGroup var accepted: AcceptedDifferences
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         let reply = try await document.ask(
             outcome: "there is nothing to plan",
             accepting: accepted.all,
             enclosing: .digests,
             options: options,
-            in: surroundings
+            in: context
         ) { document in
             var request = WireJobPlanRequest()
             request.document = document
             let question = request
-            return try await options.withConnection(in: surroundings) { try await $0.call(.jobPlan, question) }
+            return try await options.withConnection(in: context) { try await $0.call(.jobPlan, question) }
         }
-        surroundings.warn(reply.sizeWarning)
-        try options.print(reply, in: surroundings) {
+        context.warn(reply.sizeWarning)
+        try options.print(reply, in: context) {
             $0.admissionLines(name: reply.name, reply.admission, node: reply.node, estimate: reply.estimate)
         }
         return reply.admission.verdict == .infeasible ? .refused : .success

@@ -26,19 +26,19 @@ struct JobWait: GodwitCommand {
 
     func validate() throws { try validateJobNames(jobs) }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         // All names first: a wrong one is told at once, and a name may pass to another job during the wait.
-        let found = try await options.withConnection(in: surroundings) { connection in
+        let found = try await options.withConnection(in: context) { connection in
             try await jobs.mapAtOnce { try await Self.find($0, on: connection) }.flatMap { $0 }
         }
         let follower = JobFollower(options: options)
         guard let limit = options.timeout, !found.allSatisfy(\.hasEnded) else {
-            return try await follower.waitForAll(found, in: surroundings)
+            return try await follower.waitForAll(found, in: context)
         }
         return try await withThrowingTaskGroup(of: ExitStatus.self) { group in
-            group.addTask { try await follower.waitForAll(found, in: surroundings) }
+            group.addTask { try await follower.waitForAll(found, in: context) }
             group.addTask {
-                try await surroundings.sleep(limit)
+                try await context.sleep(limit)
                 throw CommandFailure(.timedOut, "the time of --timeout is over; what has not ended goes on")
             }
             defer { group.cancelAll() }
@@ -71,29 +71,29 @@ struct JobWait: GodwitCommand {
 // Following without a picture.
 extension JobFollower {
     /// Tells the fate of each job, in their order but first of those that have ended; fails unless all completed.
-    func waitForAll(_ jobs: [WireJobSummary], in surroundings: Surroundings) async throws -> ExitStatus {
+    func waitForAll(_ jobs: [WireJobSummary], in context: CommandContext) async throws -> ExitStatus {
         var status = ExitStatus.success
         for known in jobs.filter(\.hasEnded) + jobs.filter({ !$0.hasEnded }) {
-            let job = known.hasEnded ? known : try await wait(for: known.id, in: surroundings) { $0.hasEnded }
+            let job = known.hasEnded ? known : try await wait(for: known.id, in: context) { $0.hasEnded }
             let failure = Self.failure(of: job)
-            try options.print(job, in: surroundings) { _ in failure == nil ? ["\(printable(job.name)) completed"] : [] }
-            Self.warn(of: job, in: surroundings)
-            failure?.tell(in: surroundings)
+            try options.print(job, in: context) { _ in failure == nil ? ["\(printable(job.name)) completed"] : [] }
+            Self.warn(of: job, in: context)
+            failure?.tell(in: context)
             status = failure?.status ?? status
         }
         return status
     }
 
     /// Tells what is missing in the output of a job that completed; that of any other is part of its failure.
-    static func warn(of job: WireJobSummary, in surroundings: Surroundings) {
+    static func warn(of job: WireJobSummary, in context: CommandContext) {
         guard job.state == JobState.completed.rawValue, !job.outputWarning.isEmpty else { return }
-        surroundings.diagnostics.write("godwit: warning: \(printable(job.name)): \(oneLine(job.outputWarning))\n")
+        context.diagnostics.write("godwit: warning: \(printable(job.name)): \(oneLine(job.outputWarning))\n")
     }
 
     /// The job, which is known to exist, as soon as it is as wanted; outlasts restarts of agents and elections.
     func wait(
         for id: String,
-        in surroundings: Surroundings,
+        in context: CommandContext,
         until isWanted: (WireJobSummary) -> Bool
     ) async throws -> WireJobSummary {
         let request = WireJobWatchRequest.with { ($0.job.nameOrID, $0.intervalMilliseconds) = (id, 200) }
@@ -101,7 +101,7 @@ extension JobFollower {
         while true {
             do {
                 var found: WireJobSummary?
-                try await options.withConnection(in: surroundings) { connection in
+                try await options.withConnection(in: context) { connection in
                     try await connection.follow(.jobWatch, request) { reply in
                         attempts = 0
                         found = reply.jobs.first(where: isWanted)
@@ -112,11 +112,11 @@ extension JobFollower {
                 throw CommandFailure(.failure, "the agent ended the watch of job \(id); see 'godwit job show \(id)'")
             } catch let failure as CommandFailure where failure.status == .unreachable && !Task.isCancelled {
                 if attempts == 0 {
-                    surroundings.diagnostics.write("godwit: \(oneLine(failure.message)); looking for it again\n")
+                    context.diagnostics.write("godwit: \(oneLine(failure.message)); looking for it again\n")
                 }
                 guard attempts < Self.reconnectLimit else { throw failure }
                 attempts += 1
-                try await surroundings.sleep(.seconds(1))
+                try await context.sleep(.seconds(1))
             }
         }
     }

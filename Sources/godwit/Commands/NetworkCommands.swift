@@ -22,9 +22,9 @@ struct NetworkShow: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.networkShow) }
-        try options.print(reply, in: surroundings) { $0.network(reply) }
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let reply = try await options.withConnection(in: context) { try await $0.call(.networkShow) }
+        try options.print(reply, in: context) { $0.network(reply) }
         return .success
     }
 }
@@ -48,8 +48,8 @@ struct NetworkEnable: GodwitCommand {
     var mtu: UInt32?
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.setNetwork(in: surroundings) {
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.setNetwork(in: context) {
             ($0.enabled, $0.range, $0.range6) = (true, range ?? "", range6 ?? "")
             if let mtu { $0.mtu = mtu }
         }
@@ -83,8 +83,8 @@ struct NetworkSet: GodwitCommand {
         }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.setNetwork(in: surroundings) {
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.setNetwork(in: context) {
             ($0.site, $0.subnet) = (site, subnet ?? "")
             ($0.setsLans, $0.lans) = (!lan.isEmpty, lan == ["none"] ? [] : lan)
             $0.setsGatewayAddresses = !gatewayAddress.isEmpty
@@ -103,19 +103,19 @@ struct NetworkDisable: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.setNetwork(in: surroundings) { $0.enabled = false }
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.setNetwork(in: context) { $0.enabled = false }
     }
 }
 
 extension ClusterOptions {
     fileprivate func setNetwork(
-        in surroundings: Surroundings,
+        in context: CommandContext,
         _ fill: (inout WireNetworkSetRequest) -> Void
     ) async throws -> ExitStatus {
         let request = WireNetworkSetRequest.with(fill)
-        let reply = try await withConnection(in: surroundings) { try await $0.call(.networkSet, request) }
-        try print(reply, in: surroundings) { $0.network(reply) }
+        let reply = try await withConnection(in: context) { try await $0.call(.networkSet, request) }
+        try print(reply, in: context) { $0.network(reply) }
         return .success
     }
 }

@@ -26,8 +26,8 @@ struct NodeList: GodwitCommand {
     @OptionGroup var watching: WatchOptions
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.printRepeatedly(every: watching.period, in: surroundings) {
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.printRepeatedly(every: watching.period, in: context) {
             try await $0.call(.nodeList)
         } table: {
             $1.nodeTable($0.nodes)
@@ -53,8 +53,8 @@ struct NodeShow: GodwitCommand {
     @OptionGroup var watching: WatchOptions
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.printRepeatedly(every: watching.period, in: surroundings) { connection in
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.printRepeatedly(every: watching.period, in: context) { connection in
             var request = WireNodeShowRequest()
             request.node = node.isEmpty ? try await connection.call(.status).leader : node
             return try await connection.call(.nodeShow, request)
@@ -86,12 +86,12 @@ struct NodeCordon: GodwitCommand {
     @OptionGroup var node: NodeArgument
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireNodeCordonRequest()
         request.node = node.node
         let question = request
-        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.nodeCordon, question) }
-        try options.print(reply, in: surroundings) { style in
+        let reply = try await options.withConnection(in: context) { try await $0.call(.nodeCordon, question) }
+        try options.print(reply, in: context) { style in
             let count = reply.node.runningJobs
             let rest = count == 0 ? "" : "; \(style.count(count, "job")) on it \(count == 1 ? "runs" : "run") on"
             return ["\(node.node) takes no new jobs\(rest)"]
@@ -118,13 +118,13 @@ struct NodeDrain: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireNodeDrainRequest()
         request.node = node.node
         request.now = now
         let question = request
-        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.nodeDrain, question) }
-        try options.print(reply, in: surroundings) { style in
+        let reply = try await options.withConnection(in: context) { try await $0.call(.nodeDrain, question) }
+        try options.print(reply, in: context) { style in
             guard reply.jobsLeaving > 0 else { return ["\(node.node) takes no new jobs and has none"] }
             return [
                 "\(node.node) takes no new jobs, and \(style.count(reply.jobsLeaving, "job")) will leave it; follow with "
@@ -146,12 +146,12 @@ struct NodeUndrain: GodwitCommand {
     @OptionGroup var node: NodeArgument
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireNodeUndrainRequest()
         request.node = node.node
         let question = request
-        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.nodeUndrain, question) }
-        try options.print(reply, in: surroundings) { _ in ["\(node.node) takes jobs again"] }
+        let reply = try await options.withConnection(in: context) { try await $0.call(.nodeUndrain, question) }
+        try options.print(reply, in: context) { _ in ["\(node.node) takes jobs again"] }
         return .success
     }
 }
@@ -175,12 +175,12 @@ struct NodeLeave: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireNodeLeaveRequest()
         (request.node, request.abandonCheckpoints) = (node.node, force)
         let question = request
-        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.nodeLeave, question) }
-        try options.print(reply, in: surroundings) { _ in ["\(node.node) has left the cluster, and its agent ends"] }
+        let reply = try await options.withConnection(in: context) { try await $0.call(.nodeLeave, question) }
+        try options.print(reply, in: context) { _ in ["\(node.node) has left the cluster, and its agent ends"] }
         return .success
     }
 }
@@ -207,12 +207,12 @@ struct NodeRemove: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireNodeRemoveRequest()
         (request.node, request.abandonCheckpoints, request.revoke) = (node.node, force, revoke)
         let question = request
-        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.nodeRemove, question) }
-        try options.print(reply, in: surroundings) { _ in
+        let reply = try await options.withConnection(in: context) { try await $0.call(.nodeRemove, question) }
+        try options.print(reply, in: context) { _ in
             [
                 reply.revoked
                     ? "\(node.node) is no longer a node of the cluster, and its certificates are refused"

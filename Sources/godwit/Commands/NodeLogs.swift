@@ -28,19 +28,19 @@ struct NodeLogs: GodwitCommand {
         if tail == 0 { throw ValidationError("--tail 0 would print nothing; leave it out to print all") }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireNodeLogsRequest.with { ($0.node, $0.tailLines, $0.follow) = (node.node, tail ?? 0, follow) }
-        if follow { surroundings.onInterrupt("") }
-        try await options.withConnection(in: surroundings) { connection in
+        if follow { context.onInterrupt("") }
+        try await options.withConnection(in: context) { connection in
             try await connection.stream(.nodeLogs, request) { reply in
                 guard options.outputOptions.output == .table else {
-                    return try surroundings.output.send(jsonText(reply, isIndented: false))
+                    return try context.output.send(jsonText(reply, isIndented: false))
                 }
                 if reply.missedLines > 0 {
                     let missed = reply.missedLines == 1 ? "1 line is" : "\(reply.missedLines) lines are"
-                    surroundings.diagnostics.write("godwit: \(missed) missing here; see the journal on \(node.node)\n")
+                    context.diagnostics.write("godwit: \(missed) missing here; see the journal on \(node.node)\n")
                 }
-                try surroundings.output.send(reply.lines.map { oneLine($0) + "\n" }.joined())
+                try context.output.send(reply.lines.map { oneLine($0) + "\n" }.joined())
             }
         }
         return .success

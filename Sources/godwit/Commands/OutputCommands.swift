@@ -20,11 +20,11 @@ struct OutputGroup: ParsableCommand {
     static func print(
         _ reply: WireKeptOutputReply,
         with options: ClusterOptions,
-        in surroundings: Surroundings,
+        in context: CommandContext,
         lines: (Presentation) -> [String]
     ) throws {
-        try options.print(reply, in: surroundings) { lines($0) }
-        for warning in reply.warnings { surroundings.diagnostics.write("godwit: \(oneLine(warning))\n") }
+        try options.print(reply, in: context) { lines($0) }
+        for warning in reply.warnings { context.diagnostics.write("godwit: \(oneLine(warning))\n") }
     }
 }
 
@@ -45,11 +45,11 @@ struct OutputList: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        let reply = try await options.withConnection(in: surroundings) {
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let reply = try await options.withConnection(in: context) {
             try await $0.call(.keptList, .with { $0.job = job ?? "" })
         }
-        try OutputGroup.print(reply, with: options, in: surroundings) { style in
+        try OutputGroup.print(reply, with: options, in: context) { style in
             guard !reply.outputs.isEmpty else { return ["no output is kept"] }
             let titles = ["JOB", "ID", "USER", "NODE", "SIZE", "KEPT"]
             var table = Table(
@@ -92,13 +92,13 @@ struct OutputFetch: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         // A fetch that breaks off leaves no folder that looks complete.
         let arriving = "\(folder)/.godwit-\(UInt64.random(in: 0 ... .max))"
         defer { try? FileSystem.removeAll(arriving) }
         let request = WireKeptOutputRequest.with { $0.job = job }
         do {
-            let reply = try await options.withConnection(in: surroundings) { agent in
+            let reply = try await options.withConnection(in: context) { agent in
                 let reply = try await agent.call(.keptList, request)
                 if let taken = reply.outputs.first(where: { FileSystem.status("\(folder)/\($0.id)") != nil }) {
                     throw CommandFailure(.failure, "\(folder)/\(taken.id) exists; remove it, or name another folder")
@@ -109,7 +109,7 @@ struct OutputFetch: GodwitCommand {
             }
             let ids = try FileSystem.list(arriving)
             for id in ids { try FileSystem.move("\(arriving)/\(id)", to: "\(folder)/\(id)") }
-            try OutputGroup.print(reply, with: options, in: surroundings) { _ in
+            try OutputGroup.print(reply, with: options, in: context) { _ in
                 reply.outputs.filter { ids.contains($0.id) }.map {
                     printable("the output of \($0.name) is in \(folder)/\($0.id)")
                 }
@@ -173,10 +173,10 @@ struct OutputRetry: GodwitCommand {
         }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireKeptOutputRequest.with { ($0.job, $0.to, $0.login) = (job, to ?? "", login ?? "") }
-        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.keptRetry, request) }
-        try OutputGroup.print(reply, with: options, in: surroundings) { _ in
+        let reply = try await options.withConnection(in: context) { try await $0.call(.keptRetry, request) }
+        try OutputGroup.print(reply, with: options, in: context) { _ in
             reply.outputs.map { printable("the output of \($0.name) is stored in \($0.destination)") }
         }
         return .success
@@ -200,11 +200,11 @@ struct OutputDiscard: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        let reply = try await options.withConnection(in: surroundings) {
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let reply = try await options.withConnection(in: context) {
             try await $0.call(.keptDiscard, .with { $0.job = job })
         }
-        try OutputGroup.print(reply, with: options, in: surroundings) { _ in
+        try OutputGroup.print(reply, with: options, in: context) { _ in
             reply.outputs.map { printable("the kept output of \($0.name) is discarded") }
         }
         return .success

@@ -19,8 +19,8 @@ struct SiteRoutes: GodwitCommand {
     @OptionGroup var watching: WatchOptions
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.printRepeatedly(every: watching.period, in: surroundings) {
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.printRepeatedly(every: watching.period, in: context) {
             try await $0.call(.siteRoutes, .with { $0.from = from ?? "" })
         } table: {
             $1.siteRoutes($0)
@@ -46,8 +46,8 @@ struct SiteLinks: GodwitCommand {
     @OptionGroup var watching: WatchOptions
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.printRepeatedly(every: watching.period, in: surroundings) {
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.printRepeatedly(every: watching.period, in: context) {
             try await $0.call(.siteLinks, .with { $0.from = from ?? "" })
         } table: {
             $1.siteLinks($0)

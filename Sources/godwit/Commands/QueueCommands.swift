@@ -25,8 +25,8 @@ struct QueueList: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.ask(.sharesShow, WireSharesShowRequest(), in: surroundings) { $0.queues($1) }
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.ask(.sharesShow, WireSharesShowRequest(), in: context) { $0.queues($1) }
     }
 }
 
@@ -76,7 +76,7 @@ struct QueueSet: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireQueueSetRequest()
         (request.queue.name, request.queue.labels, request.queue.accounts) = (name, label.byKey, addAccount)
         (request.removeLabels, request.removeAccounts) = (removeLabel, removeAccount)
@@ -84,7 +84,7 @@ struct QueueSet: GodwitCommand {
         if let longestRun { request.queue.longestRunSeconds = longestRun }
         if let isDefault { request.queue.isDefault = isDefault }
         if let stopped { request.queue.isStopped = stopped }
-        return try await options.ask(.queueSet, request, in: surroundings) { $0.queues($1) }
+        return try await options.ask(.queueSet, request, in: context) { $0.queues($1) }
     }
 }
 
@@ -103,9 +103,9 @@ struct QueueRemove: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireQueueSetRequest.with { ($0.queue.name, $0.remove) = (name, true) }
-        return try await options.ask(.queueSet, request, in: surroundings) { _, _ in ["queue \(name) is removed"] }
+        return try await options.ask(.queueSet, request, in: context) { _, _ in ["queue \(name) is removed"] }
     }
 }
 
@@ -171,13 +171,13 @@ struct QueueReserve: GodwitCommand {
         if node.isEmpty, label.isEmpty, !all { throw ValidationError("say which nodes: --node, --label or --all") }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var wanted = WireReservation()
         (wanted.name, wanted.nodes, wanted.accounts) = (name, node, account)
         // A length of time counts forwards here.
         let start =
-            if case .ago(let wait) = from { surroundings.now() + wait.inSeconds } else {
-                from?.seconds(in: surroundings) ?? surroundings.now()
+            if case .ago(let wait) = from { context.now() + wait.inSeconds } else {
+                from?.seconds(in: context) ?? context.now()
             }
         (wanted.startUnixSeconds, wanted.endUnixSeconds) = (start, start + length.inSeconds)
         if let cpus { wanted.each.vcpus = cpus }
@@ -186,7 +186,7 @@ struct QueueReserve: GodwitCommand {
         var request = WireQueueReserveRequest()
         (request.reservation, request.force) = (wanted, force)
         (request.labels, request.allNodes) = (label.byKey, all || !label.isEmpty)
-        return try await options.ask(.queueReserve, request, in: surroundings) { $0.reservationTable($1.reservations) }
+        return try await options.ask(.queueReserve, request, in: context) { $0.reservationTable($1.reservations) }
     }
 }
 
@@ -205,9 +205,9 @@ struct QueueUnreserve: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireQueueReserveRequest.with { ($0.reservation.name, $0.remove) = (name, true) }
-        return try await options.ask(.queueReserve, request, in: surroundings) { _, _ in
+        return try await options.ask(.queueReserve, request, in: context) { _, _ in
             ["reservation \(name) is ended"]
         }
     }
@@ -248,8 +248,8 @@ struct NodeLabel: GodwitCommand {
         return request
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.ask(.nodeLabel, request(), in: surroundings) { style, reply in
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.ask(.nodeLabel, request(), in: context) { style, reply in
             ["\(node) has \(reply.labels.isEmpty ? "no labels" : printable(style.labels(reply.labels)))"]
         }
     }

@@ -44,8 +44,8 @@ struct AuthorityRevoke: GodwitCommand {
         }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        let reply = try await options.withConnection(in: surroundings) { connection in
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let reply = try await options.withConnection(in: context) { connection in
             var request = WireCertificateRevokeRequest()
             request.reason = reason
             request.force = force
@@ -56,7 +56,7 @@ struct AuthorityRevoke: GodwitCommand {
             }
             return try await connection.call(.certificateRevoke, request)
         }
-        try options.print(reply, in: surroundings) { style in
+        try options.print(reply, in: context) { style in
             let subject = printable(style.revocationSubject(reply.revocation))
             return [
                 reply.revocation.identity.isEmpty
@@ -132,16 +132,16 @@ struct AuthorityRevocations: GodwitCommand {
         for node in disbelieve where !isLabel(node) { throw ValidationError("'\(node)' is not the name of a node") }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         for node in disbelieve {
             let request = ConnectionRequest(agents: options.agents, identity: options.identity)
             let file = try ControlConnection.credentials(for: request).revocations
             do { try file?.disbelieve(NodeID(rawValue: node)) } catch { throw CommandFailure(.failure, error.message) }
         }
-        let reply = try await options.withConnection(in: surroundings) {
+        let reply = try await options.withConnection(in: context) {
             try await $0.call(.revocationList)
         }
-        try options.print(reply, in: surroundings) { $0.revocationTable(reply.revocations) }
+        try options.print(reply, in: context) { $0.revocationTable(reply.revocations) }
         return .success
     }
 }

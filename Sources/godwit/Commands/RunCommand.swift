@@ -65,22 +65,22 @@ struct RunCommand: GodwitCommand {
         }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         // A --raw among the container's words is not ours.
         try await Terminal.$isRaw.withValue(options.outputOptions.raw) {
             let (interruptions, receiver) = AsyncStream<ExitStatus>.makeStream()
             // Before the submission: a job that Ctrl-C overtakes is cancelled too.
-            let reply = try await submit(in: surroundings) { if !detach { surroundings.divertInterrupt(receiver) } }
+            let reply = try await submit(in: context) { if !detach { context.divertInterrupt(receiver) } }
             guard !detach else {
-                try options.print(reply, in: surroundings) { _ in [printable(reply.id)] }
+                try options.print(reply, in: context) { _ in [printable(reply.id)] }
                 return .success
             }
-            surroundings.onInterrupt("godwit: job \(reply.name) may go on; see 'godwit job show \(reply.id)'\n")
-            async let interruption = cancel(reply, at: interruptions, in: surroundings)
+            context.onInterrupt("godwit: job \(reply.name) may go on; see 'godwit job show \(reply.id)'\n")
+            async let interruption = cancel(reply, at: interruptions, in: context)
             let end: WireJobShowReply
-            do { end = try await attach(to: reply, in: surroundings) } catch is OutputClosed {
+            do { end = try await attach(to: reply, in: context) } catch is OutputClosed {
                 // As a program in a pipe ends when nobody reads it.
-                try await cancel(reply.id, in: surroundings)
+                try await cancel(reply.id, in: context)
                 return .success
             } catch var failure as CommandFailure {
                 failure.message = withoutStop(failure.message) + "; job \(reply.name) may go on"
@@ -88,27 +88,27 @@ struct RunCommand: GodwitCommand {
             }
             receiver.finish()
             if let status = await interruption { return status }
-            JobFollower.warn(of: end.job, in: surroundings)
+            JobFollower.warn(of: end.job, in: context)
             return try Self.status(of: end)
         }
     }
 
     private func submit(
-        in surroundings: Surroundings,
+        in context: CommandContext,
         after prepare: @escaping () -> Void
     ) async throws -> WireJobSubmitReply {
         let source = try job.document(
             image: line[0],
             command: Array(line.dropFirst()),
             isAttended: isAttended,
-            in: surroundings
+            in: context
         )
         do {
             return try await Submission(options: options, willSubmit: prepare).submit(
                 source,
                 as: .only(source.name),
                 outcome: "",
-                in: surroundings
+                in: context
             )
         } catch let failure as CommandFailure where !failure.problems.isEmpty {
             // Lines of a document that the user never saw would not help.
@@ -120,36 +120,36 @@ struct RunCommand: GodwitCommand {
     }
 
     /// Prints the job's output until it has ended.
-    private func attach(to job: WireJobSubmitReply, in surroundings: Surroundings) async throws -> WireJobShowReply {
+    private func attach(to job: WireJobSubmitReply, in context: CommandContext) async throws -> WireJobShowReply {
         let follower = JobFollower(options: options)
         if job.node.isEmpty {
-            surroundings.diagnostics.write("godwit: \(printable(job.name)) waits: \(oneLine(job.waitsFor))\n")
-            _ = try await follower.wait(for: job.id, in: surroundings) { $0.state != JobState.queued.rawValue }
+            context.diagnostics.write("godwit: \(printable(job.name)) waits: \(oneLine(job.waitsFor))\n")
+            _ = try await follower.wait(for: job.id, in: context) { $0.state != JobState.queued.rawValue }
         }
         if isAttended {
-            try await attend(job.id, in: surroundings)
+            try await attend(job.id, in: context)
         } else {
             try await LogReader(request: .with { $0.follow = true }, options: options, isJobKnown: true).print(
                 job.id,
-                in: surroundings
+                in: context
             )
         }
-        _ = try await follower.wait(for: job.id, in: surroundings) { $0.hasEnded }
-        return try await options.withConnection(in: surroundings) {
+        _ = try await follower.wait(for: job.id, in: context) { $0.hasEnded }
+        return try await options.withConnection(in: context) {
             try await $0.call(.jobShow, .with { $0.job.nameOrID = job.id })
         }
     }
 
     /// Starts the job's program on the user's input and terminal; the job ends with it.
-    private func attend(_ id: String, in surroundings: Surroundings) async throws {
+    private func attend(_ id: String, in context: CommandContext) async throws {
         let follower = JobFollower(options: options)
         let waiting = [JobState.queued, .starting].map(\.rawValue)
-        if try await follower.wait(for: id, in: surroundings, until: { !waiting.contains($0.state) }).hasEnded {
+        if try await follower.wait(for: id, in: context, until: { !waiting.contains($0.state) }).hasEnded {
             return
         }
         let session = Session(interactive: interactive, tty: tty, isRaw: options.outputOptions.raw)
-        _ = try await options.withConnection(in: surroundings) {
-            try await session.run([], in: id, through: $0, in: surroundings)
+        _ = try await options.withConnection(in: context) {
+            try await session.run([], in: id, through: $0, in: context)
         }
     }
 
@@ -157,20 +157,20 @@ struct RunCommand: GodwitCommand {
     private func cancel(
         _ job: WireJobSubmitReply,
         at interruptions: AsyncStream<ExitStatus>,
-        in surroundings: Surroundings
+        in context: CommandContext
     ) async -> ExitStatus? {
         for await status in interruptions {
-            surroundings.diagnostics.write("godwit: cancelling \(printable(job.name)); another Ctrl-C leaves at once\n")
-            do { try await cancel(job.id, in: surroundings) } catch {
-                (error as? CommandFailure)?.tell(in: surroundings)
+            context.diagnostics.write("godwit: cancelling \(printable(job.name)); another Ctrl-C leaves at once\n")
+            do { try await cancel(job.id, in: context) } catch {
+                (error as? CommandFailure)?.tell(in: context)
             }
             return status
         }
         return nil
     }
 
-    private func cancel(_ id: String, in surroundings: Surroundings) async throws {
-        _ = try await options.withConnection(in: surroundings) {
+    private func cancel(_ id: String, in context: CommandContext) async throws {
+        _ = try await options.withConnection(in: context) {
             try await $0.call(.jobCancel, .with { $0.job.nameOrID = id })
         }
     }

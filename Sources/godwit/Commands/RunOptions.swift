@@ -95,7 +95,7 @@ struct RunOptions: ParsableArguments {
         image: String,
         command: [String],
         isAttended: Bool,
-        in surroundings: Surroundings
+        in context: CommandContext
     ) throws -> WireDocument {
         var job = Job(name: name ?? "run-\(Int.random(in: 100_000...999_999))", workingDirectory: workdir, user: user)
         job.arguments = command.isEmpty ? nil : command
@@ -105,7 +105,7 @@ struct RunOptions: ParsableArguments {
         job.mounts = try volume.map(Job.Mount.init)
         for text in try envFile.flatMap({ try File.variables(in: $0, calledBy: "--env-file") }) + env {
             let key = String(text.prefix { $0 != "=" })
-            job.env[key] = key == text ? surroundings.environment(key) : String(text.dropFirst(key.count + 1))
+            job.env[key] = key == text ? context.environment(key) : String(text.dropFirst(key.count + 1))
         }
         job.resources = .init(cpus: cpus, cpuLimit: cpus, memory: memory?.rawValue, gpus: gpus)
         job.resources.sharedMemory = shmSize?.rawValue

@@ -27,8 +27,8 @@ struct ScaleStatus: GodwitCommand {
     @OptionGroup var watching: WatchOptions
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.printRepeatedly(every: watching.period, in: surroundings) {
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.printRepeatedly(every: watching.period, in: context) {
             try await $0.call(.scaleShow)
         } table: {
             $1.scaleStatus($0)
@@ -47,8 +47,8 @@ struct ScalePlan: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.ask(.scaleShow, .with { $0.plan = true }, in: surroundings) { $0.scalePlan($1) }
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.ask(.scaleShow, .with { $0.plan = true }, in: context) { $0.scalePlan($1) }
     }
 }
 
@@ -72,9 +72,9 @@ struct ScaleExplain: GodwitCommand {
         guard (1...10_000).contains(last) else { throw ValidationError("--last takes 1 to 10000.") }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireScaleShowRequest.with { ($0.about, $0.eventLimit) = (name, UInt32(last)) }
-        return try await options.ask(.scaleShow, request, in: surroundings) { $0.scaleStory($1) }
+        return try await options.ask(.scaleShow, request, in: context) { $0.scaleStory($1) }
     }
 }
 
@@ -91,9 +91,9 @@ struct ScaleRemove: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireScaleSetRequest.with { ($0.settings.name, $0.remove) = (name, true) }
-        return try await options.ask(.scaleSet, request, in: surroundings) { _, _ in
+        return try await options.ask(.scaleSet, request, in: context) { _, _ in
             ["class \(printable(name)) is removed"]
         }
     }
@@ -120,8 +120,8 @@ struct ScaleStart: GodwitCommand {
 
     func validate() throws { guard count > 0 else { throw ValidationError("--count takes 1 or more.") } }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.scale("start", name, count: count, in: surroundings)
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.scale("start", name, count: count, in: context)
     }
 }
 
@@ -139,8 +139,8 @@ struct ScaleStop: GodwitCommand {
     @OptionGroup var node: NodeArgument
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.scale("stop", node.node, in: surroundings)
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.scale("stop", node.node, in: context)
     }
 }
 
@@ -160,8 +160,8 @@ struct ScalePause: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.scale("pause", name, in: surroundings)
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.scale("pause", name, in: context)
     }
 }
 
@@ -181,8 +181,8 @@ struct ScaleResume: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.scale("resume", name, in: surroundings)
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.scale("resume", name, in: context)
     }
 }
 
@@ -204,8 +204,8 @@ struct ScaleImage: GodwitCommand {
 
     func validate() throws { guard !name.isEmpty else { throw ValidationError("Name a class.") } }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.ask(.scaleShow, .with { $0.imageOf = name }, in: surroundings) { _, reply in
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.ask(.scaleShow, .with { $0.imageOf = name }, in: context) { _, reply in
             reply.image.split(separator: "\n").map { printable(String($0)) }
         }
     }
@@ -216,9 +216,9 @@ extension ClusterOptions {
         _ verb: String,
         _ name: String,
         count: UInt32 = 0,
-        in surroundings: Surroundings
+        in context: CommandContext
     ) async throws -> ExitStatus {
         let request = WireScaleActRequest.with { ($0.verb, $0.name, $0.count) = (verb, name, count) }
-        return try await ask(.scaleAct, request, in: surroundings) { $0.scaleStatus($1) }
+        return try await ask(.scaleAct, request, in: context) { $0.scaleStatus($1) }
     }
 }

@@ -142,11 +142,11 @@ struct ScaleSet: GodwitCommand {
         var certificateLife: Duration?
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireScaleSetRequest()
         (request.removeLabels, request.removeOptions) = (machines.removeLabel, machines.removeOption)
         request.settings = settings
-        return try await options.ask(.scaleSet, request, in: surroundings) { $0.machineClass(name, $1) }
+        return try await options.ask(.scaleSet, request, in: context) { $0.machineClass(name, $1) }
     }
 
     private var settings: WireMachineClass {

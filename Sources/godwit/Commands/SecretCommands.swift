@@ -47,10 +47,10 @@ struct SecretSet: GodwitCommand {
         }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var value =
-            try file.map { try File.read($0) } ?? surroundings.askUnseen("Secret \(name): ")
-            ?? surroundings.readStandardInput()
+            try file.map { try File.read($0) } ?? context.askUnseen("Secret \(name): ")
+            ?? context.readStandardInput()
         if file == nil, value.last == 10 { value.removeLast(value.dropLast().last == 13 ? 2 : 1) }
         if value.isEmpty, file == nil {
             throw CommandFailure(
@@ -59,8 +59,8 @@ struct SecretSet: GodwitCommand {
             )
         }
         let request = WireSecretSetRequest.with { ($0.name, $0.value) = (name, Data(value)) }
-        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.secretSet, request) }
-        try options.print(reply, in: surroundings) { _ in ["secret \(name) is stored"] }
+        let reply = try await options.withConnection(in: context) { try await $0.call(.secretSet, request) }
+        try options.print(reply, in: context) { _ in ["secret \(name) is stored"] }
         return .success
     }
 }
@@ -82,11 +82,11 @@ struct SecretList: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        let reply = try await options.withConnection(in: surroundings) {
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let reply = try await options.withConnection(in: context) {
             try await $0.call(.secretList, .with { $0.allUsers = all })
         }
-        try options.print(reply, in: surroundings) { style in
+        try options.print(reply, in: context) { style in
             guard !reply.secrets.isEmpty else { return ["no secrets; 'godwit secret set' stores one"] }
             var table = Table(columns: ["NAME", "USER", "SET"].map { .init(title: $0) })
             table.rows = reply.secrets.map {
@@ -118,10 +118,10 @@ struct SecretRemove: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireSecretRemoveRequest.with { ($0.name, $0.user) = (name, user ?? "") }
-        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.secretRemove, request) }
-        try options.print(reply, in: surroundings) { _ in [printable("secret \(name) is removed")] }
+        let reply = try await options.withConnection(in: context) { try await $0.call(.secretRemove, request) }
+        try options.print(reply, in: context) { _ in [printable("secret \(name) is removed")] }
         return .success
     }
 }

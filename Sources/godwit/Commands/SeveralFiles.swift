@@ -28,11 +28,11 @@ extension DocumentArgument {
     }
 
     /// Reads all that is named, so that a wrong path is told before anything is submitted.
-    func files(in surroundings: Surroundings) throws -> [Loaded] {
+    func files(in context: CommandContext) throws -> [Loaded] {
         var loaded: [Loaded] = []
         var paths = [file] + arguments
         if file == "-" || !File.exists(file + "/") {
-            let source = try load(in: surroundings)
+            let source = try load(in: context)
             if arguments.isEmpty || Program.hasTerminator { return [(self, source)] }
             let job = try translate(
                 source,
@@ -41,12 +41,12 @@ extension DocumentArgument {
                 options: .parse([]),
                 // Only its kind is wanted.
                 supply: ClusterSupply(image: .rootFolder("/")),
-                in: surroundings
+                in: context
             )
             if job?.isScript == true {
                 if let other = arguments.first(where: { Self.scriptEndings.contains(where: $0.hasSuffix) }) {
                     let note = "\(other) is an argument of \(file), not a job; submit several scripts by their folder"
-                    surroundings.diagnostics.write("godwit: \(oneLine(note))\n")
+                    context.diagnostics.write("godwit: \(oneLine(note))\n")
                 }
                 return [(self, source)]
             }
@@ -63,7 +63,7 @@ extension DocumentArgument {
             )
         }
         let others = paths.map { Self.only($0, like: self) }
-        return Self.joiningChronosJobs(try loaded + others.map { ($0, try $0.load(in: surroundings)) })
+        return Self.joiningChronosJobs(try loaded + others.map { ($0, try $0.load(in: context)) })
     }
 
     /// Puts one JSON list in the place of Chronos jobs that are tied by `parents`; it becomes a workflow.
@@ -103,16 +103,16 @@ extension DocumentArgument {
 
 extension Submission {
     /// Submits files in order and stops at the first that fails, since later ones may come `after` it.
-    func submitAll(_ files: [DocumentArgument.Loaded], in surroundings: Surroundings) async throws -> [WireJobSummary] {
+    func submitAll(_ files: [DocumentArgument.Loaded], in context: CommandContext) async throws -> [WireJobSummary] {
         var jobs: [WireJobSummary] = []
         for (file, source) in files {
             do {
-                let reply = try await submit(source, as: file, outcome: "it was not submitted", in: surroundings)
+                let reply = try await submit(source, as: file, outcome: "it was not submitted", in: context)
                 // A reader that went away is no reason to leave out the rest.
-                try? options.print(reply, in: surroundings) { [$0.submissionText(reply)] }
+                try? options.print(reply, in: context) { [$0.submissionText(reply)] }
                 jobs.append(.with { ($0.id, $0.name) = (reply.id, reply.name) })
             } catch let failure as CommandFailure {
-                failure.tell(in: surroundings)
+                failure.tell(in: context)
                 let rest = files.dropFirst(jobs.count + 1).map(\.source.name)
                 let doubt = [.unreachable, .timedOut].contains(failure.status) ? ", which may have arrived" : ""
                 throw CommandFailure(

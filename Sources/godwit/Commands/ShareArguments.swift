@@ -36,11 +36,11 @@ extension ClusterOptions {
     func ask<Request, Reply>(
         _ method: Method<Request, Reply>,
         _ request: Request,
-        in surroundings: Surroundings,
+        in context: CommandContext,
         table: (Presentation, Reply) -> [String]
     ) async throws -> ExitStatus {
-        let reply = try await withConnection(in: surroundings) { try await $0.call(method, request) }
-        try print(reply, in: surroundings) { table($0, reply) }
+        let reply = try await withConnection(in: context) { try await $0.call(method, request) }
+        try print(reply, in: context) { table($0, reply) }
         return .success
     }
 }

@@ -26,8 +26,8 @@ struct SiteList: GodwitCommand {
     @OptionGroup var watching: WatchOptions
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.printRepeatedly(every: watching.period, in: surroundings) {
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.printRepeatedly(every: watching.period, in: context) {
             try await $0.call(.siteList)
         } table: {
             $1.siteTable($0)
@@ -50,8 +50,8 @@ struct SiteShow: GodwitCommand {
     @OptionGroup var watching: WatchOptions
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.printRepeatedly(every: watching.period, in: surroundings) {
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.printRepeatedly(every: watching.period, in: context) {
             try await $0.call(.siteShow, .with { $0.site = site })
         } table: {
             $1.siteDetails($0)
@@ -80,8 +80,8 @@ struct SiteTrace: GodwitCommand {
     @OptionGroup var watching: WatchOptions
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        try await options.printRepeatedly(every: watching.period, in: surroundings) {
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.printRepeatedly(every: watching.period, in: context) {
             let request = WireSiteTraceRequest.with { ($0.from, $0.to) = (from, to) }
             var reply = try await $0.call(.siteTrace, request)
             // Refused by older agents, and while the network is off.

@@ -37,10 +37,10 @@ struct SiteRuleAdd: GodwitCommand {
     var deny = false
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireSiteRule.with { ($0.from, $0.to, $0.ports, $0.denies) = (from, to, port, deny) }
-        let rule = try await options.withConnection(in: surroundings) { try await $0.call(.siteRuleAdd, request) }
-        try options.print(rule, in: surroundings) { $0.ruleTable([rule]) }
+        let rule = try await options.withConnection(in: context) { try await $0.call(.siteRuleAdd, request) }
+        try options.print(rule, in: context) { $0.ruleTable([rule]) }
         return .success
     }
 }
@@ -55,9 +55,9 @@ struct SiteRuleList: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.siteRuleList) }
-        try options.print(reply, in: surroundings) {
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let reply = try await options.withConnection(in: context) { try await $0.call(.siteRuleList) }
+        try options.print(reply, in: context) {
             (reply.rules.isEmpty ? [] : $0.ruleTable(reply.rules)) + [
                 "without a rule, only containers talk: to each other and to the internet"
             ]
@@ -78,11 +78,11 @@ struct SiteRuleRemove: GodwitCommand {
     var number: UInt32
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        let reply = try await options.withConnection(in: surroundings) {
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let reply = try await options.withConnection(in: context) {
             try await $0.call(.siteRuleRemove, .with { $0.number = number })
         }
-        try options.print(reply, in: surroundings) { _ in ["rule \(number) is removed"] }
+        try options.print(reply, in: context) { _ in ["rule \(number) is removed"] }
         return .success
     }
 }

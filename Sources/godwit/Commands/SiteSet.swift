@@ -41,14 +41,14 @@ struct SiteSet: GodwitCommand {
         }
     }
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireSiteSetRequest.with {
             ($0.site, $0.link, $0.limitMegabits) = (site, link ?? "", limit.flatMap(UInt32.init) ?? 0)
             guard let partitionTimeout else { return }
             $0.partitionTimeoutSeconds = UInt32(clamping: Int(partitionTimeout.inSeconds.rounded(.up)))
         }
-        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.siteSet, request) }
-        try options.print(reply, in: surroundings) { style in
+        let reply = try await options.withConnection(in: context) { try await $0.call(.siteSet, request) }
+        try options.print(reply, in: context) { style in
             let limit = request.limitMegabits == 0 ? "no limit" : "a limit of \(request.limitMegabits) Mbit/s"
             var lines = link.map { ["the link between \(site) and \($0) has \(limit)"] } ?? []
             guard partitionTimeout != nil else { return lines }

@@ -45,15 +45,15 @@ extension ClusterOptions {
     /// Prints an answer as the user asked for it.
     func print(
         _ message: some Message,
-        in surroundings: Surroundings,
+        in context: CommandContext,
         table: (Presentation) -> [String]
     ) throws {
         switch outputOptions.output {
-        case .json: try surroundings.output.send(jsonText(message, isIndented: surroundings.output.isTerminal))
+        case .json: try context.output.send(jsonText(message, isIndented: context.output.isTerminal))
         case .table:
-            let style = outputOptions.presentation(on: surroundings.output, in: surroundings)
+            let style = outputOptions.presentation(on: context.output, in: context)
             let lines = style.ageNote(of: message) + table(style)
-            if !lines.isEmpty { try surroundings.output.send(lines.joined(separator: "\n") + "\n") }
+            if !lines.isEmpty { try context.output.send(lines.joined(separator: "\n") + "\n") }
         }
     }
 
@@ -61,35 +61,35 @@ extension ClusterOptions {
     /// when it differs from the one before.
     func printRepeatedly<Answer: Message & Equatable>(
         every interval: Duration?,
-        in surroundings: Surroundings,
+        in context: CommandContext,
         ask: (any AgentConnection) async throws -> Answer,
         table: (Answer, Presentation) -> [String]
     ) async throws {
-        try await withConnection(in: surroundings) { connection in
+        try await withConnection(in: context) { connection in
             guard let interval else {
                 let answer = try await ask(connection)
-                try print(answer, in: surroundings) { table(answer, $0) }
+                try print(answer, in: context) { table(answer, $0) }
                 return
             }
-            let isLive = surroundings.output.isTerminal && outputOptions.output == .table
-            surroundings.onInterrupt(isLive ? LiveScreen.restoration : "")
-            var screen = LiveScreen(height: surroundings.output.height ?? 24)
+            let isLive = context.output.isTerminal && outputOptions.output == .table
+            context.onInterrupt(isLive ? LiveScreen.restoration : "")
+            var screen = LiveScreen(height: context.output.height ?? 24)
             var printed: String?
             while true {
                 let answer = try await ask(connection)
                 if isLive {
-                    let style = outputOptions.presentation(on: surroundings.output, in: surroundings)
-                    try surroundings.output.send(screen.redraw(style.ageNote(of: answer) + table(answer, style)))
+                    let style = outputOptions.presentation(on: context.output, in: context)
+                    try context.output.send(screen.redraw(style.ageNote(of: answer) + table(answer, style)))
                 } else {
-                    let style = outputOptions.presentation(on: surroundings.output, in: surroundings)
+                    let style = outputOptions.presentation(on: context.output, in: context)
                     let text =
                         outputOptions.output == .json
                         ? try jsonText(answer, isIndented: false)
                         : (style.ageNote(of: answer) + table(answer, style)).joined(separator: "\n") + "\n"
-                    if text != printed { try surroundings.output.send(text) }
+                    if text != printed { try context.output.send(text) }
                     printed = text
                 }
-                try await surroundings.sleep(interval)
+                try await context.sleep(interval)
             }
         }
     }
@@ -100,7 +100,7 @@ extension ClusterOptions {
         _ verb: String,
         _ job: JobArgument,
         on connection: any AgentConnection,
-        in surroundings: Surroundings,
+        in context: CommandContext,
         _ body: () async throws -> Result
     ) async throws -> Result {
         let text = "\(verb) \(job.job)"
@@ -108,44 +108,44 @@ extension ClusterOptions {
         let teller = Task {
             var told = ""
             while true {
-                try await surroundings.sleep(.seconds(3))
+                try await context.sleep(.seconds(3))
                 let reason = withoutStop(oneLine(try await connection.call(.jobShow, question).job.waitsFor))
                 guard !reason.isEmpty, reason != told else { continue }
                 told = reason
-                if surroundings.diagnostics.isTerminal { surroundings.diagnostics.write(.line("")) }
-                surroundings.diagnostics.write("godwit: \(text) is held up: \(reason)\n")
+                if context.diagnostics.isTerminal { context.diagnostics.write(.line("")) }
+                context.diagnostics.write("godwit: \(text) is held up: \(reason)\n")
             }
         }
         defer { teller.cancel() }
-        return try await withProgress(text, in: surroundings, body)
+        return try await withProgress(text, in: context, body)
     }
 
     /// Waits for something that may take seconds and says so on a terminal.
     func withProgress<Result: Sendable>(
         _ text: String,
-        in surroundings: Surroundings,
+        in context: CommandContext,
         _ body: () async throws -> Result
     ) async throws -> Result {
-        guard surroundings.diagnostics.isTerminal, outputOptions.output == .table else { return try await body() }
-        let start = surroundings.now()
+        guard context.diagnostics.isTerminal, outputOptions.output == .table else { return try await body() }
+        let start = context.now()
         let teller = Task {
             while true {
                 // Nothing is said of what takes no time.
-                try await surroundings.sleep(.milliseconds(700))
-                let seconds = Int(surroundings.now() - start)
-                surroundings.diagnostics.write(.line("\(text) ... \(seconds) s"))
+                try await context.sleep(.milliseconds(700))
+                let seconds = Int(context.now() - start)
+                context.diagnostics.write(.line("\(text) ... \(seconds) s"))
             }
         }
         do {
             let result = try await body()
             teller.cancel()
             _ = await teller.result
-            surroundings.diagnostics.write(.line(""))
+            context.diagnostics.write(.line(""))
             return result
         } catch {
             teller.cancel()
             _ = await teller.result
-            surroundings.diagnostics.write(.line(""))
+            context.diagnostics.write(.line(""))
             throw error
         }
     }

@@ -16,10 +16,10 @@ struct TopCommand: GodwitCommand {
     @OptionGroup var watching: WatchOptions
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         let wantsNodes = options.outputOptions.output == .table
         var nodes: [WireNode] = []
-        try await options.printRepeatedly(every: watching.period, in: surroundings) { connection in
+        try await options.printRepeatedly(every: watching.period, in: context) { connection in
             var request = WireJobListRequest()
             request.includeEnded = false
             if wantsNodes { nodes = try await connection.call(.nodeList).nodes }

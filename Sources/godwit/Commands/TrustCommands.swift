@@ -38,14 +38,14 @@ struct TrustAdd: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         // Only the certificate travels, whatever else the file holds.
         let pem = try reporting { try loadCertificates(file).filter(\.isAuthority).map { try $0.pem }.joined() }
         var request = WireAuthorityAddRequest()
         (request.pem, request.site) = (pem, site ?? "")
         let question = request
-        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.authorityAdd, question) }
-        try options.print(reply, in: surroundings) { _ in
+        let reply = try await options.withConnection(in: context) { try await $0.call(.authorityAdd, question) }
+        try options.print(reply, in: context) { _ in
             let scope = reply.authority.site.isEmpty ? "every site, and users" : "nodes of site \(reply.authority.site)"
             return ["\(printable(reply.authority.subject)) is trusted from now on for \(scope)"]
         }
@@ -63,11 +63,11 @@ struct TrustList: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        let reply = try await options.withConnection(in: surroundings) {
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let reply = try await options.withConnection(in: context) {
             try await $0.call(.authorityList)
         }
-        try options.print(reply, in: surroundings) { $0.authorityTable(reply.authorities) }
+        try options.print(reply, in: context) { $0.authorityTable(reply.authorities) }
         return .success
     }
 }
@@ -96,12 +96,12 @@ struct TrustRemove: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
+    func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireAuthorityRemoveRequest()
         (request.fingerprint, request.force) = (fingerprint, force)
         let question = request
-        let reply = try await options.withConnection(in: surroundings) { try await $0.call(.authorityRemove, question) }
-        try options.print(reply, in: surroundings) { _ in
+        let reply = try await options.withConnection(in: context) { try await $0.call(.authorityRemove, question) }
+        try options.print(reply, in: context) { _ in
             let nodes = reply.authority.nodes.joined(separator: ", ")
             return [
                 "\(printable(reply.authority.subject)) is not trusted any more"
@@ -142,9 +142,9 @@ struct AuthorityDelegate: GodwitCommand {
     @OptionGroup var place: AuthorityFolder
     @OptionGroup(title: "Global options") var options: OutputOptions
 
-    func run(in surroundings: Surroundings) async throws -> ExitStatus {
-        let folder = try place.path(in: surroundings)
-        let now = Timestamp(seconds: surroundings.now())
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let folder = try place.path(in: context)
+        let now = Timestamp(seconds: context.now())
         let delegate = try reporting {
             let delegate = try CertificateAuthority.load(from: folder).delegate(
                 site: site.map { SiteID(rawValue: $0) },
@@ -154,7 +154,7 @@ struct AuthorityDelegate: GodwitCommand {
             try delegate.save(to: out)
             return delegate
         }
-        try CertificateFacts(delegate.certificate, file: "\(out)/ca.crt").print(options, in: surroundings)
+        try CertificateFacts(delegate.certificate, file: "\(out)/ca.crt").print(options, in: context)
         return .success
     }
 }

@@ -1,0 +1,46 @@
+package import SubsystemCore
+package import ClusterModel
+import ControlMessages
+import FoundationEssentials
+import Methods
+import Peers
+import SwiftProtobuf
+import Transport
+
+extension Subsystem {
+    /// Puts authorities and revocations in force, and renews certificates: this node's, and with an issuer those of
+    /// others.
+    package static func certificates(
+        of node: NodeID,
+        trust: TrustService,
+        renewal: RenewalService,
+        issuer: CertificateIssuer?
+    ) -> Subsystem {
+        let renew = Route(.renew) { request, call in
+            guard let issuer else {
+                throw RPCFailure(.unimplemented, "node \(node) has no issuer (`identity.issuer` of its configuration)")
+            }
+            let chain = try await issuer.answer([UInt8](request.request), from: call.peer, call.request.certificate)
+            return .with { $0.certificates = Data(chain) }
+        }
+        return Subsystem(
+            "certificates",
+            routes: [renew, TrustSources.route(trust.replica)],
+            services: [trust, renewal]
+        ) {
+            renewal.problem.map { [$0] } ?? []
+        }
+    }
+}
+
+extension Method<WireRenewRequest, WireRenewReply> {
+    /// Asks a node that has an issuer for the caller's next certificate.
+    static let renew = Self(.renew, place: .here, right: .node, on: .caller, lane: .cluster)
+}
+
+extension PeerLink {
+    /// Gives this node's next certificate and those above it in PEM, for a request in PEM.
+    func renew(_ request: [UInt8], from node: NodeID, timeout: Duration) async throws -> [UInt8] {
+        [UInt8](try await call(.renew, .with { $0.request = Data(request) }, on: node, timeout: timeout).certificates)
+    }
+}

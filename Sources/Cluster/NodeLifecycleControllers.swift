@@ -1,0 +1,33 @@
+import SubsystemCore
+import ClusterState
+
+/// Tells the audit once in a reign who leads; an agent alone always does, and says nothing.
+struct AnnouncementController: LeaderController {
+    let name = "leader.announcement"
+    private var isTold = false
+
+    mutating func steps(_ view: LeaderView) -> [LeaderStep] {
+        guard !isTold, !view.state.nodes.isEmpty else { return [] }
+        isTold = true
+        let sentence = "Node \(view.node) leads the cluster."
+        return [.propose(.trust(.auditEntry(by: "node:\(view.node)", what: sentence, time: view.now)))]
+    }
+}
+
+/// Declares nodes lost whose right to run is over, so that their jobs go on elsewhere.
+struct LossController: LeaderController {
+    let name = "node.lost"
+
+    func steps(_ view: LeaderView) -> [LeaderStep] {
+        view.state.nodes
+            .filter {
+                $0.state.isLive && $0.node != view.node
+                    && view.liveness.mayBeDeclaredLost(
+                        $0.node,
+                        siteTimeout: view.state.timeout(supposedOf: $0),
+                        at: view.steady
+                    )
+            }
+            .map { .declareLost($0.node) }
+    }
+}

@@ -1,0 +1,27 @@
+package import SubsystemCore
+package import Peers
+package import Placement
+import Replication
+package import Secrets
+
+extension Subsystem {
+    /// Makes this agent one of many: joining, voting, the right to run, and leaving.
+    package static func cluster(
+        _ node: ClusterNode,
+        departure: DepartureService,
+        voters: VoterPlan,
+        keys: OwnKeys,
+        refusals: PeerRefusals
+    ) -> Subsystem {
+        Subsystem(
+            "cluster",
+            routes: GroupRoutes(delegate: node, directory: node.directory) { node.peers.heard(from: $0) }.routes,
+            controllers: [
+                AnnouncementController(), LossController(),
+                VoterController(cluster: node.facts.cluster, plan: voters, keys: keys, raft: node.replica.raft),
+            ],
+            services: [node, departure],
+            problems: { refusals.problems }
+        )
+    }
+}

@@ -1,0 +1,130 @@
+import SubsystemCore
+import ClusterModel
+import ClusterState
+import Logging
+import Placement
+import Raft
+import Replication
+import Secrets
+import TLS
+
+/// Chooses who votes, by `VoterPlan`, and how long voters wait for a leader, by `TimingPlan`.
+struct VoterController: LeaderController {
+    let name = "voters"
+    private let cluster: ClusterID
+    private let plan: VoterPlan
+    private var timing: TimingPlan
+    /// Since when members have answered without a break, as this leader saw it.
+    private var seen: [RaftMemberID: ContinuousClock.Instant] = [:]
+    /// A member that has not answered Raft for so long does not answer: four heartbeats of a learner.
+    private let answerLimit: Duration = .seconds(2)
+
+    /// Nothing is accepted during a handover, so one that fails is not tried again at once.
+    private let handOverPause: Duration = .seconds(10)
+    private var lastHandOver: ContinuousClock.Instant?
+    private let keys: OwnKeys
+
+    init(cluster: ClusterID, plan: VoterPlan, keys: OwnKeys, raft: RaftConfiguration = RaftConfiguration()) {
+        timing = TimingPlan(builtIn: raft.electionTimeout)
+        (self.cluster, self.plan, self.keys) = (cluster, plan, keys)
+    }
+
+    mutating func steps(_ view: LeaderView) throws -> [LeaderStep] {
+        let (status, state, moment) = (view.group, view.state, view.steady)
+        guard !status.membership.isJoint, status.applied >= status.committed else { return [] }
+        let gone = Set(state.nodes.filter { $0.state == .left }.map(\.member))
+        let records = Dictionary(state.nodes.filter { $0.state != .left }.map { ($0.member, $0) }) { first, _ in first }
+        let peers = Dictionary(uniqueKeysWithValues: status.peers.map { ($0.id, $0) })
+        var members: [VoterMember] = []
+        for member in status.membership.members {
+            let (record, peer) = (records[member.rawValue], peers[member])
+            members.append(
+                VoterMember(
+                    node: record?.node ?? NodeID(rawValue: "member-\(member)"),
+                    member: member.rawValue,
+                    site: record?.site ?? SiteID(rawValue: "unknown"),
+                    role: record?.role ?? .worker,
+                    isVoter: status.membership.isVoter(member),
+                    standing: standing(
+                        of: member,
+                        peer,
+                        hasLeft: record == nil && gone.contains(member.rawValue),
+                        record: record,
+                        in: view
+                    ),
+                    isCaughtUp: member == status.member || peer.map { $0.match + 1000 >= status.lastIndex } ?? false,
+                    isAnswering: peer.map { $0.heardUntil.duration(to: moment) < answerLimit } ?? false,
+                    mayVote: record?.label(NodeOffer.noVote.key) != NodeOffer.noVote.value && record?.machineRank == nil
+                        && record.map { state.access.mayVote($0.node) } ?? state.access.voters.isEmpty
+                )
+            )
+        }
+        // Nothing can be sealed for a node before it has told its key.
+        let told = state.membersWithSealingKey
+        for index in members.indices where state.sealsSecrets && !told.contains(members[index].member) {
+            members[index].isCaughtUp = false
+        }
+        seen = seen.filter { number, _ in status.membership.contains(number) }
+        var advice = plan.next(members, leader: status.member.rawValue)
+        // A leader keeps its vote, so one that may not vote makes way for another, which then takes the vote away.
+        if !state.access.mayVote(view.node), let heir = plan.heir(among: members, leader: status.member.rawValue) {
+            if heir.isVoter { return handOver(to: heir, at: moment) }
+            advice.step = .promote([heir.member])
+            advice.reason = "Node \(heir.node) becomes a voter: node \(view.node), which leads, may not vote."
+        }
+        let far = TimingPlan.distant(members, from: status.member.rawValue, after: advice.step)
+        let roundTrips = far.map { peers[RaftMemberID(rawValue: $0)]?.roundTrip }
+        if let command = timing.command(state, roundTrips: roundTrips, at: moment, now: view.now) {
+            return [.propose(command, notice: "voters.timing.changed")]
+        }
+        guard let step = advice.step else { return [] }
+        if case .promote(let chosen) = step {
+            let shares = try keys.commands(beforeVoteOf: chosen, in: state)
+            guard shares.isEmpty else { return shares.map { .propose($0) } }
+        }
+        let change: MembershipChange =
+            switch step {
+            // Several at once go through a joint membership, which the leader leaves by itself.
+            case .promote(let members): MembershipChange(members.map { .voter(RaftMemberID(rawValue: $0)) })
+            case .demote(let members): MembershipChange(members.map { .learner(RaftMemberID(rawValue: $0)) })
+            case .remove(let member): MembershipChange([.remove(RaftMemberID(rawValue: member))])
+            }
+        return [.changeMembers(change, reason: advice.reason)]
+    }
+
+    private mutating func handOver(to heir: VoterMember, at moment: ContinuousClock.Instant) -> [LeaderStep] {
+        if let lastHandOver, lastHandOver.duration(to: moment) < handOverPause { return [] }
+        lastHandOver = moment
+        return [.handOver(to: RaftMemberID(rawValue: heir.member))]
+    }
+
+    private func identity(of record: NodeRecord) -> PeerIdentity {
+        .node(cluster: cluster, site: record.site, node: record.node, role: record.role)
+    }
+
+    /// How long a member has answered without a break, or has not.
+    private mutating func standing(
+        of member: RaftMemberID,
+        _ peer: PeerStatus?,
+        hasLeft: Bool,
+        record: NodeRecord?,
+        in view: LeaderView
+    ) -> VoterMember.Standing {
+        let moment = view.steady
+        if member == view.group.member { return .live(.seconds(86_400)) }
+        if hasLeft { return .left }
+        if view.shutOut.contains(member) { return .shutOut }
+        guard let peer else { return .silent(.zero) }
+        let silence = peer.heardUntil.duration(to: moment)
+        guard silence < answerLimit else {
+            seen[member] = nil
+            // Who has been heard well after a revocation has a new certificate; connections end within seconds of one.
+            let revoked = record.flatMap { view.state.revocation(of: .identity(identity(of: $0).uri))?.time }
+            let isRevoked = revoked.map { silence + .seconds(5) >= view.now - $0 } ?? false
+            return isRevoked ? .shutOut : .silent(silence)
+        }
+        let since = seen[member] ?? moment
+        seen[member] = since
+        return .live(since.duration(to: moment))
+    }
+}

@@ -1,0 +1,36 @@
+package import SubsystemCore
+import ClusterModel
+import ControlMessages
+import Methods
+import Peers
+import Transport
+
+extension Subsystem {
+    /// Keeps sealed copies of checkpoints on other nodes.
+    package static func copies(keeper: CopyKeeper, sender: CopySender) -> Subsystem {
+        Subsystem(
+            "copies",
+            routes: [
+                Route(streaming: .copyFetch) { request, replies in
+                    try await keeper.requireNeed(of: replies.call.request.callingNode(), for: CopyRequest(request))
+                    try await sender.send(CopyRequest(request)) { try await replies.send($0.wire) }
+                },
+                Route(.copyOffer) { request, call in
+                    let generation = CheckpointGeneration(rawValue: request.generation)
+                    try await keeper.takeOffer(
+                        JobID(rawValue: request.job),
+                        generation,
+                        from: call.request.callingNode()
+                    )
+                    return WireCopyOfferReply()
+                },
+                Route(streaming: .copyCheck) { request, replies in
+                    let generation = CheckpointGeneration(rawValue: request.generation)
+                    try await keeper.check(JobID(rawValue: request.job), generation) { try await replies.send($0.wire) }
+                },
+            ],
+            controllers: [CheckpointKeyController(), CopyController()],
+            services: [keeper]
+        )
+    }
+}

@@ -1,0 +1,67 @@
+import SubsystemCore
+import ClusterModel
+import ClusterState
+import Logging
+import TLS
+import Transport
+
+/// Makes the first keyring of the gossip, and takes a rotation one step further.
+///
+/// A new key is known to all before it is used, and used by all before the older ones go. What is to be done next can
+/// be seen from the keyring, so a new leader goes on where the old one stopped. A node that is shut out is kept from
+/// gossip by a key that it is not told.
+struct KeyringController: LeaderController {
+    let name = "keyring"
+    /// Between two steps of a rotation: every agent has the keyring by then, or is out of touch and gets it before it
+    /// takes part again.
+    private let keyringPause: Duration = .seconds(10)
+    /// Until so long after its revocation a node may still be sent the log, and with it a new key.
+    private let revocationDelay: Duration = .seconds(3)
+
+    func steps(_ view: LeaderView) throws -> [LeaderStep] {
+        guard !view.state.nodes.isEmpty,
+            let keyring = try next(view.state.keyring, view.state.revocations, now: view.now, secret: view.secret)
+        else { return [] }
+        let version = (view.state.keyring?.version ?? 0) + 1
+        let stored = StoredKeyring(version: version, secret: SecretBytes(keyring.encoded()), time: view.now)
+        let metadata: Logger.Metadata = ["version": "\(version)", "keys": "\(keyring.keyNumbers.count)"]
+        return [.propose(.trust(.setKeyring(stored)), notice: "keyring.changed", metadata: metadata)]
+    }
+
+    /// The keyring after the next step; nil when none is due.
+    func next(
+        _ stored: StoredKeyring?,
+        _ revocations: [ClusterState::Revocation],
+        now: Timestamp,
+        secret: (Int) throws -> [UInt8]
+    ) throws -> GossipKeyring? {
+        guard let stored else { return GossipKeyring(key: try secret(GossipKeyring.keyByteCount)) }
+        var keyring = try GossipKeyring.decode(stored.secret.bytes.span)
+        let isRotating = keyring.keyNumbers.count > 1
+        if isRotating, now - stored.time < keyringPause { return nil }
+        // Who was shut out since the last step has every key, that of a rotation under way too: it begins anew.
+        let isKnownOutside = revocations.contains { revocation in
+            let shutOut = revocation.time + revocationDelay
+            return stored.time < shutOut && shutOut <= now && Self.mayBeOfNode(revocation.subject)
+        }
+        if isKnownOutside {
+            let kept = [keyring.sendingNumber, try keyring.addNext(secret(GossipKeyring.keyByteCount))]
+            for number in keyring.keyNumbers where !kept.contains(number) { try keyring.remove(number) }
+            return keyring
+        }
+        guard isRotating else { return nil }
+        let newest = keyring.keyNumbers.max() ?? keyring.sendingNumber
+        if keyring.sendingNumber != newest {
+            try keyring.use(newest)
+        } else {
+            for number in keyring.keyNumbers where number != newest { try keyring.remove(number) }
+        }
+        return keyring
+    }
+
+    /// A serial number does not say whose it is: a user's, a node's or a delegate's.
+    private static func mayBeOfNode(_ subject: ClusterState::Revocation.Subject) -> Bool {
+        guard case .identity(let uri) = subject else { return true }
+        return PeerIdentity.node(inURI: uri) != nil || subject.authority != nil
+    }
+}

@@ -1,0 +1,159 @@
+package import SubsystemCore
+package import ClusterModel
+import ClusterState
+import ControlMessages
+import FoundationEssentials
+import Methods
+import Peers
+package import Replication
+import SwiftProtobuf
+import TLS
+import Transport
+
+extension Subsystem {
+    /// `godwit site rule` and `godwit site guest`.
+    package static func perimeter(replica: Replica, now: @escaping @Sendable () -> Timestamp) -> Subsystem {
+        let policy = NetworkPolicyEndpoint(replica: replica, now: now)
+        return Subsystem(
+            "perimeter",
+            routes: [
+                Route(.siteRuleAdd, policy.addRule), Route(.siteRuleRemove, policy.removeRule),
+                Route(.siteRuleList) { _, _ in await policy.rules() },
+                Route(.guestAdd, policy.addGuest), Route(.guestRemove, policy.removeGuest),
+                Route(.guestList) { _, _ in await policy.guests() },
+            ],
+            controllers: [GuestController()]
+        )
+    }
+}
+
+/// Removes the guests whose date is over; their gateways do not wait for that.
+struct GuestController: LeaderController {
+    let name = "guests"
+
+    func steps(_ view: LeaderView) -> [LeaderStep] {
+        view.state.perimeter.guests.contains { $0.hasEnded(at: view.now) }
+            ? [.propose(.perimeter(.expireGuests(time: view.now)))] : []
+    }
+}
+
+private struct NetworkPolicyEndpoint: Sendable {
+    let replica: Replica
+    let now: @Sendable () -> Timestamp
+
+    private static let gone = RPCFailure(.conflict, "it was added, and is gone already; add it again")
+
+    func addRule(_ request: WireSiteRule, _ call: RPCCall) async throws -> WireSiteRule {
+        func read<Value: LosslessStringConvertible>(_ text: String, _ forms: String) throws -> Value {
+            guard let value = Value(text) else {
+                throw RPCFailure(.invalid, "'\(text.prefix(80))' is not understood; write \(forms)")
+            }
+            return value
+        }
+        let state = await replica.state
+        func party(_ text: String) throws -> SiteRule.Party {
+            guard case let name = String(text.dropFirst(4)), text.hasPrefix("job:"), isLabel(name) else {
+                return try read(text, "containers, guests, names, site:NAME, guest:NAME, job:USER/NAME or a network")
+            }
+            guard let job = state.liveJob(named: name) else {
+                throw RPCFailure(.notFound, "there is no job '\(name)' now; say whose it will be: job:USER/\(name)")
+            }
+            return .job(name, of: job.submitter)
+        }
+        let ports = request.ports.prefix(NetworkPolicy.limits.ports + 1)
+        let rule = try SiteRule(
+            from: party(request.from),
+            to: party(request.to),
+            ports: ports.map { try read($0, "a port as 443, 5000-5009/udp or ping") },
+            denies: request.denies
+        )
+        try await propose(.addSiteRule(rule, by: user(call), time: now()))
+        guard let added = await replica.state.perimeter.rules.first(where: { $0.sentence == rule.sentence }) else {
+            throw Self.gone
+        }
+        return wire(added)
+    }
+
+    func removeRule(_ request: WireSiteRule, _ call: RPCCall) async throws -> WireSiteRuleListReply {
+        try await propose(.removeSiteRule(number: Int(request.number), by: user(call), time: now()))
+        return await rules()
+    }
+
+    func rules() async -> WireSiteRuleListReply {
+        let rules = await replica.state.perimeter.rules
+        return .with { $0.rules = rules.map(wire) }
+    }
+
+    func addGuest(_ request: WireGuest, _ call: RPCCall) async throws -> WireGuestAddReply {
+        guard (0..<7.2e9).contains(request.untilUnixSeconds) else {
+            throw RPCFailure(.invalid, "that date is too far away; say --until never")
+        }
+        var state = await replica.state
+        let fit = state.networkMembers.filter { $0.isGateway && $0.isLive && !$0.isDraining }.compactMap {
+            state.perimeter.entrance(at: $0.node)
+        }
+        let chosen = request.gateway.isEmpty ? (fit.first(where: \.isPublic) ?? fit.first)?.node : nil
+        try await propose(
+            .addGuest(
+                name: request.name,
+                key: Array(request.publicKey.prefix(33)),
+                gateway: chosen ?? NodeID(rawValue: request.gateway),
+                until: request.untilUnixSeconds > 0 ? Timestamp(seconds: request.untilUnixSeconds) : nil,
+                by: user(call),
+                time: now()
+            )
+        )
+        state = await replica.state
+        guard let guest = state.perimeter.guests.first(where: { $0.name == request.name }),
+            let plan = state.networkPlan(of: guest.entrance.node)
+        else { throw Self.gone }
+        let entrance = guest.entrance
+        return .with {
+            ($0.guest, $0.gatewayKey) = (wire(guest, in: state), Data(entrance.key))
+            $0.endpoint =
+                (entrance.address.isIPv6 ? "[\(entrance.address)]" : "\(entrance.address)") + ":\(entrance.port)"
+            $0.endpointIsPrivate = !entrance.isPublic
+            $0.networks = (plan.containerNetworks + plan.sites.flatMap(\.lans)).map(\.description)
+            ($0.nameServer, $0.mtu) = ("\(plan.settings.gateway)", UInt32(plan.settings.mtu))
+        }
+    }
+
+    func removeGuest(_ request: WireGuest, _ call: RPCCall) async throws -> WireGuestListReply {
+        try await propose(.removeGuest(name: request.name, by: user(call), time: now()))
+        return await guests()
+    }
+
+    func guests() async -> WireGuestListReply {
+        let state = await replica.state
+        return .with { $0.guests = state.perimeter.guests.map { wire($0, in: state) } }
+    }
+
+    private func user(_ call: RPCCall) -> UserID { UserID(rawValue: call.peer.commonName) }
+
+    private func propose(_ command: NetworkPolicyCommand) async throws {
+        if let refusal = try await replica.propose(.perimeter(command)).refusal { throw RPCFailure(refusal) }
+    }
+
+    private func wire(_ rule: SiteRule) -> WireSiteRule {
+        .with {
+            ($0.number, $0.from, $0.to) = (UInt32(clamping: rule.number), "\(rule.from)", "\(rule.to)")
+            ($0.ports, $0.denies) = (rule.ports.map(\.description), rule.denies)
+        }
+    }
+
+    private func wire(_ guest: Guest, in state: ClusterState) -> WireGuest {
+        let gateway = guest.entrance.node
+        return .with {
+            ($0.name, $0.publicKey, $0.gateway) = (guest.name, Data(guest.key), gateway.rawValue)
+            $0.untilUnixSeconds = guest.until?.seconds ?? 0
+            $0.addresses = state.network.settings?.both(guest.address).map(\.description) ?? []
+            if state.network.attachment(of: gateway) == nil
+                || state.perimeter.entrance(at: gateway)?.key != guest.entrance.key
+            {
+                $0.problem = "its gateway has left, is none any more or has a new key: remove and add the guest"
+            } else if state.node(gateway)?.state.isLive == false {
+                $0.problem = "its gateway is lost"
+            }
+        }
+    }
+}

@@ -1,0 +1,110 @@
+package import SubsystemCore
+import ClusterModel
+import ClusterState
+import ControlMessages
+import Methods
+import Peers
+import Replication
+import SwiftProtobuf
+import TLS
+import Transport
+
+extension Subsystem {
+    /// Switches the cluster's network, gives out its addresses, and keeps this machine in it.
+    package static func network(_ service: NetworkService) -> Subsystem {
+        let context = service.context
+        let routes = [
+            Route(.networkShow) { _, _ in WireNetworkReply(await context.replica.state) },
+            Route(.networkSet, context.set),
+        ]
+        return Subsystem("network", routes: routes, services: [service]) {
+            let own = await service.unreported.map { "The network of node \(context.own.node): \($0)" }
+            return await context.replica.state.networkProblems + [own].compactMap(\.self)
+        }
+    }
+}
+
+extension ClusterState {
+    /// One line for all nodes that say the same.
+    fileprivate var networkProblems: [String] {
+        var nodes: [String: [NodeID]] = [:]
+        for report in network.attachments.map(\.report) where node(report.node)?.state != .lost {
+            for problem in report.problems { nodes[problem, default: []].append(report.node) }
+        }
+        let lines = nodes.map {
+            "The network of node \($1[0])\($1.count > 1 ? " and \($1.count - 1) more" : ""): \($0)"
+        }
+        return Array(lines.sorted().prefix(20))
+    }
+}
+
+extension NetworkContext {
+    fileprivate func set(_ request: WireNetworkSetRequest, _ call: RPCCall) async throws -> WireNetworkReply {
+        let command = try await command(request, by: UserID(rawValue: call.peer.commonName))
+        if let refusal = try await replica.propose(.network(command)).refusal { throw RPCFailure(refusal) }
+        // So that the answer tells how it went, and a job can follow at once.
+        for _ in 0..<100 {
+            let state = await replica.state
+            let nodes = state.nodes.filter { $0.state == .active }.map(\.node) + [own.node]
+            let haveSpoken = nodes.allSatisfy {
+                state.network.attachment(of: $0).map { $0.report.isReady || !$0.report.problems.isEmpty } ?? false
+            }
+            if haveSpoken || state.network.settings == nil { break }
+            try await Task.sleep(for: .milliseconds(50))
+        }
+        return WireNetworkReply(await replica.state)
+    }
+
+    private func command(_ request: WireNetworkSetRequest, by user: UserID) async throws -> NetworkCommand {
+        func read<Value>(_ text: String, _ example: String, _ parse: (String) -> Value?) throws -> Value? {
+            guard let value = parse(text) else {
+                if text.isEmpty { return nil }
+                throw RPCFailure(.invalid, "'\(text.prefix(60))' is not understood; write it like \(example)")
+            }
+            return value
+        }
+        guard request.site.isEmpty else {
+            var change = SiteNetworkChange(site: SiteID(rawValue: request.site))
+            change.subnet = try read(request.subnet, "10.42.0.0/20") { IPv4Prefix($0) }
+            if request.setsLans {
+                change.lans = try request.lans.compactMap { try read($0, "10.2.0.0/24") { IPPrefix($0) } }
+            }
+            if request.setsGatewayAddresses {
+                change.gatewayAddresses = try request.gatewayAddresses.compactMap {
+                    try read($0, "10.2.0.9") { IPAddress($0) }
+                }
+            }
+            return .setSiteNetwork(change, by: user, time: now())
+        }
+        guard request.hasEnabled else { throw RPCFailure(.invalid, "name a site") }
+        var settings = await replica.state.network.settings ?? NetworkSettings()
+        settings.range = try read(request.range, "\(settings.range)") { IPv4Prefix($0) } ?? settings.range
+        settings.range6 = try read(request.range6, "\(settings.range6)") { IPPrefix($0) } ?? settings.range6
+        if request.hasMtu { settings.mtu = Int(request.mtu) }
+        return .setNetwork(request.enabled ? settings : nil, by: user, time: now())
+    }
+}
+
+extension WireNetworkReply {
+    fileprivate init(_ state: ClusterState) {
+        self.init()
+        guard let settings = state.network.settings else { return }
+        (enabled, range, range6) = (true, "\(settings.range)", "\(settings.range6)")
+        (gateway, mtu, problems) = ("\(settings.gateway)", UInt32(settings.mtu), state.networkProblems)
+        sites = state.network.sites.map { site in
+            .with {
+                ($0.site, $0.subnet) = (site.site.rawValue, "\(site.subnet)")
+                ($0.lans, $0.gatewayAddresses) = (
+                    site.lans.map(\.description), site.gatewayAddresses.map(\.description)
+                )
+            }
+        }
+        nodes = state.networkMembers.map { member in
+            .with {
+                ($0.node, $0.site, $0.gateway) = (member.node.rawValue, member.site.rawValue, member.isGateway)
+                ($0.address, $0.address6) = ("\(member.address)", "\(settings.ipv6(member.address))")
+                $0.ready = member.isLive && state.network.offer(of: member.node) != nil
+            }
+        }
+    }
+}

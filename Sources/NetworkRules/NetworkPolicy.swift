@@ -1,0 +1,215 @@
+package import ClusterModel
+package import StateCore
+
+/// Changes the rules and the guests of the cluster's network.
+package enum NetworkPolicyCommand: SubsystemCommand {
+    case addSiteRule(SiteRule, by: UserID, time: Timestamp)
+    case removeSiteRule(number: Int, by: UserID, time: Timestamp)
+    case addGuest(name: String, key: [UInt8], gateway: NodeID, until: Timestamp?, by: UserID, time: Timestamp)
+    case removeGuest(name: String, by: UserID, time: Timestamp)
+    /// Removes the guests whose date is over.
+    case expireGuests(time: Timestamp)
+    /// What a gateway says about itself.
+    case reportEntrance(Entrance)
+
+    /// The names in the stored form.
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case addSiteRule, removeSiteRule, addGuest, removeGuest, expireGuests, reportEntrance
+    }
+
+    package var requiredVersion: Int { 9 }
+
+    package var time: Timestamp? {
+        switch self {
+        case .addSiteRule(_, _, let time), .removeSiteRule(_, _, let time), .addGuest(_, _, _, _, _, let time),
+            .removeGuest(_, _, let time), .expireGuests(let time):
+            time
+        case .reportEntrance: nil
+        }
+    }
+}
+
+/// Where guests dial a gateway.
+package struct Entrance: Sendable, Codable, Equatable {
+    package let node: NodeID
+    /// WireGuard's public key; it stands in the guests' files, so no schedule replaces it.
+    package let key: [UInt8]
+    package let address: IPAddress
+    /// Of UDP.
+    package let port: UInt16
+
+    /// Takes the values as they are.
+    package init(node: NodeID, key: [UInt8], address: IPAddress, port: UInt16) {
+        (self.node, self.key, self.address, self.port) = (node, key, address, port)
+    }
+
+    /// Whether the address can be one of the internet.
+    package var isPublic: Bool { !Firewall.privateNetworks.contains { $0.contains(address) } }
+}
+
+/// A machine without an agent that has an address in the cluster's network.
+package struct Guest: Sendable, Codable, Equatable {
+    /// A DNS label.
+    package let name: String
+    /// WireGuard's public key.
+    package let key: [UInt8]
+    package let address: IPv4Address
+    /// As its configuration has it.
+    package let entrance: Entrance
+    /// Nil means until it is removed.
+    package let until: Timestamp?
+
+    /// Whether its date is over.
+    package func hasEnded(at time: Timestamp) -> Bool { until.map { $0 <= time } ?? false }
+}
+
+/// Who is let into the cluster's network, and who may talk to whom there.
+package struct NetworkPolicy: Sendable, Codable, Equatable {
+    /// A packet may have to pass all rules.
+    package static let limits = (rules: 256, ports: 16, guests: 1024)
+
+    /// The newest first; the first that fits decides.
+    package private(set) var rules: [SiteRule] = []
+    /// By name.
+    package private(set) var guests: [Guest] = []
+    /// By node.
+    package private(set) var entrances: [Entrance] = []
+    private var lastRule = 0
+    /// Addresses go round, so that the next guest does not inherit what others allow the address of the last.
+    private var lastGuest: UInt32 = 0
+
+    /// No rule and no guest.
+    package init() {}
+
+    /// Nil until the gateway has reported.
+    package func entrance(at node: NodeID) -> Entrance? { entrances.first { $0.node == node } }
+
+    /// Carries a command out, or refuses it and changes nothing.
+    package mutating func apply(
+        _ command: NetworkPolicyCommand,
+        in network: NetworkTable,
+        gateways: [NodeID],
+        audit: inout AuditLog
+    ) throws(Refusal) {
+        switch command {
+        case .addSiteRule(var rule, let user, let time):
+            try check(rule, in: network)
+            // Said again, it becomes the newest.
+            let others = rules.filter { $0.sentence != rule.sentence }
+            guard others.count < Self.limits.rules else {
+                throw Refusal(.exhausted, "There are \(others.count) rules. Remove one with `godwit site rule remove`.")
+            }
+            lastRule += 1
+            rule.number = lastRule
+            rules = [rule] + others
+            audit.add("Added rule \(rule.number): \(rule.sentence).", by: user.rawValue, at: time)
+        case .removeSiteRule(let number, let user, let time):
+            guard let place = rules.firstIndex(where: { $0.number == number }) else {
+                throw Refusal(.notFound, "There is no rule \(number). `godwit site rule list` shows every rule.")
+            }
+            audit.add("Removed rule \(number): \(rules.remove(at: place).sentence).", by: user.rawValue, at: time)
+        case .addGuest(let name, let key, let gateway, let until, let user, let time):
+            let place = try freePlace(in: network.requireOn().guests)
+            guard gateways.contains(gateway), let entrance = entrance(at: gateway) else {
+                let known = entrances.map(\.node).filter(gateways.contains).map(\.rawValue).joined(separator: ", ")
+                throw known.isEmpty
+                    ? Refusal(.conflict, "No gateway takes guests yet. `godwit status` says what is wrong.")
+                    : Refusal(.notFound, "'\(gateway)' is no gateway that takes guests. Name one of \(known).")
+            }
+            try add(Guest(name: name, key: key, address: place.address, entrance: entrance, until: until), at: time)
+            lastGuest = place.offset
+            let end = until.map { ", until \($0)" } ?? ""
+            audit.add("Guest \(name) has \(place.address) at gateway \(gateway)\(end).", by: user.rawValue, at: time)
+        case .removeGuest(let name, let user, let time):
+            try requireGuest(name)
+            remove(name)
+            audit.add("Removed guest \(name).", by: user.rawValue, at: time)
+        case .expireGuests(let time):
+            for guest in guests where guest.hasEnded(at: time) {
+                remove(guest.name)
+                audit.add("The time of guest \(guest.name) is over.", by: "leader", at: time)
+            }
+        case .reportEntrance(let entrance):
+            guard gateways.contains(entrance.node), entrance.key.count == 32 else {
+                throw Refusal(.stale, "Node \(entrance.node) is no gateway with a key of 32 bytes.")
+            }
+            entrances.removeAll { $0.node == entrance.node || !gateways.contains($0.node) }
+            entrances.insert(entrance, at: entrances.firstSortedIndex { $0.node >= entrance.node })
+        }
+    }
+
+    /// The network is switched off, and its addresses go with it.
+    package mutating func removeGuests() {
+        for guest in guests { remove(guest.name) }
+        entrances = []
+    }
+
+    /// With its rules, which a later guest of that name must not inherit.
+    private mutating func remove(_ name: String) {
+        guests.removeAll { $0.name == name }
+        rules.removeAll { [$0.from, $0.to].contains(.guest(name)) }
+    }
+
+    private mutating func add(_ guest: Guest, at time: Timestamp) throws(Refusal) {
+        guard isLabel(guest.name) else {
+            throw Refusal(.invalid, "A guest's name is 1 to 63 of a-z, 0-9 and '-', such as ada-laptop.")
+        }
+        guard guest.key.count == 32 else { throw Refusal(.invalid, "A public key of WireGuard has 32 bytes.") }
+        guard !guest.hasEnded(at: time) else { throw Refusal(.invalid, "That date is over. Name a later one.") }
+        if let other = guests.first(where: { $0.name == guest.name || $0.key == guest.key })?.name {
+            let what = other == guest.name ? "exists already" : "has that key"
+            throw Refusal(.conflict, "Guest \(other) \(what). Run `godwit site guest remove \(other)` first.")
+        }
+        guests.insert(guest, at: guests.firstSortedIndex { $0.name >= guest.name })
+    }
+
+    private func freePlace(in block: IPv4Prefix) throws(Refusal) -> (offset: UInt32, address: IPv4Address) {
+        let (size, used) = (block.last.rawValue - block.address.rawValue - 1, Set(guests.map(\.address)))
+        for step in 0..<size where guests.count < Self.limits.guests {
+            let offset = (lastGuest + step) % size + 1
+            let address = IPv4Address(rawValue: block.address.rawValue + offset)
+            if !used.contains(address) { return (offset, address) }
+        }
+        throw Refusal(
+            .exhausted,
+            "There is room for \(guests.count) guests. Remove one with `godwit site guest remove`."
+        )
+    }
+
+    private func requireGuest(_ name: String) throws(Refusal) {
+        guard guests.contains(where: { $0.name == name }) else {
+            throw Refusal(.notFound, "There is no guest \(name). `godwit site guest list` shows every guest.")
+        }
+    }
+
+    private func check(_ rule: SiteRule, in network: NetworkTable) throws(Refusal) {
+        _ = try network.requireOn()
+        guard rule.ports.count <= Self.limits.ports else {
+            throw Refusal(.invalid, "A rule has at most \(Self.limits.ports) ports. Write a range, such as 8000-8099.")
+        }
+        guard rule.from != .names, rule.to != .names || rule.ports.isEmpty else {
+            throw Refusal(.invalid, "'names' stands after --to, and without --port.")
+        }
+        if case .network(let one) = rule.from, case .network(let other) = rule.to,
+            one.address.isIPv6 != other.address.isIPv6
+        {
+            throw Refusal(.invalid, "No packet goes from \(rule.from) to \(rule.to). Write both in IPv4, or in IPv6.")
+        }
+        for party in [rule.from, rule.to] {
+            switch party {
+            case .guest(let name): try requireGuest(name)
+            case .site(let site) where network.site(site) == nil:
+                throw Refusal(
+                    .notFound,
+                    "There is no site \(site) in the network. `godwit network show` shows every site."
+                )
+            case .network(let prefix) where prefix != prefix.network:
+                throw Refusal(
+                    .invalid,
+                    "\(prefix) is an address within a network. Write \(prefix.network), or \(prefix.address)."
+                )
+            default: break
+            }
+        }
+    }
+}

@@ -1,0 +1,93 @@
+import ClusterState
+import Synchronization
+
+/// Lets regular looks become rare while the replicated state and its leader stay as they are.
+///
+/// Waking an agent costs more than all its looks. For `delay` after any news, and while no leader is known, a look
+/// keeps its own period; so nothing that follows from a change comes later for this.
+package final class IdleBackoff: Sendable {
+    /// What a look depends on.
+    package enum Concern: Sendable {
+        /// The leader, and whatever is not a job's.
+        case cluster
+        /// That, and the jobs.
+        case jobs
+    }
+
+    private struct State {
+        var isLeaderKnown = false
+        var stirred: (cluster: ContinuousClock.Instant, jobs: ContinuousClock.Instant) = (.now, .now)
+        var naps: [UInt64: (concern: Concern, task: Task<Void, any Error>)] = [:]
+        var lastNap: UInt64 = 0
+    }
+
+    private let state = Mutex(State())
+    private let delay: Duration
+    /// Between two looks when it is calm: what only the clock or a file changes is seen so late at most.
+    package let period: Duration
+
+    init(after delay: Duration = .seconds(10), period: Duration = .seconds(5)) {
+        (self.delay, self.period) = (delay, period)
+    }
+
+    /// Whether somebody waits longer than his own period.
+    var hasSleepers: Bool { state.withLock { !$0.naps.isEmpty } }
+
+    /// Whether ``wait(_:minding:)`` would take longer now.
+    package func isCalm(minding concern: Concern) -> Bool { state.withLock { isCalm($0, concern) } }
+
+    private func isCalm(_ state: State, _ concern: Concern) -> Bool {
+        state.isLeaderKnown && (concern == .cluster ? state.stirred.cluster : state.stirred.jobs) + delay <= .now
+    }
+
+    /// Sleeps until the next ``Ticker`` of `period`, or a later one while it is calm; throws when cancelled.
+    ///
+    /// `concern` is nil for one who has something under way, and so keeps to `period`.
+    package func wait(_ period: Duration, minding concern: Concern?) async throws {
+        guard let concern, let (number, nap) = beginNap(minding: concern) else { return try await Ticker.wait(period) }
+        let result = await withTaskCancellationHandler {
+            await nap.result
+        } onCancel: {
+            nap.cancel()
+        }
+        state.withLock { $0.naps[number] = nil }
+        if case .failure = result { try await Ticker.wait(period) }
+    }
+
+    private func beginNap(minding concern: Concern) -> (UInt64, Task<Void, any Error>)? {
+        state.withLock { state in
+            guard isCalm(state, concern) else { return nil }
+            let nap = Task(name: "idle backoff") { [period] in try await Ticker.wait(period) }
+            state.lastNap += 1
+            state.naps[state.lastNap] = (concern, nap)
+            return (state.lastNap, nap)
+        }
+    }
+
+    /// Tells of news; that of the cluster concerns everybody.
+    func stir(_ news: Concern) {
+        let naps = state.withLock { state in
+            state.stirred.jobs = .now
+            if news == .cluster { state.stirred.cluster = state.stirred.jobs }
+            return state.naps.values.filter { news == .cluster || $0.concern == .jobs }
+        }
+        for nap in naps { nap.task.cancel() }
+    }
+
+    func leaderChanged(isKnown: Bool) {
+        state.withLock { $0.isLeaderKnown = isKnown }
+        stir(.cluster)
+    }
+}
+
+extension Command {
+    /// Whether it changes nothing but jobs.
+    var isOfJobs: Bool {
+        switch self {
+        case .job(.prune): false
+        case .job, .flow, .checkpoint, .copy, .steer, .migration: true
+        case .attributed(.ofUser(_, let command)), .attributed(.ofNode(_, let command)): command.isOfJobs
+        default: false
+        }
+    }
+}

@@ -1,0 +1,278 @@
+import SubsystemCore
+import ClusterModel
+import ClusterState
+import ControlMessages
+import Jobs
+import Logging
+import Placement
+import Providers
+import Raft
+import Replication
+import ServiceLifecycle
+
+/// Makes providers do what the records of machines say, while this member leads, and reports what they answer.
+///
+/// It keeps nothing that matters: the next leader finds the same records, and every call can be made twice.
+actor ProviderOperationService: Service {
+    /// The longest pause between two tries.
+    private static let pauseLimit = Duration.seconds(30)
+
+    /// The classes that have the same machines at a provider.
+    private struct Source: Hashable {
+        var provider: String
+        var via: [NodeID]
+
+        init(_ settings: ClassSettings) { (provider, via) = (settings.provider, settings.via) }
+    }
+
+    private struct Listing {
+        var last: ContinuousClock.Instant?
+        var task: Task<Void, Never>?
+        var failureCount = 0
+        var canList = true
+    }
+
+    private let means: ScalingMeans
+    private let endpoint: ScalingEndpoint
+    private let calls: ProviderCalls
+    private var term: Term?
+    /// Orders that earlier leaders may have given already.
+    private var inherited: Set<MachineStep> = []
+    private var errands: [NodeID: (step: MachineStep, isFetch: Bool, task: Task<Void, Never>)] = [:]
+    /// Orders that their providers have taken.
+    private var ordered: Set<MachineStep> = []
+    private var listings: [Source: Listing] = [:]
+    /// Since when lists have lacked machines that should be there.
+    private var missing: [MachineStep: Timestamp] = [:]
+    /// When a machine was last on its way up or down: a late answer may still leave an orphan.
+    private var lastChange = ContinuousClock.now
+
+    init(_ means: ScalingMeans, endpoint: ScalingEndpoint) {
+        (self.means, self.endpoint, calls) = (means, endpoint, ProviderCalls(means))
+    }
+
+    func run() async throws {
+        means.output?.removeLeftovers()
+        await cancelWhenGracefulShutdown { [self] in
+            while !Task.isCancelled {
+                if await look() {
+                    try? await Ticker.wait(.milliseconds(200))
+                } else {
+                    try? await means.replica.idleBackoff.wait(.seconds(1), minding: .cluster)
+                }
+            }
+        }
+        for task in errands.values.map(\.task) + listings.values.compactMap(\.task) { task.cancel() }
+    }
+
+    /// Begins what is due; false when there is nothing to look after.
+    private func look() async -> Bool {
+        guard let present = await means.replica.leadingTerm, await !means.replica.state.machines.classes.isEmpty else {
+            return false
+        }
+        if present != term {
+            guard await means.replica.isUpToDate() else { return true }
+            inherited = Set(await means.replica.state.machines.all.map(MachineStep.init))
+            (term, errands, ordered, listings, lastChange) = (present, [:], [], [:], .now)
+        }
+        let state = await means.replica.state
+        let steps = Set(state.machines.all.map(MachineStep.init))
+        ordered.formIntersection(steps)
+        missing = missing.filter { steps.contains($0.key) }
+        let doubted = endpoint.with(present) { papers in
+            papers.reports = papers.reports.filter { steps.contains($0.key) }
+            return papers.observation.doubted
+        }
+        var urgent: Set<Source> = []
+        for record in state.machines.all {
+            guard let settings = state.machines.settings(record.className) else { continue }
+            let isChanging = record.power == .booting || record.power == .stopping
+            if isChanging { lastChange = .now }
+            if isChanging || record.power.isPaid && doubted?.contains(record.name) == true {
+                urgent.insert(Source(settings))
+            }
+            if isChanging || record.power == .draining && state.jobsLeft(on: record.name).isEmpty {
+                begin(record, settings, in: present)
+            }
+        }
+        let usual: Duration = lastChange.duration(to: .now) < .seconds(600) ? .seconds(10) : .seconds(60)
+        for settings in state.machines.classes {
+            list(for: settings, every: urgent.contains(Source(settings)) ? .seconds(2) : usual, in: present)
+        }
+        return true
+    }
+
+    // MARK: Orders
+
+    private func begin(_ record: MachineRecord, _ settings: ClassSettings, in term: Term) {
+        let (step, earlier) = (MachineStep(record), errands[record.name])
+        guard earlier?.step != step else { return }
+        // A start that is still busy may be setting the machine up; only its end is a reason to break that off.
+        if record.power == .stopping || earlier?.isFetch == true { earlier?.task.cancel() }
+        let task = Task(name: "scale.errand") {
+            if record.power == .stopping { await earlier?.task.value }
+            var (attempt, identity) = (0, String?.none)
+            let patienceEnd = ContinuousClock.now + settings.shutdownLimit
+            while !Task.isCancelled, await isCurrent(step, in: term) {
+                do {
+                    let report = try await carryOut(record, settings, attempt: attempt, identity: &identity, in: term)
+                    endpoint.with(term) { $0.reports[step] = report ?? $0.reports[step] }
+                    break
+                } catch {
+                    // Output is not worth a machine's price for ever.
+                    if record.power == .draining, attempt >= 3, .now > patienceEnd, await !holdsResults(record) {
+                        endpoint.with(term) { $0.reports[step] = .emptied(keeper: nil) }
+                        break
+                    }
+                    let what = record.power == .booting ? "started" : record.power == .stopping ? "stopped" : "emptied"
+                    complain(
+                        "Machine \(record.name) is not \(what) yet: \(error).",
+                        about: record.name.rawValue,
+                        in: term
+                    )
+                    try? await Task.sleep(for: min(.milliseconds(500) * (1 << min(attempt, 6)), Self.pauseLimit))
+                    attempt += 1
+                }
+            }
+            complain(nil, about: record.name.rawValue, in: term)
+        }
+        errands[record.name] = (step, record.power == .draining, task)
+    }
+
+    /// Results that exist nowhere else are worth a day of a machine, in which users can fetch them themselves.
+    private func holdsResults(_ record: MachineRecord) async -> Bool {
+        await means.replica.state.node(record.name)?.labels.contains(NodeRecord.keptOutputLabel) == true
+            && means.now() < (record.drained ?? record.since) + .seconds(86400)
+    }
+
+    private func isCurrent(_ step: MachineStep, in term: Term) async -> Bool {
+        guard await means.replica.leadingTerm == term else { return false }
+        return await means.replica.state.machines[step.name].map(MachineStep.init) == step
+    }
+
+    /// One try; nil when only the provider's list or the machine itself can tell more.
+    private func carryOut(
+        _ record: MachineRecord,
+        _ old: ClassSettings,
+        attempt: Int,
+        identity: inout String?,
+        in term: Term
+    ) async throws -> MachineReport? {
+        let (state, step) = (await means.replica.state, MachineStep(record))
+        let settings = state.machines.settings(old.name) ?? old
+        if record.power == .draining {
+            try await OutputFetch(means).fetch(from: record)
+            return .emptied(keeper: means.facts.node)
+        }
+        let action: ProviderCalls.Action =
+            record.power == .booting ? (record.suspends ? .wake : .start) : (record.suspends ? .suspend : .destroy)
+        if action == .start, settings.nodes.isEmpty, identity == nil {
+            identity = try await Certifier(means).newcomer(record, of: settings)
+        }
+        do {
+            let reply = try await calls.call(action, for: settings, attempt: attempt) { [identity] in
+                ($0.machine, $0.token) = (record.name.rawValue, record.token)
+                ($0.seeds, $0.identity) = (state.seeds(for: settings), identity ?? "")
+            }
+            if self.term == term { ordered.insert(step) }
+            if reply.canList { listings[Source(settings)]?.canList = true }
+            if record.power == .stopping { listings[Source(settings)]?.last = nil }
+            return record.power == .stopping && !reply.canList ? .suspended : nil
+        } catch {
+            guard error.kind == .refused else { throw error }
+            if action == .suspend, settings.nodes.isEmpty { return .failed(error.description) }
+            guard record.power == .booting else { throw error }
+            // An earlier try may have made it.
+            let mayExist = action == .start && (attempt > 0 || inherited.contains(step))
+            return mayExist ? .failed(error.description) : .refused(error.description)
+        }
+    }
+
+    private func complain(_ sentence: String?, about subject: String, in term: Term) {
+        let old = endpoint.with(term) { papers in
+            defer { papers.complaints[subject] = sentence }
+            return papers.complaints[subject] ?? ""
+        }
+        if let sentence, old != sentence { means.logger.warning("scale.failed", metadata: ["reason": "\(sentence)"]) }
+    }
+
+    // MARK: Lists
+
+    private func list(for settings: ClassSettings, every period: Duration, in term: Term) {
+        let source = Source(settings)
+        let listing = listings[source] ?? Listing()
+        let pause = max(period, min(.seconds(listing.failureCount * 2), Self.pauseLimit))
+        guard listing.canList, listing.task == nil, listing.last.map({ $0.duration(to: .now) >= pause }) ?? true else {
+            return
+        }
+        listings[source, default: listing].last = .now
+        listings[source]?.task = Task(name: "scale.list") {
+            let subject = "provider \(settings.provider)"
+            do {
+                complain(
+                    try await takeStock(for: settings, attempt: listing.failureCount, in: term),
+                    about: subject,
+                    in: term
+                )
+                listings[source]?.failureCount = 0
+            } catch {
+                listings[source]?.failureCount += 1
+                // Only an absence from an unbroken series of lists counts.
+                let machines = await means.replica.state.machines
+                missing = missing.filter { machines.settings(of: $0.key.name).map(Source.init) != source }
+                complain("The machines of \(subject) cannot be checked: \(error).", about: subject, in: term)
+            }
+            listings[source]?.task = nil
+        }
+    }
+
+    /// Compares a provider's list with the records and removes orphans; gives what only people can settle.
+    private func takeStock(for settings: ClassSettings, attempt: Int, in term: Term) async throws -> String? {
+        let (before, taken) = (await means.replica.state.machines, ordered)
+        let reply = try await calls.call(.list, for: settings, attempt: attempt)
+        listings[Source(settings)]?.canList = reply.canList
+        guard reply.canList, await means.replica.isUpToDate(), await means.replica.leadingTerm == term else {
+            return nil
+        }
+        let (inventory, now) = (
+            Inventory(found: reply.machines.map { FoundMachine($0, of: before.owner) }), means.now()
+        )
+        let own = before.all.filter { before.settings($0.className).map(Source.init) == Source(settings) }
+        for record in own {
+            let step = MachineStep(record)
+            missing[step] = inventory.lacks(record) ? missing[step] ?? now : nil
+            let absence = now - (missing[step] ?? now)
+            let report = inventory.report(on: record, isOrdered: taken.contains(step), absence: absence)
+            endpoint.with(term) { $0.reports[step] = Inventory.merge(report, into: $0.reports[step], of: record) }
+        }
+        var complaint = own.first { inventory.isAstray($0, now: now) }.map {
+            "Machine \($0.name) runs although it was stopped, and has not joined. Stop it at provider "
+                + "\(settings.provider) unless somebody works on it."
+        }
+        for mark in inventory.orphans(in: await means.replica.state.machines) {
+            let name = ProviderCalls.plain(mark.name)
+            do { try await destroy(orphan: mark, called: name, settings, attempt: attempt, in: term) } catch {
+                complaint = "An orphan \(name) of provider \(settings.provider) cannot be destroyed: \(error)."
+            }
+        }
+        return complaint
+    }
+
+    private func destroy(
+        orphan: MachineMark,
+        called name: String,
+        _ settings: ClassSettings,
+        attempt: Int,
+        in term: Term
+    ) async throws {
+        _ = try await calls.call(.destroy, for: settings, attempt: attempt) {
+            ($0.machine, $0.token) = (orphan.name, orphan.token)
+        }
+        let sentence =
+            "Destroy an orphan \(name.prefix(70)) of provider \(settings.provider): it has this cluster's mark, and "
+            + "nothing waits for it."
+        means.logger.notice("scale.decided", metadata: ["reason": "\(sentence)"])
+        let entry = Command.trust(.auditEntry(by: MachineTable.author, what: sentence, time: means.now()))
+        try await means.replica.propose(entry, in: term)
+    }
+}

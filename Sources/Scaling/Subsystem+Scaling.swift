@@ -1,0 +1,66 @@
+package import SubsystemCore
+package import ClusterModel
+import ClusterState
+package import Jobs
+package import Logging
+import Methods
+package import Peers
+package import Providers
+package import Replication
+import ServiceLifecycle
+package import TLS
+
+/// What all parts of scaling work with on one agent.
+package struct ScalingMeans: Sendable {
+    let facts: OwnNode
+    let replica: Replica
+    let link: any PeerLink
+    let logger: Logger
+    let now: @Sendable () -> Timestamp
+    /// What this agent can call, by name.
+    package var providers: [String: any Provider] = [:]
+    /// Nil where jobs write to no disk.
+    package var output: OutputFolders?
+    /// Nil on a network in memory, where no machine gets a certificate.
+    package var tls: ReloadableTLSContext?
+    /// That of `identity.issuer`; nil on most agents.
+    package var issuerFolder: String?
+
+    /// Those of an agent that has neither providers nor certificates.
+    package init(
+        facts: OwnNode,
+        replica: Replica,
+        link: any PeerLink,
+        logger: Logger,
+        now: @escaping @Sendable () -> Timestamp
+    ) {
+        (self.facts, self.replica, self.link, self.logger, self.now) = (facts, replica, link, logger, now)
+    }
+}
+
+extension Subsystem {
+    /// Starts and stops machines.
+    ///
+    /// `notice` says whether this agent's own machine is taken back; `enlist` gives an agent that is alone its record.
+    package static func scaling(
+        _ means: ScalingMeans,
+        notice: (@Sendable () async throws -> Bool)?,
+        enlist: @escaping @Sendable () async throws -> Void
+    ) -> Subsystem {
+        let (endpoint, certifier, calls) = (ScalingEndpoint(), Certifier(means), ProviderCalls(means))
+        let control = ScaleService(means: means, endpoint: endpoint, enlist: enlist)
+        let errands = ProviderOperationService(means, endpoint: endpoint)
+        return Subsystem(
+            "scaling",
+            routes: [
+                Route(.scaleShow, control.show), Route(.scaleSet, control.set), Route(.scaleAct, control.act),
+                Route(.enrol, certifier.enrol), Route(.certify, certifier.answer), Route(.providerCall, calls.answer),
+                Route(streaming: .outputFetch, OutputFetch(means).answer),
+            ],
+            controllers: [ScalingController(endpoint: endpoint)],
+            services: [errands] + (notice.map { [ReclaimService(means: means, notice: $0)] } ?? [])
+        ) {
+            await control.problems()
+        }
+    }
+}

@@ -1,0 +1,36 @@
+package import ClusterModel
+
+/// The versions of commands and stored state.
+package enum StateVersion {
+    /// The newest that this program knows.
+    package static let newest = 10
+    /// What every node of a cluster knows: before it, a cluster had one node.
+    package static let oldest = 2
+}
+
+/// The commands of one capability: an enum whose cases are stored under their own names.
+///
+/// The names of cases and of their payloads' fields are part of the stored form; a new field must be optional.
+package protocol SubsystemCommand: Sendable, Codable, Equatable {
+    /// The names of the cases; no other capability has any of them.
+    associatedtype CodingKeys: CodingKey, CaseIterable
+
+    /// The version of the state below which this is refused when it is applied.
+    ///
+    /// A new case, or a new field that changes what is done, answers with its version. What a release has answered
+    /// must never change, or its logs would give another state.
+    var requiredVersion: Int { get }
+
+    /// The version from which every program reads all of this and applies it alike; at least ``requiredVersion``.
+    ///
+    /// It only keeps commands out of the log, so it can make up for a ``requiredVersion`` that is too low.
+    var safeVersion: Int { get }
+
+    /// When it was made; nil for what has no time of its own.
+    var time: Timestamp? { get }
+}
+
+extension SubsystemCommand {
+    /// The required version, unless a capability knows better.
+    package var safeVersion: Int { requiredVersion }
+}

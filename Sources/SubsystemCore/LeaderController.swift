@@ -1,0 +1,69 @@
+package import ClusterModel
+package import ClusterState
+package import Logging
+package import Raft
+package import Replication
+
+/// Something that the leader decides for all: a view in, steps out, and nothing else.
+///
+/// A duty may remember, for one reign. What it remembered of a look whose proposals failed is forgotten.
+package protocol LeaderController: Sendable {
+    /// The first words of its lines in the log, such as `job.placement`.
+    var name: String { get }
+
+    /// The time between two looks when nothing happens; a multiple of ``LeaderLoop/beat``, which is the default.
+    var period: Duration { get }
+
+    /// The least time between two looks; none by default.
+    var pause: Duration { get }
+
+    /// Whether a change of these jobs is worth a look at once; by default it is not.
+    func isConcerned(by jobs: [JobID], in state: ClusterState) -> Bool
+
+    /// What is to be done now. Proposals are made together and in order, after the other steps.
+    mutating func steps(_ view: LeaderView) throws -> [LeaderStep]
+}
+
+extension LeaderController {
+    /// Every beat.
+    package var period: Duration { LeaderLoop.beat }
+
+    /// None.
+    package var pause: Duration { .zero }
+
+    /// Only time brings a look.
+    package func isConcerned(by jobs: [JobID], in state: ClusterState) -> Bool { false }
+}
+
+/// What a leader knows at one moment; it includes all that earlier leaders acknowledged.
+package struct LeaderView: Sendable {
+    /// The node that leads.
+    package var node: NodeID
+    package var state: ClusterState
+    package var group: ReplicaStatus
+    /// When each node last asked for its right to run.
+    package var liveness: NodeLiveness
+    /// Nodes that gossip doubts.
+    package var suspects: Set<NodeID>
+    /// Those, and the nodes that have not asked for their right to run for a while.
+    package var doubted: Set<NodeID>
+    /// Members whose certificates are about to be revoked.
+    package var shutOut: Set<RaftMemberID>
+    /// The moment by the clock of `liveness` and `group`.
+    package var steady: ContinuousClock.Instant
+    package var now: Timestamp
+    /// Draws so many bytes for a key.
+    package var secret: @Sendable (Int) throws -> [UInt8]
+}
+
+/// What a duty wants done; it is done in the term that decided it, or never.
+package enum LeaderStep: Sendable {
+    /// Proposes a command; `notice` is logged with `metadata` when it is accepted.
+    case propose(Command, notice: Logger.Message? = nil, metadata: Logger.Metadata = [:])
+    /// Declares a node lost, unless it has renewed its right to run since the view was taken.
+    case declareLost(NodeID)
+    /// Changes who is in the group or who votes.
+    case changeMembers(MembershipChange, reason: String)
+    /// Makes another voter the leader.
+    case handOver(to: RaftMemberID)
+}

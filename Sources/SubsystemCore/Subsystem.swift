@@ -1,0 +1,58 @@
+package import Methods
+package import Replication
+package import ServiceLifecycle
+
+/// One thing that an agent can do, with all that it takes; an agent is a list of these.
+package struct Subsystem: Sendable {
+    /// One word, in lower case.
+    let name: String
+    /// The methods that it answers.
+    package let routes: [Route]
+    /// What the leader does for it; every reign begins with these values.
+    package let controllers: [any LeaderController]
+    /// What runs on every agent, in the order of starting; they stop in the reverse one.
+    package let services: [any Service]
+    /// What is wrong with it now, for `godwit status`: one line each, with the remedy.
+    let problems: @Sendable () async -> [String]
+
+    package init(
+        _ name: String,
+        routes: [Route] = [],
+        controllers: [any LeaderController] = [],
+        services: [any Service] = [],
+        problems: @escaping @Sendable () async -> [String] = { [] }
+    ) {
+        (self.name, self.routes, self.controllers) = (name, routes, controllers)
+        (self.services, self.problems) = (services, problems)
+    }
+}
+
+extension [Subsystem] {
+    /// What is wrong with any of them, in their order.
+    package func problems() async -> [String] {
+        var lines: [String] = []
+        for capability in self { lines += await capability.problems() }
+        return lines
+    }
+}
+
+/// Does something again and again until the agent stops: at once, and then at each ``Ticker``.
+package func repeatUntilShutdown(every period: Duration, _ body: @escaping @Sendable () async -> Void) async {
+    await cancelWhenGracefulShutdown {
+        while !Task.isCancelled {
+            await body()
+            try? await Ticker.wait(period)
+        }
+    }
+}
+
+/// The same, but less often while it is calm; `body` says what its next look depends on, as ``IdleBackoff`` wants it.
+package func repeatUntilShutdown(
+    every period: Duration,
+    unless idleBackoff: IdleBackoff,
+    _ body: @escaping @Sendable () async -> IdleBackoff.Concern?
+) async {
+    await cancelWhenGracefulShutdown {
+        while !Task.isCancelled { try? await idleBackoff.wait(period, minding: await body()) }
+    }
+}

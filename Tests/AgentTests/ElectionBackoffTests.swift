@@ -1,0 +1,33 @@
+import ClusterModel
+import Testing
+
+@testable import Replication
+
+/// Leaders that follow each other quickly get more time, and only those.
+struct ElectionBackoffTests {
+    private let start = ContinuousClock.now
+    private var electionBackoff = ElectionBackoff()
+    private var term: UInt64 = 0
+
+    /// The factor after an election at so many seconds; its leader is seen twice.
+    private mutating func elect(at seconds: Int) -> Int {
+        let (now, before) = (start + .seconds(seconds), electionBackoff.factor(at: start + .seconds(seconds)))
+        term += 1
+        let news = (0..<2).map { _ in electionBackoff.hasLeader(in: Term(rawValue: term), at: now) }
+        #expect(news == [electionBackoff.factor(at: now) > before, false])
+        return electionBackoff.factor(at: now)
+    }
+
+    @Test mutating func `Each short reign doubles the timeout up to a bound, for a minute`() {
+        #expect([0, 5, 6, 7, 8, 30].map { elect(at: $0) } == [1, 1, 2, 4, 4, 4])
+        #expect([67, 68].map { electionBackoff.factor(at: start + .seconds($0)) } == [4, 1])
+        #expect([70, 71].map { elect(at: $0) } == [1, 2])
+    }
+
+    @Test mutating func `A leader whose agent has ended changes nothing`() {
+        for seconds in 0..<4 {
+            #expect(elect(at: seconds) == 1)
+            electionBackoff.leaderEnded()
+        }
+    }
+}
