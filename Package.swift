@@ -1,8 +1,8 @@
 // swift-tools-version: 6.3
 import PackageDescription
 
-// The house in one screen. Read from the top: a target may use only what stands above it, and only what it names.
-// `Tests/TidyTests` checks from the sources that this is so, and that the pure targets stay pure.
+// The modules in their layers. A module may import only what stands above it, and only what it or its layer names.
+// `Tests/TidyTests` checks that from the sources, and that the pure layers stay pure.
 
 let argumentParser = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 let http = Target.Dependency.product(name: "NIOHTTP1", package: "swift-nio")
@@ -12,6 +12,288 @@ let metrics = Target.Dependency.product(name: "Metrics", package: "swift-metrics
 let nio = Target.Dependency.product(name: "NIO", package: "swift-nio")
 let protobuf = Target.Dependency.product(name: "SwiftProtobuf", package: "swift-protobuf")
 let unixSignals = Target.Dependency.product(name: "UnixSignals", package: "swift-service-lifecycle")
+
+/// The targets in `Sources/FOLDER`; each of them may also import what is `shared`.
+func layer(_ folder: String, shared: [Target.Dependency] = [], _ targets: [Target]) -> [Target] {
+    for target in targets {
+        target.path = "Sources/\(folder)/\(target.name)"
+        target.dependencies += shared
+    }
+    return targets
+}
+
+/// A layer without clocks, randomness or I/O.
+func pureLayer(_ folder: String, shared: [Target.Dependency] = [], _ targets: [Target]) -> [Target] {
+    layer(folder, shared: shared, targets)
+}
+
+func module(_ name: String, _ uses: [Target.Dependency] = []) -> Target {
+    .target(name: name, dependencies: uses)
+}
+
+func program(_ name: String, _ uses: [Target.Dependency] = [], path: String? = nil, data: [String] = []) -> Target {
+    .executableTarget(name: name, dependencies: uses, path: path, exclude: data)
+}
+
+func systemLibrary(_ name: String, pkgConfig: String, debian: String) -> Target {
+    .systemLibrary(name: name, pkgConfig: pkgConfig, providers: [.apt([debian])])
+}
+
+/// Tests may import whatever the modules that they name depend on; `data` is read at run time.
+func tests(_ name: String, _ uses: [Target.Dependency], data: [String] = []) -> Target {
+    .testTarget(name: name, dependencies: uses, exclude: data)
+}
+
+let layers: [[Target]] = [
+    pureLayer(
+        "Model",
+        [
+            module("ClusterModel"),
+            module("WireFormat"),
+            module("JobModel", ["ClusterModel"]),
+            module("AgentConfiguration", ["ClusterModel"]),
+            module("ResourceSamples", ["ClusterModel"]),
+        ]
+    ),
+    pureLayer(
+        "State",
+        shared: ["ClusterModel"],
+        [
+            module("StateCore"),
+            module("TrustRules", ["JobModel", "StateCore"]),
+            module("AccessRules", ["JobModel", "StateCore"]),
+            module("NodeRules", ["StateCore"]),
+            module("NetworkRules", ["StateCore"]),
+            module("SiteRules", ["StateCore"]),
+            module("ShareRules", ["JobModel", "StateCore"]),
+            module("MachineRules", ["StateCore"]),
+            module("JobRules", ["JobModel", "StateCore", "AccessRules", "NodeRules", "ShareRules"]),
+            module(
+                "ClusterState",
+                [
+                    "JobModel", "StateCore", "TrustRules", "AccessRules", "NodeRules", "NetworkRules", "SiteRules",
+                    "ShareRules", "MachineRules", "JobRules",
+                ]
+            ),
+        ]
+    ),
+    pureLayer(
+        "Policies",
+        shared: ["ClusterModel"],
+        [
+            module("QoS", ["JobModel"]),
+            module("Checkpointing"),
+            module("Queueing"),
+            module("Elasticity", ["MachineRules", "Queueing"]),
+            module("Placement", ["JobModel", "ClusterState", "QoS", "Queueing", "Elasticity"]),
+        ]
+    ),
+    pureLayer(
+        "Protocols",
+        shared: ["ClusterModel", "WireFormat"],
+        [
+            module("SWIM"),
+            module("Raft"),
+            module("Overlay"),
+        ]
+    ),
+    layer(
+        "C",
+        [
+            systemLibrary("COpenSSL", pkgConfig: "openssl", debian: "libssl-dev"),
+            systemLibrary("CLZ4", pkgConfig: "liblz4", debian: "liblz4-dev"),
+            systemLibrary("CSQLite", pkgConfig: "sqlite3", debian: "libsqlite3-dev"),
+            systemLibrary("CYAML", pkgConfig: "yaml-0.1", debian: "libyaml-dev"),
+            .systemLibrary(name: "CPOSIX"),
+            module("CLinux"),
+            module("CNVML"),
+            module("CCurl"),
+            module("CExpat"),
+            module("CShims", ["COpenSSL"]),
+        ]
+    ),
+    layer(
+        "System",
+        shared: ["ClusterModel"],
+        [
+            module("LinuxSystem", ["ResourceSamples", "CLinux"]),
+            module("Digests", ["COpenSSL", "LinuxSystem"]),
+            module("YAML", ["CYAML"]),
+            module("Storage", ["CLZ4", "CSQLite"]),
+            module(
+                "Containers",
+                ["JobModel", "ResourceSamples", "AccessRules", "Checkpointing", "LinuxSystem", "YAML"]
+            ),
+            module("ImageStore", ["Checkpointing", "COpenSSL", "CLZ4", "LinuxSystem", "Digests"]),
+            module("Tunnels", ["Overlay", "LinuxSystem"]),
+            module("Providers", ["CCurl", "CExpat", "LinuxSystem"]),
+            module("GPU", ["ResourceSamples", "CNVML", "LinuxSystem"]),
+        ]
+    ),
+    layer(
+        "RPC",
+        [
+            module("TLS", ["ClusterModel", "COpenSSL", "CShims", nio]),
+            module("RPCMessages", [protobuf]),
+            module("Transport", ["ClusterModel", "WireFormat", "TLS", "RPCMessages", nio, protobuf]),
+            module("ControlMessages", ["RPCMessages", protobuf]),
+            module("Methods", ["TLS", "Transport", "ControlMessages", nio, protobuf]),
+        ]
+    ),
+    layer(
+        "Runtime",
+        shared: ["ClusterModel"],
+        [
+            module("Telemetry", [http, lifecycle, logging, metrics, nio]),
+            module(
+                "Replication",
+                ["JobModel", "ClusterState", "Raft", "Storage", "Transport", "Telemetry", logging, metrics]
+            ),
+            module("SubsystemCore", ["ClusterState", "Raft", "TLS", "Methods", "Replication", lifecycle, logging]),
+            module(
+                "Peers",
+                [
+                    "JobModel", "AgentConfiguration", "ClusterState", "Raft", "Storage", "Containers", "TLS",
+                    "Transport", "ControlMessages", "Methods", "Telemetry", "Replication", "SubsystemCore", metrics,
+                    nio, protobuf,
+                ]
+            ),
+        ]
+    ),
+    layer(
+        "Subsystems",
+        shared: [
+            "ClusterModel", "JobModel", "ClusterState", "Raft", "AgentConfiguration", "LinuxSystem", "TLS", "Transport",
+            "ControlMessages", "Methods", "Telemetry", "Replication", "SubsystemCore", "Peers", lifecycle, logging,
+            metrics, nio, protobuf,
+        ],
+        [
+            module("Gossip", ["WireFormat", "ResourceSamples", "SWIM"]),
+            module("Secrets", ["Storage"]),
+            module("Sites", ["Overlay"]),
+            module("Network", ["WireFormat", "Overlay", "Tunnels", "Sites"]),
+            module("Copies", ["Checkpointing", "Placement", "ImageStore", "Secrets"]),
+            module(
+                "Jobs",
+                [
+                    "ResourceSamples", "QoS", "Checkpointing", "Queueing", "Placement", "Storage", "Containers",
+                    "ImageStore", "GPU", "Copies",
+                ]
+            ),
+            module("Cluster", ["Placement", "Containers", "Gossip", "Secrets", "Jobs"]),
+            module("Certificates"),
+            module("Ports", ["Containers"]),
+            module("Scaling", ["Placement", "Providers", "Jobs"]),
+            module("Notifications", ["Providers"]),
+            module("Files", ["Placement", "Digests", "Containers", "Providers", "Secrets", "Jobs"]),
+            module(
+                "Control",
+                [
+                    "ResourceSamples", "Checkpointing", "Queueing", "Placement", "SWIM", "YAML", "Storage",
+                    "ImageStore", "GPU", "Gossip", "Secrets", "Copies", "Jobs", "Cluster", "Certificates",
+                ]
+            ),
+            module(
+                "Agent",
+                [
+                    "ResourceSamples", "QoS", "Placement", "YAML", "Storage", "Containers", "ImageStore", "Tunnels",
+                    "Providers", "GPU", "Gossip", "Secrets", "Sites", "Network", "Copies", "Jobs", "Cluster",
+                    "Certificates", "Ports", "Scaling", "Notifications", "Files", "Control", unixSignals,
+                ]
+            ),
+        ]
+    ),
+    layer(
+        "Client",
+        shared: ["ClusterModel"],
+        [
+            module("ForeignJobs", ["JobModel"]),
+            module("ControlAPI", ["TLS", "Transport", "ControlMessages", "Methods", nio, protobuf]),
+        ]
+    ),
+    layer(
+        "Programs",
+        [
+            program("godwitd", ["ClusterModel", "AgentConfiguration", "Agent", argumentParser]),
+            program(
+                "godwit",
+                [
+                    "JobModel", "LinuxSystem", "Digests", "YAML", "TLS", "Transport", "ControlMessages", "Methods",
+                    "ForeignJobs", "ControlAPI", argumentParser, nio, protobuf,
+                ]
+            ),
+            program("godwit-shim", ["CPOSIX", "CLinux"]),
+            program("godwit-init"),
+        ]
+    ),
+    layer(
+        "Simulation",
+        shared: ["ClusterModel"],
+        [
+            module(
+                "ClusterSim",
+                [
+                    "WireFormat", "JobModel", "MachineRules", "ClusterState", "QoS", "Checkpointing", "Queueing",
+                    "Elasticity", "Placement", "SWIM", "Raft", "Overlay",
+                ]
+            ),
+            program(
+                "godwit-sim",
+                [
+                    "JobModel", "ClusterState", "QoS", "Queueing", "Placement", "LinuxSystem", "ClusterSim",
+                    argumentParser,
+                ]
+            ),
+        ]
+    ),
+    [
+        program(
+            "integration",
+            [
+                "ClusterModel", "ResourceSamples", "LinuxSystem", "Providers", "TLS", "Transport", "ControlMessages",
+                "Methods", "ControlAPI", nio, protobuf,
+            ],
+            path: "integration",
+            data: [
+                "Benchmarks", "workloads", "LateTasks", "ThreadSanitizer", "late-tasks", "library", "providers",
+                "machines", "sites", "slurm", "test", "traces", "README.md",
+            ]
+        ),
+        tests("ClusterModelTests", ["JobModel"]),
+        tests("WireFormatTests", ["ClusterModel", "WireFormat"]),
+        tests("QoSTests", ["QoS"]),
+        tests("CheckpointingTests", ["Checkpointing"]),
+        tests("ClusterStateTests", ["ClusterState"], data: ["Stored"]),
+        tests("QueueingTests", ["Queueing"]),
+        tests("ElasticityTests", ["Elasticity"]),
+        tests("PlacementTests", ["Placement"]),
+        tests("SWIMTests", ["ClusterSim"]),
+        tests("RaftTests", ["Raft"], data: ["Scripts"]),
+        tests("ResourceSamplesTests", ["ResourceSamples"], data: ["Fixtures"]),
+        tests("AgentConfigurationTests", ["AgentConfiguration"]),
+        tests("LinuxSystemTests", ["LinuxSystem"]),
+        tests("TLSTests", ["LinuxSystem", "TLS", nio]),
+        tests("TransportTests", ["ControlAPI", nio, protobuf]),
+        tests("StorageTests", ["JobModel", "Storage"]),
+        tests("ContainersTests", ["Containers"], data: ["Recorded"]),
+        tests("ImageStoreTests", ["ImageStore"]),
+        tests("GPUTests", ["GPU"], data: ["Stub"]),
+        tests("ProvidersTests", ["Providers"]),
+        tests("NetworkTests", ["Network"]),
+        tests("SitesTests", ["Sites", logging, nio, protobuf]),
+        tests("AgentTests", ["Agent", "ControlAPI", lifecycle, logging, metrics, nio, protobuf]),
+        tests(
+            "GodwitTests",
+            [
+                "AgentConfiguration", "LinuxSystem", "YAML", "Methods", "ForeignJobs", "godwitd", "godwit",
+                argumentParser, protobuf,
+            ],
+            data: ["Golden"]
+        ),
+        tests("ClusterSimTests", ["ClusterSim"], data: ["Histories", "RecordedCluster.txt"]),
+        tests("IntegrationTests", ["integration"]),
+    ],
+]
 
 let package = Package(
     name: "godwit",
@@ -28,417 +310,55 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
         .package(url: "https://github.com/apple/swift-metrics", from: "2.13.0"),
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
-        // Nothing here uses its traits, and their order changes from build to build, for which all of it was compiled
-        // again.
+        // Nothing here uses its traits. Their order changes from build to build, which recompiles all of it.
         .package(url: "https://github.com/apple/swift-protobuf", from: "1.39.0", traits: []),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
     ],
-    targets: [
-        // MARK: Vocabulary (pure)
-        .target(name: "ClusterModel"),
-        .target(name: "WireFormat"),
-
-        // MARK: Protocols and policies (pure)
-        .target(name: "QoS", dependencies: ["ClusterModel"]),
-        .target(name: "Checkpointing", dependencies: ["ClusterModel"]),
-        .target(name: "StateCore", dependencies: ["ClusterModel"]),
-        .target(name: "TrustRules", dependencies: ["ClusterModel", "StateCore"]),
-        .target(name: "AccessRules", dependencies: ["ClusterModel", "StateCore"]),
-        .target(name: "NodeRules", dependencies: ["ClusterModel", "StateCore"]),
-        .target(name: "NetworkRules", dependencies: ["ClusterModel", "StateCore"]),
-        .target(name: "SiteRules", dependencies: ["ClusterModel", "StateCore"]),
-        .target(name: "ShareRules", dependencies: ["ClusterModel", "StateCore"]),
-        .target(name: "MachineRules", dependencies: ["ClusterModel", "StateCore"]),
-        .target(
-            name: "JobRules",
-            dependencies: ["ClusterModel", "StateCore", "AccessRules", "NodeRules", "ShareRules"]
-        ),
-        .target(
-            name: "ClusterState",
-            dependencies: [
-                "ClusterModel", "StateCore", "TrustRules", "AccessRules", "NodeRules", "SiteRules", "JobRules",
-                "ShareRules", "MachineRules", "NetworkRules",
-            ]
-        ),
-        .target(name: "Queueing", dependencies: ["ClusterModel"]),
-        .target(name: "Elasticity", dependencies: ["ClusterModel", "MachineRules", "Queueing"]),
-        .target(name: "Placement", dependencies: ["ClusterModel", "QoS", "Queueing", "Elasticity", "ClusterState"]),
-        .target(name: "SWIM", dependencies: ["ClusterModel", "WireFormat"]),
-        .target(name: "Raft", dependencies: ["ClusterModel", "WireFormat"]),
-        .target(name: "Overlay", dependencies: ["ClusterModel", "WireFormat"]),
-        .target(name: "ResourceSamples", dependencies: ["ClusterModel"]),
-        .target(name: "AgentConfiguration", dependencies: ["ClusterModel"]),
-        .target(name: "ForeignJobs", dependencies: ["ClusterModel"]),
-
-        // MARK: System: the only code that touches the kernel or a C library
-        .systemLibrary(name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
-        .systemLibrary(name: "CLZ4", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"])]),
-        .systemLibrary(name: "CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
-        .systemLibrary(name: "CYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
-        .systemLibrary(name: "CPOSIX"),
-        .target(name: "CLinux"),
-        .target(name: "CNVML"),
-        .target(name: "CCurl"),
-        .target(name: "CExpat"),
-        .target(name: "CShims", dependencies: ["COpenSSL"]),
-        .target(name: "LinuxSystem", dependencies: ["CLinux", "ResourceSamples", "ClusterModel"]),
-        .target(name: "Digests", dependencies: ["COpenSSL", "LinuxSystem"]),
-        .target(name: "YAML", dependencies: ["CYAML", "ClusterModel"]),
-        .target(name: "TLS", dependencies: ["COpenSSL", "CShims", "ClusterModel", nio]),
-        .target(name: "ControlMessages", dependencies: [protobuf]),
-        .target(
-            name: "Transport",
-            dependencies: ["TLS", "WireFormat", "ClusterModel", "ControlMessages", nio, protobuf]
-        ),
-        .target(name: "Storage", dependencies: ["CLZ4", "CSQLite", "ClusterModel"]),
-        .target(
-            name: "Containers",
-            dependencies: ["LinuxSystem", "AccessRules", "Checkpointing", "ClusterModel", "ResourceSamples", "YAML"]
-        ),
-        .target(
-            name: "ImageStore",
-            dependencies: ["CLZ4", "COpenSSL", "Checkpointing", "ClusterModel", "Digests", "LinuxSystem"]
-        ),
-        .target(name: "Tunnels", dependencies: ["ClusterModel", "LinuxSystem", "Overlay"]),
-        .target(name: "Providers", dependencies: ["CCurl", "CExpat", "ClusterModel", "LinuxSystem"]),
-        .target(name: "GPU", dependencies: ["CNVML", "LinuxSystem", "ResourceSamples", "ClusterModel"]),
-
-        // MARK: What capabilities are made of
-        .target(name: "Methods", dependencies: ["TLS", "ControlMessages", "Transport", nio, protobuf]),
-        .target(name: "Telemetry", dependencies: ["ClusterModel", http, lifecycle, logging, metrics, nio]),
-        .target(
-            name: "Replication",
-            dependencies: [
-                "ClusterModel", "ClusterState", "Raft", "Transport", "Storage", "Telemetry", logging, metrics,
-            ]
-        ),
-        .target(
-            name: "SubsystemCore",
-            dependencies: ["ClusterModel", "ClusterState", "Raft", "TLS", "Methods", "Replication", lifecycle, logging]
-        ),
-        .target(
-            name: "Peers",
-            dependencies: [
-                "ClusterModel", "ClusterState", "Raft", "AgentConfiguration", "TLS", "ControlMessages", "Transport",
-                "Storage", "Containers", "Methods", "Telemetry", "Replication", "SubsystemCore", metrics, nio, protobuf,
-            ]
-        ),
-
-        // MARK: Capabilities
-        .target(
-            name: "Gossip",
-            dependencies: [
-                "ClusterModel", "WireFormat", "ClusterState", "SWIM", "ResourceSamples", "AgentConfiguration", "TLS",
-                "ControlMessages", "Transport", "Methods", "Telemetry", "Replication", "SubsystemCore", "Peers",
-                lifecycle, logging, metrics, nio, protobuf,
-            ]
-        ),
-        .target(
-            name: "Secrets",
-            dependencies: [
-                "ClusterModel", "ClusterState", "Raft", "LinuxSystem", "TLS", "ControlMessages", "Transport", "Storage",
-                "Methods", "Replication", "SubsystemCore", "Peers", lifecycle, logging, protobuf,
-            ]
-        ),
-        .target(
-            name: "Sites",
-            dependencies: [
-                "ClusterModel", "ClusterState", "Raft", "Overlay", "AgentConfiguration", "LinuxSystem", "TLS",
-                "ControlMessages", "Transport", "Methods", "Replication", "SubsystemCore", "Peers", logging, nio,
-                protobuf,
-            ]
-        ),
-        .target(
-            name: "Network",
-            dependencies: [
-                "ClusterModel", "ClusterState", "LinuxSystem", "TLS", "ControlMessages", "Transport", "Tunnels",
-                "Methods", "Replication", "SubsystemCore", "Peers", "WireFormat", "Overlay", "AgentConfiguration",
-                "Sites", lifecycle, logging, protobuf,
-            ]
-        ),
-        .target(
-            name: "Copies",
-            dependencies: [
-                "ClusterModel", "Checkpointing", "ClusterState", "Placement", "LinuxSystem", "ControlMessages",
-                "Transport", "ImageStore", "Methods", "Telemetry", "Replication", "SubsystemCore", "Peers", "Secrets",
-                lifecycle,
-                logging, metrics, protobuf,
-            ]
-        ),
-        .target(
-            name: "Jobs",
-            dependencies: [
-                "ClusterModel", "QoS", "Checkpointing", "ClusterState", "Placement", "Queueing", "Raft",
-                "ResourceSamples",
-                "AgentConfiguration", "LinuxSystem", "ControlMessages", "Transport", "Storage", "Containers",
-                "ImageStore", "GPU", "Methods", "Telemetry", "Replication", "SubsystemCore", "Peers", "Copies",
-                lifecycle, logging, metrics, protobuf,
-            ]
-        ),
-        .target(
-            name: "Cluster",
-            dependencies: [
-                "ClusterModel", "ClusterState", "Placement", "Raft", "AgentConfiguration", "LinuxSystem", "TLS",
-                "ControlMessages", "Transport", "Containers", "Methods", "Replication", "SubsystemCore", "Peers",
-                "Gossip", "Secrets", "Jobs", lifecycle, logging,
-            ]
-        ),
-        .target(
-            name: "Certificates",
-            dependencies: [
-                "ClusterModel", "ClusterState", "TLS", "ControlMessages", "Transport", "Methods", "Telemetry",
-                "Raft", "AgentConfiguration", "Replication", "SubsystemCore", "Peers", lifecycle, logging,
-                metrics, nio, protobuf,
-            ]
-        ),
-        .target(
-            name: "Ports",
-            dependencies: [
-                "ClusterModel", "ClusterState", "LinuxSystem", "TLS", "ControlMessages", "Transport", "Containers",
-                "Methods", "Replication", "SubsystemCore", "Peers", nio, protobuf,
-            ]
-        ),
-        .target(
-            name: "Scaling",
-            dependencies: [
-                "ClusterModel", "ClusterState", "Placement", "Raft", "AgentConfiguration", "LinuxSystem", "TLS",
-                "ControlMessages", "Transport", "Providers", "Methods", "Replication", "SubsystemCore", "Peers", "Jobs",
-                lifecycle, logging, nio, protobuf,
-            ]
-        ),
-        .target(
-            name: "Notifications",
-            dependencies: [
-                "ClusterModel", "ClusterState", "LinuxSystem", "Providers", "Replication", "SubsystemCore", lifecycle,
-            ]
-        ),
-        .target(
-            name: "Files",
-            dependencies: [
-                "ClusterModel", "ClusterState", "Placement", "Raft", "LinuxSystem", "Digests", "TLS", "ControlMessages",
-                "Transport", "Containers", "Providers", "Methods", "Replication", "SubsystemCore", "Peers", "Secrets",
-                "Jobs", lifecycle, logging, protobuf,
-            ]
-        ),
-        .target(
-            name: "Control",
-            dependencies: [
-                "ClusterModel", "Checkpointing", "ClusterState", "Placement", "Queueing", "SWIM", "Raft",
-                "ResourceSamples",
-                "LinuxSystem", "TLS", "ControlMessages", "Transport", "Storage", "ImageStore", "GPU", "Methods",
-                "Telemetry", "Replication", "SubsystemCore", "Peers", "Gossip", "Secrets", "Copies", "Jobs", "Cluster",
-                "Certificates", "YAML", lifecycle, logging, metrics, nio, protobuf,
-            ]
-        ),
-
-        // MARK: Agent and client
-        .target(
-            name: "Agent",
-            dependencies: [
-                "ClusterModel", "QoS", "ClusterState", "Placement", "Raft", "ResourceSamples", "AgentConfiguration",
-                "LinuxSystem", "TLS", "Transport", "Storage", "Containers", "ImageStore", "GPU", "Telemetry",
-                "Replication", "SubsystemCore", "Peers", "Gossip", "Secrets", "Copies", "Jobs", "Cluster",
-                "Certificates", "Sites", "Tunnels", "Network", "Providers", "Scaling",
-                "Ports", "Notifications", "Files", "Control", "YAML", lifecycle, logging, metrics, nio, unixSignals,
-            ]
-        ),
-        .target(
-            name: "ControlAPI",
-            dependencies: ["ClusterModel", "TLS", "ControlMessages", "Transport", "Methods", nio, protobuf]
-        ),
-
-        // MARK: Programs
-        .executableTarget(
-            name: "godwitd",
-            dependencies: ["ClusterModel", "AgentConfiguration", "Agent", argumentParser]
-        ),
-        .executableTarget(
-            name: "godwit",
-            dependencies: [
-                "ControlAPI", "ControlMessages", "Methods", "ClusterModel", "ForeignJobs", "LinuxSystem", "Digests",
-                "TLS",
-                "Transport", "YAML", nio, protobuf, argumentParser,
-            ]
-        ),
-        .executableTarget(name: "godwit-shim", dependencies: ["CLinux", "CPOSIX"]),
-        // Without any library, so that it runs in every image; the linker is told through the Swift compiler.
-        .executableTarget(
-            name: "godwit-init",
-            cSettings: [
-                .unsafeFlags([
-                    "-Os", "-ffreestanding", "-fno-builtin", "-fno-pic", "-fno-stack-protector", "-fno-sanitize=all",
-                ])
-            ],
-            linkerSettings: [
-                .unsafeFlags([
-                    "-nostartfiles", "-static-stdlib", "-Xclang-linker", "-nostdlib", "-Xclang-linker", "-no-pie",
-                    "-Xlinker", "-static", "-Xlinker", "-s",
-                ])
-            ]
-        ),
-
-        // MARK: Verification
-        .target(
-            name: "ClusterSim",
-            dependencies: [
-                "ClusterModel", "Checkpointing", "ClusterState", "Placement", "QoS", "Queueing", "Elasticity", "Raft",
-                "SWIM", "WireFormat", "Overlay", "MachineRules",
-            ]
-        ),
-        .executableTarget(
-            name: "godwit-sim",
-            dependencies: [
-                "ClusterState", "Placement", "Queueing", "ClusterSim", "ClusterModel", "QoS", "LinuxSystem",
-                argumentParser,
-            ]
-        ),
-        .executableTarget(
-            name: "integration",
-            dependencies: [
-                "ControlAPI", "ControlMessages", "Methods", "ClusterModel", "Transport", "TLS", "LinuxSystem",
-                "ResourceSamples", "Providers", nio, protobuf,
-            ],
-            path: "integration",
-            exclude: [
-                "Benchmarks", "workloads", "LateTasks", "ThreadSanitizer", "late-tasks", "library", "providers",
-                "machines", "sites", "slurm", "test", "traces",
-                "README.md",
-            ]
-        ),
-        .testTarget(name: "ClusterModelTests", dependencies: ["ClusterModel"]),
-        .testTarget(name: "WireFormatTests", dependencies: ["WireFormat", "ClusterModel"]),
-        .testTarget(name: "QoSTests", dependencies: ["QoS", "ClusterModel"]),
-        .testTarget(name: "CheckpointingTests", dependencies: ["Checkpointing", "ClusterModel"]),
-        .testTarget(
-            name: "ClusterStateTests",
-            dependencies: ["ClusterState", "ClusterModel"],
-            exclude: ["Stored"]
-        ),
-        .testTarget(name: "QueueingTests", dependencies: ["Queueing", "ClusterModel"]),
-        .testTarget(name: "ElasticityTests", dependencies: ["Elasticity", "MachineRules", "Queueing", "ClusterModel"]),
-        .testTarget(
-            name: "PlacementTests",
-            dependencies: ["Placement", "Queueing", "QoS", "ClusterState", "ClusterModel"]
-        ),
-        .testTarget(name: "SWIMTests", dependencies: ["ClusterSim", "SWIM", "ClusterModel", "WireFormat"]),
-        .testTarget(
-            name: "RaftTests",
-            dependencies: ["Raft", "ClusterModel", "WireFormat"],
-            exclude: ["Scripts"]
-        ),
-        .testTarget(
-            name: "ResourceSamplesTests",
-            dependencies: ["ResourceSamples", "ClusterModel"],
-            exclude: ["Fixtures"]
-        ),
-        .testTarget(name: "AgentConfigurationTests", dependencies: ["AgentConfiguration", "ClusterModel"]),
-        .testTarget(
-            name: "LinuxSystemTests",
-            dependencies: ["LinuxSystem", "ResourceSamples", "ClusterModel"]
-        ),
-        .testTarget(name: "TLSTests", dependencies: ["TLS", "ClusterModel", "LinuxSystem", nio]),
-        .testTarget(
-            name: "TransportTests",
-            dependencies: [
-                "Transport", "ControlAPI", "ControlMessages", "Methods", "TLS", "WireFormat", "ClusterModel", nio,
-                protobuf,
-            ]
-        ),
-        .testTarget(name: "StorageTests", dependencies: ["Storage", "ClusterModel", "CSQLite"]),
-        .testTarget(
-            name: "ContainersTests",
-            dependencies: [
-                "Containers", "AccessRules", "LinuxSystem", "ResourceSamples", "Checkpointing", "ClusterModel",
-            ],
-            exclude: ["Recorded"]
-        ),
-        .testTarget(name: "ImageStoreTests", dependencies: ["ImageStore", "Checkpointing", "ClusterModel"]),
-        .testTarget(
-            name: "GPUTests",
-            dependencies: ["GPU", "LinuxSystem", "ResourceSamples", "ClusterModel"],
-            exclude: ["Stub"]
-        ),
-        .testTarget(name: "ProvidersTests", dependencies: ["Providers", "ClusterModel", "LinuxSystem"]),
-        .testTarget(
-            name: "NetworkTests",
-            dependencies: ["Network", "Tunnels", "Overlay", "LinuxSystem", "ClusterModel"]
-        ),
-        .testTarget(
-            name: "SitesTests",
-            dependencies: [
-                "Sites", "Overlay", "ClusterModel", "ClusterState", "Raft", "AgentConfiguration", "TLS",
-                "ControlMessages", "Transport", "Methods", "Peers", logging, nio, protobuf,
-            ]
-        ),
-        .testTarget(
-            name: "AgentTests",
-            dependencies: [
-                "ClusterModel", "QoS", "Checkpointing", "ClusterState", "Placement", "SWIM", "Raft", "ResourceSamples",
-                "AgentConfiguration", "LinuxSystem", "TLS", "ControlMessages", "Transport", "Storage", "Containers",
-                "ImageStore", "GPU", "Methods", "Telemetry", "Replication", "SubsystemCore", "Peers", "Gossip",
-                "Secrets", "Copies",
-                "Jobs", "Cluster", "Certificates", "Ports", "Tunnels", "Network", "Providers", "Scaling", "Control",
-                "Notifications", "Files", "Digests", "Agent", "ControlAPI", "YAML", "COpenSSL",
-                lifecycle,
-                logging,
-                metrics, nio,
-                protobuf,
-            ]
-        ),
-        .testTarget(
-            name: "GodwitTests",
-            dependencies: [
-                "YAML", "godwit", "godwitd", "Methods", "AgentConfiguration", "ClusterModel", "ControlMessages",
-                "ForeignJobs", "Transport", "LinuxSystem",
-                protobuf,
-                argumentParser,
-            ],
-            exclude: ["Golden"]
-        ),
-        .testTarget(
-            name: "ClusterSimTests",
-            dependencies: ["ClusterSim", "ClusterModel", "QoS", "Queueing", "Elasticity", "Raft", "Overlay"],
-            exclude: ["Histories", "RecordedCluster.txt"]
-        ),
-        .testTarget(name: "IntegrationTests", dependencies: ["integration", "Transport"]),
-    ]
+    targets: layers.flatMap(\.self)
 )
 
 // The benchmarks, on demand: a normal build fetches no peer that Godwit is only measured against.
 if Context.environment["GODWIT_BENCHMARKS"] != nil {
     package.dependencies.append(.package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.0"))
     package.products.append(.executable(name: "godwit-bench", targets: ["godwit-bench"]))
-    package.targets.append(
-        .executableTarget(
-            name: "godwit-bench",
-            dependencies: [
-                "CLZ4", "Checkpointing", "ClusterModel", "ClusterSim", "Containers", "ControlAPI", "ControlMessages",
-                "Methods",
-                "ImageStore", "LinuxSystem", "QoS", "ResourceSamples", "TLS", "Transport",
-                argumentParser, nio, protobuf, .product(name: "NIOTLS", package: "swift-nio"),
-                .product(name: "NIOSSL", package: "swift-nio-ssl"),
-            ],
-            path: "integration/Benchmarks",
-            exclude: ["workloads"]
-        )
+    let benchmarks = program(
+        "godwit-bench",
+        [
+            "JobModel", "ResourceSamples", "QoS", "Checkpointing", "CLZ4", "LinuxSystem", "Containers", "ImageStore",
+            "TLS", "Transport", "ControlMessages", "Methods", "ControlAPI", "ClusterSim", argumentParser, nio, protobuf,
+        ],
+        path: "integration/Benchmarks",
+        data: ["workloads"]
     )
+    benchmarks.dependencies += [
+        .product(name: "NIOTLS", package: "swift-nio"), .product(name: "NIOSSL", package: "swift-nio-ssl"),
+    ]
+    package.targets.append(benchmarks)
+}
+
+// SwiftPM recompiles a module only when a direct dependency changes. Its code also relies on the memory layout of
+// types from indirect ones, so an incremental build would keep stale objects.
+var needs: [String: Set<String>] = [:]
+for target in package.targets {
+    let direct = Set(target.dependencies.compactMap { if case .byNameItem(let name, _) = $0 { name } else { nil } })
+    let all = direct.reduce(direct) { $0.union(needs[$1] ?? []) }
+    needs[target.name] = all
+    target.dependencies += all.subtracting(direct).sorted().map { .target(name: $0) }
 }
 
 // Some targets with all that they need, on demand: a sanitizer need not build what it is not to look at.
 if let names = Context.environment["GODWIT_TARGETS"] {
     var wanted: Set<String> = []
-    var open = names.split(separator: " ").map(String.init)
-    while let name = open.popLast() {
-        guard wanted.insert(name).inserted else { continue }
-        guard let target = package.targets.first(where: { $0.name == name }) else { fatalError("no target \(name)") }
-        open += target.dependencies.compactMap { if case .byNameItem(let name, _) = $0 { name } else { nil } }
+    for name in names.split(separator: " ").map(String.init) {
+        guard let needed = needs[name] else { fatalError("no target \(name)") }
+        wanted.formUnion(needed.union([name]))
     }
     package.targets.removeAll { !wanted.contains($0.name) }
     package.products.removeAll { !wanted.contains($0.name) }
 }
 
-// What protoc generates is not ours to make memory-safe by annotation; it is a target of its own so that all else is.
-let generated: Set = ["ControlMessages"]
+// What protoc generates is not ours to make memory-safe by annotation; it has its own targets so that all else is.
+let generated: Set = ["RPCMessages", "ControlMessages"]
 
 let shipped: Set = ["godwit", "godwitd", "godwit-init", "godwit-shim"]
 
@@ -481,6 +401,21 @@ for target in package.targets where target.type != .system {
         }
         target.linkerSettings =
             (target.linkerSettings ?? []) + [.unsafeFlags(["-use-ld=lld"] + options, .when(configuration: .release))]
+    }
+    // Without any library, so that it runs in every image; the linker is told through the Swift compiler.
+    if target.name == "godwit-init" {
+        target.cSettings = [
+            .unsafeFlags([
+                "-Os", "-ffreestanding", "-fno-builtin", "-fno-pic", "-fno-stack-protector", "-fno-sanitize=all",
+            ])
+        ]
+        target.linkerSettings?.insert(
+            .unsafeFlags([
+                "-nostartfiles", "-static-stdlib", "-Xclang-linker", "-nostdlib", "-Xclang-linker", "-no-pie",
+                "-Xlinker", "-static", "-Xlinker", "-s",
+            ]),
+            at: 0
+        )
     }
     #if arch(x86_64)
     // Only where that was tried. The toolchain keeps the embedded library among the shared ones.

@@ -1,5 +1,5 @@
 import Checkpointing
-import ClusterModel
+import JobModel
 import ImageStore
 import Synchronization
 import Testing

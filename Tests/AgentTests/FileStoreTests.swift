@@ -1,4 +1,4 @@
-import ClusterModel
+import JobModel
 import Digests
 import Glibc
 import LinuxSystem

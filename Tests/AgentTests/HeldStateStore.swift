@@ -1,4 +1,4 @@
-import ClusterModel
+import JobModel
 import Storage
 import Synchronization
 

@@ -14,7 +14,10 @@ struct IdleBackoffTests {
         return idleBackoff
     }
 
-    private func sleeper(_ idleBackoff: IdleBackoff, minding concern: IdleBackoff.Concern) async -> Task<Void, any Error> {
+    private func sleeper(
+        _ idleBackoff: IdleBackoff,
+        minding concern: IdleBackoff.Concern
+    ) async -> Task<Void, any Error> {
         let task = Task { try await idleBackoff.wait(Self.period, minding: concern) }
         while !idleBackoff.hasSleepers { await Task.yield() }
         return task

@@ -1,4 +1,4 @@
-import ClusterModel
+import JobModel
 import ClusterState
 import Logging
 import Placement
@@ -36,7 +36,9 @@ struct LeaderLoopTests {
     private static func rig(
         _ others: [String],
         suspects: Set<NodeID> = [],
-        controllers: [any LeaderController] = [AnnouncementController(), LossController(), PlacementController(), KeyringController()]
+        controllers: [any LeaderController] = [
+            AnnouncementController(), LossController(), PlacementController(), KeyringController(),
+        ]
     ) async throws -> Rig {
         let (bench, clocks) = (Bench(), Clocks())
         let replica = try await Replica(
@@ -65,7 +67,13 @@ struct LeaderLoopTests {
             logger: bench.logger,
             now: { clocks.now }
         )
-        let leader = LeaderLoop(controllers, leadership: leadership, replica: replica, hub: ChangeHub(), logger: bench.logger)
+        let leader = LeaderLoop(
+            controllers,
+            leadership: leadership,
+            replica: replica,
+            hub: ChangeHub(),
+            logger: bench.logger
+        )
         return Rig(clocks: clocks, replica: replica, leadership: leadership, leader: leader)
     }
 
@@ -97,7 +105,13 @@ struct LeaderLoopTests {
             logger: bench.logger,
             now: { bench.time.now }
         )
-        let leader = LeaderLoop([], leadership: leadership, replica: bench.replica, hub: bench.hub, logger: bench.logger)
+        let leader = LeaderLoop(
+            [],
+            leadership: leadership,
+            replica: bench.replica,
+            hub: bench.hub,
+            logger: bench.logger
+        )
         _ = try await bench.running(Bench.specification("first") { $0.resources.memory = .gibibytes(3) })
         #expect(await leader.concern() == .jobs)
         let second = Bench.specification("second") { job in

@@ -1,5 +1,5 @@
 import AgentConfiguration
-import ClusterModel
+import JobModel
 import Containers
 import Glibc
 import LinuxSystem

@@ -1,4 +1,4 @@
-import ClusterModel
+import JobModel
 import ClusterState
 import ControlMessages
 import Foundation
@@ -23,7 +23,7 @@ struct MethodsTests {
     }
 
     @Test func `Every method of the contract has a route, which streams where the contract says so`() async throws {
-        let contract = URL(filePath: #filePath).appending(path: "../../../proto/control.proto").standardized
+        let contract = URL(filePath: #filePath).appending(path: "../../../proto/methods.proto").standardized
         let lines = try String(contentsOf: contract, encoding: .utf8).split(separator: "\n")
         try await ClusterBench.with(["a"]) { _, agents in
             for number in Self.routed {

@@ -1,4 +1,4 @@
-import ClusterModel
+import JobModel
 import CoreMetrics
 import Metrics
 import Testing

@@ -1,4 +1,4 @@
-import ClusterModel
+import JobModel
 import ImageStore
 import LinuxSystem
 import Testing
@@ -18,7 +18,12 @@ struct MigrationEndpointTests {
     private static let forever: Duration = .seconds(3600)
 
     private func makeEndpoint(patience: Duration = forever, knownWithin: Duration = forever) -> MigrationEndpoint {
-        MigrationEndpoint(bytesPerSecond: 0, patience: patience, knownWithin: knownWithin, facts: { _ in MigrationFacts() })
+        MigrationEndpoint(
+            bytesPerSecond: 0,
+            patience: patience,
+            knownWithin: knownWithin,
+            facts: { _ in MigrationFacts() }
+        )
     }
 
     /// nil when all was sent.
@@ -30,7 +35,9 @@ struct MigrationEndpointTests {
     }
 
     /// Waits until somebody has asked and waits himself.
-    private func whenAsked(_ endpoint: MigrationEndpoint) async { while endpoint.waitingCount == 0 { await Task.yield() } }
+    private func whenAsked(_ endpoint: MigrationEndpoint) async {
+        while endpoint.waitingCount == 0 { await Task.yield() }
+    }
 
     private func withDump(_ body: (DumpReader) async throws -> Void) async throws {
         let folder = "/tmp/godwit-desk-test-\(UInt64.random(in: 0 ... .max))"

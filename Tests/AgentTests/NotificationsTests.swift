@@ -1,4 +1,4 @@
-import ClusterModel
+import JobModel
 import ClusterState
 import Providers
 import Replication
@@ -32,7 +32,9 @@ struct NotificationsTests {
         bench.host.end(bench.key(id), .exited(code: 0))
         try await bench.until(id, "it has ended") { !$0.owedNotifications.isEmpty }
         let notifier = Notifier(rules, sendmail: "/absent", http: server)
-        let service = NotificationService(replica: bench.replica, notifier: notifier, pauses: [.zero]) { bench.time.now }
+        let service = NotificationService(replica: bench.replica, notifier: notifier, pauses: [.zero]) {
+            bench.time.now
+        }
         let running = Task { try await service.run() }
         defer { running.cancel() }
         try await bench.until(id, "it is settled") { $0.owedNotifications.isEmpty }
@@ -64,12 +66,12 @@ struct NotificationsTests {
     func `Only URLs below those of administrators are allowed`(url: String, isAllowed: Bool) {
         var rules = NotifyRules()
         rules.urls = ["https://a.invalid/hooks", "https://b.invalid"]
-        let isTaken = JobSpecification.Notify.isURL(url) && rules.refusal(of: .init(url: url), by: .url) == nil
+        let isTaken = NotifyRules.isURL(url) && rules.refusal(of: .init(url: url), by: .url) == nil
         #expect(isTaken == isAllowed)
     }
 
     @Test(arguments: [
         "-f@example.org", "a@example.org\nBcc: b", "a@b@example.org", "a@example.org, b@example.org", "a",
     ])
-    func `An address is one address`(text: String) { #expect(!JobSpecification.Notify.isAddress(text)) }
+    func `An address is one address`(text: String) { #expect(!NotifyRules.isAddress(text)) }
 }

@@ -1,4 +1,4 @@
-import ClusterModel
+import JobModel
 import Providers
 import Synchronization
 import Testing

@@ -1,5 +1,5 @@
 import AgentConfiguration
-import ClusterModel
+import JobModel
 import ControlMessages
 import Foundation
 import Glibc

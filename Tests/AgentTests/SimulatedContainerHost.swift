@@ -1,5 +1,5 @@
 import Checkpointing
-import ClusterModel
+import JobModel
 import ClusterState
 import struct Containers.ContainerAlarm
 import struct Containers.HeldFrames
@@ -493,7 +493,11 @@ extension ContainerHost {
     }
 
     /// Everything is here.
-    func storeOutput(of key: ContainerKey, for job: JobRecord, under securityContext: SecurityContext?) async -> OutputReport {
+    func storeOutput(
+        of key: ContainerKey,
+        for job: JobRecord,
+        under securityContext: SecurityContext?
+    ) async -> OutputReport {
         OutputReport()
     }
 

@@ -1,5 +1,5 @@
 import SubsystemCore
-import ClusterModel
+import JobModel
 import ClusterState
 import Foundation
 import LinuxSystem

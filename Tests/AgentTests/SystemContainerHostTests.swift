@@ -1,6 +1,6 @@
 import AgentConfiguration
 import Checkpointing
-import ClusterModel
+import JobModel
 import ClusterState
 import Containers
 import GPU

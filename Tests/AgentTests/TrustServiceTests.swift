@@ -1,5 +1,5 @@
 import COpenSSL
-import ClusterModel
+import JobModel
 import ClusterState
 import ControlMessages
 import Foundation

@@ -1,4 +1,4 @@
-import ClusterModel
+import JobModel
 import Synchronization
 
 /// The time of a test: it stands still until the test moves it.

@@ -1,4 +1,4 @@
-import ClusterModel
+import JobModel
 import ClusterState
 import ControlMessages
 import SwiftProtobuf

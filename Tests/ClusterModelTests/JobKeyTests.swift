@@ -1,4 +1,4 @@
-import ClusterModel
+import JobModel
 import Testing
 
 /// The list of keys is the parser's own: each is read, and each that is read is there.

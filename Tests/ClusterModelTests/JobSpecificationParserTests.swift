@@ -1,4 +1,4 @@
-import ClusterModel
+import JobModel
 import Testing
 
 /// A document as a Swift literal; every part stands in line 1 + its depth-first number, so that places can be told

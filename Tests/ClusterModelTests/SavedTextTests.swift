@@ -1,4 +1,4 @@
-import ClusterModel
+import JobModel
 import Testing
 
 /// A file means the same however people, editors and Windows saved it.

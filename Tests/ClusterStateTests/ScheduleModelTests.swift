@@ -1,4 +1,4 @@
-import ClusterModel
+import JobModel
 import ClusterState
 import Foundation
 import Testing
@@ -84,7 +84,9 @@ struct ScheduleModelTests {
                 }
             }
             if holds {
-                bench.apply(.steer(.steer(JobControl(isGap ? .hold : .release, by: Bench.user, time: time), jobs: [id])))
+                bench.apply(
+                    .steer(.steer(JobControl(isGap ? .hold : .release, by: Bench.user, time: time), jobs: [id]))
+                )
             }
             endRuns()
             while !isGap, let command = bench.state.dueTurns(at: time).first {

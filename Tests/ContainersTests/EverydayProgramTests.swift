@@ -1,5 +1,5 @@
 import Checkpointing
-import ClusterModel
+import JobModel
 import Containers
 import Glibc
 import LinuxSystem

@@ -1,5 +1,5 @@
 import AccessRules
-import ClusterModel
+import JobModel
 import Glibc
 import LinuxSystem
 import Testing
@@ -38,7 +38,10 @@ import Testing
                 try await node.runtime.start(node.confinedRequest([]) { $0.workingDirectory = "/out/closed/open" })
             }
             await refused("may not read") {
-                try await node.images.prepare(.rootFolder(path: node.allowed + "/closed"), under: node.securityContext())
+                try await node.images.prepare(
+                    .rootFolder(path: node.allowed + "/closed"),
+                    under: node.securityContext()
+                )
             }
             let left = try FileSystem.list(node.configuration.containersFolder)
             #expect(left.isEmpty)
@@ -145,7 +148,9 @@ import Testing
                     ($0.image, $0.securityContext) = (image, securityContext)
                 }
                 let mounted = try await node.runToEnd("a-2", ["open"]) {
-                    ($0.image, $0.securityContext, $0.mounts) = (image, securityContext, node.confinedRequest([]).mounts)
+                    ($0.image, $0.securityContext, $0.mounts) = (
+                        image, securityContext, node.confinedRequest([]).mounts
+                    )
                 }
                 #expect(alone.output + mounted.output == ["user 0", "user \(uid)"])
             }
@@ -237,7 +242,9 @@ extension TestNode {
         _ change: (inout StartRequest) -> Void = { _ in }
     ) -> StartRequest {
         request("a-1", ["/probe"] + arguments) {
-            ($0.securityContext, $0.mounts) = (securityContext(), [.init(source: allowed, target: "/out", isReadOnly: false)])
+            ($0.securityContext, $0.mounts) = (
+                securityContext(), [.init(source: allowed, target: "/out", isReadOnly: false)]
+            )
             change(&$0)
         }
     }

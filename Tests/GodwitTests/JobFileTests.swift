@@ -1,4 +1,4 @@
-import ClusterModel
+import JobModel
 import Testing
 
 @testable import godwit
@@ -29,7 +29,7 @@ struct JobFileTests {
 
     /// `GODWIT_RECORD=1` writes the tables anew.
     @Test func theArticleHasTheKeys() throws {
-        let path = "\(repository)/Sources/ClusterModel/ClusterModel.docc/JobDocuments.md"
+        let path = "\(repository)/Sources/Model/JobModel/JobModel.docc/JobDocuments.md"
         let article = try String(decoding: File.read(path), as: UTF8.self)
         let expected = withTables(article)
         if environment("GODWIT_RECORD") == "1" { try File.replace(path, with: Array(expected.utf8)) }

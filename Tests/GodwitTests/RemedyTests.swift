@@ -1,6 +1,6 @@
 import AgentConfiguration
 import ArgumentParser
-import ClusterModel
+import JobModel
 import Foundation
 import Testing
 

@@ -1,4 +1,4 @@
-import ClusterModel
+import JobModel
 import ClusterState
 import Foundation
 import Placement
@@ -106,7 +106,9 @@ struct Cloud {
     mutating func elect() throws {
         let stored = try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(state))
         #expect(stored == state)
-        (bench.state, plan, scheduler, observation, ordered) = (stored, ScalingPlan(), Scheduler(), MachineObservation(), [])
+        (bench.state, plan, scheduler, observation, ordered) = (
+            stored, ScalingPlan(), Scheduler(), MachineObservation(), []
+        )
     }
 
     mutating func kill(_ name: NodeID) {
@@ -176,7 +178,8 @@ struct Cloud {
                 bench.apply(.machine(.enrol(name, token: record.token, key: "key of \(now)", time: time)))
             }
             join(name, site: settings.site)
-        case .draining where state.jobsLeft(on: name).isEmpty: observation.reports[step] = .emptied(keeper: Bench.node(1))
+        case .draining where state.jobsLeft(on: name).isEmpty:
+            observation.reports[step] = .emptied(keeper: Bench.node(1))
         case .stopping:
             if !state.jobsLeft(on: name).isEmpty { Issue.record("\(name) is stopped with a job") }
             kill(name)

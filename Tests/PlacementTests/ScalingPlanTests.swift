@@ -1,4 +1,4 @@
-import ClusterModel
+import JobModel
 import ClusterState
 import Placement
 import Testing
@@ -50,7 +50,8 @@ struct ScalingPlanTests {
         cloud.set { ($0.price, $0.dayBudget) = (360, 8) }
         let job = cloud.submit()
         cloud.run(20, "")
-        for text in [cloud.state.job(job)?.message, cloud.estimator, cloud.state.budgetShortfalls(at: cloud.time)["a"]] {
+        for text in [cloud.state.job(job)?.message, cloud.estimator, cloud.state.budgetShortfalls(at: cloud.time)["a"]]
+        {
             check(text, has: "Class a starts no machine: 8.00")
             check(text, has: "a start needs 12.00")
         }

@@ -1,4 +1,4 @@
-import ClusterModel
+import JobModel
 import Storage
 
 /// One call of a store that changes its log.

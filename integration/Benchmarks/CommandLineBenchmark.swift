@@ -1,4 +1,4 @@
-import ClusterModel
+import JobModel
 import LinuxSystem
 
 /// How long a user waits for `godwit`, beside what starting any program costs.

@@ -1,5 +1,5 @@
 import ArgumentParser
-import ClusterModel
+import JobModel
 import Glibc
 import LinuxSystem
 import ResourceSamples

@@ -1,4 +1,4 @@
-import ClusterModel
+import JobModel
 import LinuxSystem
 
 /// What an agent takes that has nothing to do.

@@ -20,9 +20,15 @@ struct SubmitIsNotRoot: Scenario {
         let reader = try endpoint.job("reader", "/ends, open, /given/closed", mounting: data)
         try await endpoint.refuse("job plan \(reader)", saying: "godwit access accounts set bob")
         try await endpoint.refuse("access accounts set bob 1000:1000", saying: "admin")
-        try await endpoint.cluster.refused("access accounts set bob 0:0", asking: endpoint.agent, because: "--allow-root")
+        try await endpoint.cluster.refused(
+            "access accounts set bob 0:0",
+            asking: endpoint.agent,
+            because: "--allow-root"
+        )
         try await endpoint.administer("access accounts set bob 1000:1000")
-        for remedy in ["access paths add \(data) --user bob --writable", "access paths add \(endpoint.root) --user bob"] {
+        for remedy in [
+            "access paths add \(data) --user bob --writable", "access paths add \(endpoint.root) --user bob",
+        ] {
             try await endpoint.refuse("job submit \(reader)", saying: "`godwit \(remedy)`")
             try await endpoint.administer(remedy)
         }

@@ -159,7 +159,8 @@ private struct Story {
         let starts = try FileSystem.readText(work + "/starts").split(separator: "\n")
         try expect(starts.count == 7 && Set(starts).count == 7, "these started: \(starts)")
         _ = try await run.eventually("a refusal of the certificate of burst-3") {
-            try await cluster.godwit("status", asking: endpoint, identity: work + "/burst-3.pem").status == 6 ? true : nil
+            try await cluster.godwit("status", asking: endpoint, identity: work + "/burst-3.pem").status == 6
+                ? true : nil
         }
         run.note("three machines ran six tasks, each once, and went; their certificates are refused")
     }

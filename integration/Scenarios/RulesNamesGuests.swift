@@ -97,7 +97,10 @@ struct RulesNamesGuests: NetworkScenario {
 
     private func rules(_ web: Host, _ endpoint: Host, _ sites: ThreeSites) async throws {
         try await say("site rule add --from 10.2.0.4 --to names", sites)
-        try await expect(ask("web", from: endpoint).contains(web.address), "the site's resolver is told another address")
+        try await expect(
+            ask("web", from: endpoint).contains(web.address),
+            "the site's resolver is told another address"
+        )
         try await say("site rule add --from 10.2.0.0/24 --to job:web --port 7000 --port 7000/udp", sites)
         try await sites.expectWay(from: endpoint, to: web.address, by: "udp", bytes: 4000)
         try await expectClosed((endpoint, web.address, 7001), (web, endpoint.address, 7000))

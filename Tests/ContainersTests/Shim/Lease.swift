@@ -1,1 +1,1 @@
-../../../Sources/godwit-shim/Lease.swift
+../../../Sources/Programs/godwit-shim/Lease.swift

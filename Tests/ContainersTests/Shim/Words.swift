@@ -1,1 +1,1 @@
-../../../Sources/godwit-shim/Words.swift
+../../../Sources/Programs/godwit-shim/Words.swift

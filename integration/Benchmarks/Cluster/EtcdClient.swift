@@ -1,4 +1,4 @@
-import ClusterModel
+import JobModel
 import NIO
 
 /// A client of one member of an etcd cluster: the calls that the benchmark needs, in etcd's own protocol (version 3).

@@ -1,4 +1,4 @@
-import ClusterModel
+import JobModel
 
 /// Agents that find each other and notice that one is gone, beside serf with its own defaults.
 ///

@@ -1,6 +1,6 @@
 import CLZ4
 import Checkpointing
-import ClusterModel
+import JobModel
 import Glibc
 import ImageStore
 import LinuxSystem

@@ -1,4 +1,4 @@
-import ClusterModel
+import JobModel
 import LinuxSystem
 
 // How long a container stood still, and when: its own program tells, for both sides alike.

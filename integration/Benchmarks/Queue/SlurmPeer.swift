@@ -1,4 +1,4 @@
-import ClusterModel
+import JobModel
 import LinuxSystem
 
 /// A real Slurm of three nodes on the loopback, set to be at its quickest with short jobs; these are bare processes.

@@ -1,0 +1,66 @@
+import JobModel
+
+// Symbolic links that lead out of the folders that a script sees, as `results -> /scratch/ada` does.
+extension BatchScript {
+    /// As many as the kernel follows in one path.
+    private static let hopLimit = 40
+    /// With so many mounts, links that the script does not name are no longer followed.
+    private static let mountLimit = 32
+
+    /// Mounts the targets of links in the paths that the script names, and of links to folders directly in its folder.
+    func followLinks(in named: [(line: Int, path: String)]) {
+        var said: Set<String> = []
+        for (line, path) in named { follow(path, line: line, isNamed: true, said: &said) }
+        let files = draft.submitter.files
+        let links = files.names(folder).sorted().map { absolute($0, from: folder) }.filter { files.link($0) != nil }
+        for link in links.filter(files.isFolder) {
+            guard draft.mounts.count < Self.mountLimit else {
+                return draft.remark(0, link, nil, "the folder has too many links; this and later ones are not followed")
+            }
+            follow(link, line: 0, isNamed: false, said: &said)
+        }
+    }
+
+    /// Walks along a path as the container will, up to the first link whose target the container lacks.
+    private func follow(_ path: String, line: Int, isNamed: Bool, said: inout Set<String>) {
+        var (place, rest, hops) = ("/", path.split(separator: "/").map(String.init)[...], 0)
+        while let name = rest.popFirst(), hops < Self.hopLimit {
+            let parent = place
+            place = absolute(name, from: parent)
+            // What is mounted itself is no link in the container.
+            guard draft.sees(parent), let link = draft.submitter.files.link(place) else { continue }
+            let target = absolute(link.text, from: parent)
+            if !draft.sees(target) {
+                guard said.insert(place).inserted, mount(link.destination, at: target, for: place, line, isNamed)
+                else { return }
+            }
+            (place, rest, hops) = ("/", (target.split(separator: "/").map(String.init) + rest)[...], hops + 1)
+        }
+    }
+
+    /// Returns whether the container has the target afterwards.
+    private func mount(_ source: String, at target: String, for link: String, _ line: Int, _ isNamed: Bool) -> Bool {
+        let subject = link.lies(in: folder) ? String(link.dropFirst(folder.count + 1)) : link
+        let system = Draft.programFolders + ["/dev", "/proc", "/sys"]
+        // A mount there would replace the container's own files.
+        guard !system.contains(where: { target.lies(in: $0) }), !["/", "/tmp", "/var", "/run"].contains(target) else {
+            return false
+        }
+        draft.needsAllowedFolders = true
+        let allowed = draft.submitter.allowedFolders?.filter { source.lies(in: $0.path) }
+        guard allowed?.isEmpty != true else {
+            let reason = "it links to \(source), which is not open to you, so it leads nowhere in the container"
+            draft.remark(line, subject, isNamed ? .paths : nil, reason)
+            return false
+        }
+        let isReadOnly = allowed?.contains(where: \.isWritable) == false
+        draft.mount(source, at: target, isReadOnly: isReadOnly)
+        draft.remark(
+            line,
+            subject,
+            nil,
+            "it links to \(source), which is mounted too\(isReadOnly ? ", read-only" : "")"
+        )
+        return true
+    }
+}

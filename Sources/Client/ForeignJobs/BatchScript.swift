@@ -1,0 +1,227 @@
+import JobModel
+
+/// What scripts of Slurm and PBS have in common: directives in their first lines, and the way they are started.
+///
+/// The script travels in the job as an argument. A shell writes it to a file, points the output to where the other
+/// system would, and becomes the script, so that signals and the exit code are the script's own.
+final class BatchScript {
+    /// The words of one line of directives.
+    typealias Directive = (line: Int, words: [String])
+
+    /// The name of a file for a standard stream.
+    struct StreamFile {
+        /// As a word of shell.
+        var word: String
+        /// As an absolute path, with `$GODWIT_TASK_INDEX` for the index and `*` for what else is known only later.
+        var shown: String
+        /// Whether all tasks of an array have the same.
+        var isFixed: Bool
+    }
+
+    /// Linux takes no argument longer than 128 KiB.
+    private static let byteLimit = 120 << 10
+
+    let draft: Draft
+    let lines: [String]
+    /// Where the script starts.
+    var folder: String
+    /// Lines of shell that run first.
+    var preparations: [String] = []
+    /// Programs that the script finds beside those of the image.
+    var programs: [(name: String, text: String)] = []
+    /// Lines of shell that point the standard streams to their files.
+    private var redirections: [String] = []
+    /// The absolute paths of those files, as far as they are known before the start.
+    private var streamPaths: [String] = []
+    /// The variables that the preparations set.
+    var lateVariables: Set<String> = []
+    /// For a script that does not name one.
+    var interpreter = "/bin/bash"
+
+    init(_ lines: [String], draft: Draft) {
+        (self.lines, self.draft, folder) = (lines, draft, draft.submitter.folder)
+        see(folder)
+    }
+
+    /// The name of the program that the first line names.
+    var shell: String { lines[0].fields.last { !$0.hasPrefix("-") }?.parts(between: "/").last ?? "" }
+
+    /// The lines that begin with the mark, up to the first command.
+    func directives(marked mark: String) -> [Directive] {
+        var found: [Directive] = []
+        var hasBegun = false
+        for (number, line) in zip(1..., lines) {
+            let first = line.fields.first ?? "#"
+            hasBegun = hasBegun || !first.hasPrefix("#")
+            guard ["#SBATCH", "#PBS", "#BSUB"].contains(where: { first.hasPrefix($0) }) else { continue }
+            if hasBegun || !line.hasPrefix("#") {
+                draft.remark(number, first, nil, "behind the first command or a space it is a comment, there as here")
+            } else if first != mark {
+                draft.remark(number, line, .unknown, "only lines that begin with \(mark) and a space are read")
+            } else if let words = splitWords(String(line.dropFirst(mark.count)), isDirective: true) {
+                if words.contains(where: { $0.unicodeScalars.contains("\u{FFFD}") }) {
+                    let place = DocumentPlace(line: number, column: 1)
+                    draft.refuse(place, mark, "an option is not UTF-8; save this line as UTF-8")
+                }
+                found.append((number, words))
+            } else {
+                draft.refuse(DocumentPlace(line: number, column: 1), mark, "the quotes are not closed; close them")
+            }
+        }
+        return found
+    }
+
+    /// Options of the command line, as directives without a line.
+    func directives(given texts: [String], to flag: String) -> [Directive] {
+        texts.compactMap { text in
+            let words = splitWords(text, isDirective: false)
+            if words == nil { draft.refuse(.nowhere, flag, "the quotes are not closed; close them") }
+            return words.map { (0, $0) }
+        }
+    }
+
+    // MARK: Folders
+
+    /// Mounts a folder of the node under its own name.
+    func see(_ path: String) {
+        if !draft.sees(path), path != "/dev" { draft.mount(path, at: path) }
+    }
+
+    /// Mounts the folder of a file, as far as its name is known before the start.
+    func see(folderOf start: String) {
+        see(absolute(start.parts(between: "/").dropLast().map { $0 + "/" }.joined(), from: folder))
+    }
+
+    // MARK: Streams
+
+    /// Points the standard streams to files.
+    ///
+    /// A file is emptied once and then appended to, so that several writers do not overwrite each other's lines.
+    func redirect(output: StreamFile, errors: StreamFile, input: StreamFile? = nil, appends: Bool = false) {
+        let isJoined = errors.word == output.word
+        for file in isJoined ? [output] : [output, errors] {
+            streamPaths.append(file.shown)
+            let parent = absolute("..", from: file.shown)
+            if !parent.contains(where: "*$".contains), !draft.submitter.files.isFolder(parent) {
+                draft.remark(0, parent, nil, "the job fails unless this folder for its output is made before it starts")
+            }
+            guard !appends else { continue }
+            if !draft.has("array") || !file.isFixed {
+                redirections.append(": >" + file.word)
+            } else if let stamp = draft.submitter.files.stamp(file.shown) {
+                // Only what was there at the submission goes; a later task keeps the lines of earlier ones.
+                redirections.append("[ \"$(stat -Lc %Y.%s -- \(file.word))\" != \(stamp) ] || : >\(file.word)")
+            }
+        }
+        if let input { streamPaths.append(input.shown) }
+        let streams = [input.map { "<" + $0.word }, ">>" + output.word, isJoined ? "2>&1" : "2>>" + errors.word]
+        redirections.append("exec " + streams.compactMap(\.self).joined(separator: " "))
+        let kept = [errors, output].first { $0.shown != "/dev/null" }
+        if let path = kept?.shown, !path.unicodeScalars.contains(where: \.isControl) {
+            draft.set("logFile", .text(path))
+        }
+        let places = output.shown + (isJoined ? "" : " and its errors to " + errors.shown)
+        draft.remark(0, "", nil, "the output goes to \(places), not to 'godwit job logs'")
+    }
+
+    // MARK: Variables
+
+    /// Sets `A=1,B`, where a name alone takes the submitter's value.
+    func export(_ list: String) {
+        for (name, value) in (list.parts(between: ",").filter { !$0.isEmpty }.map { $0.cut(at: "=") }) {
+            if let value = value ?? draft.submitter.environment(name) { draft.setVariable(name, value) }
+        }
+    }
+
+    /// Sets variables to words of shell as the job starts.
+    func setLate(_ names: String, to word: String) {
+        lateVariables.formUnion(names.fields)
+        preparations.append("export " + names.fields.map { "\($0)=\(word)" }.joined(separator: " "))
+    }
+
+    /// Sets variables that all have one value.
+    func set(_ names: String, to value: some LosslessStringConvertible) {
+        for name in names.fields { draft.setVariable(name, String(value)) }
+    }
+
+    // MARK: The start
+
+    /// Makes the script the job's command; with `exportsAll` the submitter's environment goes along.
+    func launch(exportsAll: Bool) {
+        let submitter = draft.submitter
+        if !submitter.userName.isEmpty { set("USER LOGNAME", to: submitter.userName) }
+        if let home = submitter.environment("HOME") { set("HOME", to: home) }
+        if draft.variable("TMPDIR") == nil { set("TMPDIR", to: "/tmp") }
+        if exportsAll { inheritEnvironment() }
+        let survey = ScriptSurvey(script: self)
+        followLinks(in: streamPaths.map { (0, $0) } + [(0, folder)] + survey.namedPaths)
+        survey.remark()
+        let (text, format) = argument(of: content)
+        if text.utf8.count > Self.byteLimit {
+            draft.refuse(.nowhere, "", "the script is larger than 120 KiB; move a part into a file that it calls")
+        }
+        if draft.mounts.contains(where: { $0.target == "/" }) {
+            draft.refuse(.nowhere, "", "the script would need all of / of the node; let it work in another folder")
+        }
+        let files = [("script", text)] + programs
+        // 125 tells a failure to start from one of the script.
+        var launcher = ["set -e", "trap 'exit 125' EXIT"] + preparations + ["godwit_files=$(mktemp -d)"]
+        launcher += zip(1..., files).map { "printf \($0 == 1 ? format : "%s") \"$\($0)\" >\"$godwit_files/\($1.0)\"" }
+        launcher += ["shift \(files.count)", "chmod +x \"$godwit_files\"/*", "export PATH=\"$godwit_files:$PATH\""]
+        launcher += ["umask 0" + String(submitter.umask, radix: 8)] + redirections
+        launcher += ["trap - EXIT", "exec \"$godwit_files/script\" \"$@\""]
+        draft.command = ["/bin/sh", "-c", launcher.joined(separator: "\n") + "\n", "godwit"]
+        draft.arguments = files.map(\.1) + submitter.arguments
+        draft.reasons["command"] = "starts the script with the variables and output files that it expects"
+        draft.reasons["arguments"] = (["the script"] + programs.map(\.name) + ["its arguments"]).joined(separator: ", ")
+        draft.reasons["mounts"] = "the node must have these folders, as a shared file system gives them"
+        draft.set("workingDirectory", .text(folder))
+        // Among the node's programs the cluster chooses the account.
+        if !draft.runsOnNodeFiles { draft.set("user", .text(submitter.user), because: "the submitter") }
+    }
+
+    /// The bytes of the script that runs.
+    private var content: [UInt8] {
+        let newline = UInt8(ascii: "\n")
+        var bytes = draft.submitter.bytes
+        // Its own scheduler would refuse a script that Windows saved, so there is no behaviour to keep.
+        if (bytes.first ?? 0xFF) >= 0x80 || bytes.contains(0)
+            || bytes.prefix(while: { $0 != newline }).contains(UInt8(ascii: "\r"))
+        {
+            bytes = Array(lines.joined(separator: "\n").utf8)
+        }
+        if ["sh", "bash"].contains(shell), lines[0].fields.contains(where: { ["-l", "--login"].contains($0) }),
+            let end = bytes.firstIndex(of: newline)
+        {
+            // The profile of a login shell sets PATH anew. In the same line, so that the lines keep their numbers.
+            bytes.insert(contentsOf: "PATH=${0%/*}:$PATH; ".utf8, at: end + 1)
+        }
+        return (lines[0].hasPrefix("#!") ? [] : Array("#!\(interpreter)\n".utf8)) + bytes
+    }
+
+    /// Bytes as a text, and the format of `printf` that gives them back.
+    private func argument(of bytes: [UInt8]) -> (text: String, format: String) {
+        if let text = String(validating: bytes, as: UTF8.self), text.unicodeScalars.allSatisfy(Self.isPlain) {
+            return (text, "%s")
+        }
+        let escaped = bytes.map { byte in
+            let (scalar, digits) = (Unicode.Scalar(byte), String(byte, radix: 8))
+            let isKept = byte < 0x80 && scalar != "\\" && Self.isPlain(scalar)
+            return isKept ? String(scalar) : "\\" + String(repeating: "0", count: 4 - digits.count) + digits
+        }
+        return (escaped.joined(), "%b")
+    }
+
+    private static func isPlain(_ scalar: Unicode.Scalar) -> Bool {
+        scalar == "\n" || scalar == "\t" || !scalar.isControl
+    }
+
+    /// Ends the job as batch systems do: at a cancellation and at the time limit every process gets TERM, and KILL
+    /// after the grace.
+    func stopAllProcesses(grace seconds: Int) {
+        draft.set("stop.signal", .bare("TERM"))
+        draft.set("stop.grace", .seconds(seconds))
+        draft.set("stop.allProcesses", .bare("true"))
+        draft.set("stop.atTimeLimit", .bare("true"))
+    }
+}

@@ -1,0 +1,58 @@
+import JobModel
+
+/// Reads `schedule` and `scheduleTimeZone` of a job of Chronos.
+///
+/// With a zone, Chronos keeps the time of day that the start shows and drops the start's own offset.
+enum ChronosSchedule {
+    /// The short names that Chronos takes through Java and Joda-Time, where EST and MST have summer time.
+    private static let zones = """
+        GMT=UTC ECT=Europe/Paris MET=Europe/Paris MIT=Pacific/Apia HST=Pacific/Honolulu AST=America/Anchorage \
+        PST=America/Los_Angeles MST=America/Denver PNT=America/Phoenix CST=America/Chicago EST=America/New_York \
+        IET=America/Indiana/Indianapolis PRT=America/Puerto_Rico CNT=America/St_Johns BET=America/Sao_Paulo \
+        AGT=America/Argentina/Buenos_Aires ART=Africa/Cairo CAT=Africa/Harare EAT=Africa/Addis_Ababa NET=Asia/Yerevan \
+        PLT=Asia/Karachi IST=Asia/Kolkata BST=Asia/Dhaka VST=Asia/Ho_Chi_Minh CTT=Asia/Shanghai JST=Asia/Tokyo \
+        ACT=Australia/Darwin AET=Australia/Sydney SST=Pacific/Guadalcanal NST=Pacific/Auckland
+        """.fields.map { $0.cut(at: "=") }
+
+    /// Sets `schedule.when` and `schedule.zone`, unless the schedule is empty.
+    static func read(_ root: Field, into draft: Draft) {
+        guard let field = root["schedule"], let written = field.text, !written.isEmpty else { return }
+        var parts = written.parts(between: "/")
+        var start = parts.count == 3 ? parts[1] : ""
+        // Joda-Time also reads the offsets +01 and +0100.
+        if let sign = start.lastIndex(where: "+-".contains), start[..<sign].contains("T"),
+            let offset = offset(start[sign...])
+        {
+            start = start[..<sign] + offset
+        }
+        let moment = WrittenMoment(text: start) ?? WrittenMoment(text: start + "T00:00")
+        var reason: String?
+        if let zone = root["scheduleTimeZone"], let name = zone.text, !name.isEmpty {
+            let fixed = name.hasPrefix("GMT") ? offset(name.dropFirst(3)) : nil
+            if fixed == nil {
+                draft.set("schedule.zone", .text(zones.first { $0.head == name }?.tail ?? name, at: zone.place))
+            }
+            if let moment {
+                start = moment.text + (fixed ?? "")
+                reason = "as there, the start is a time of day in scheduleTimeZone"
+            }
+        }
+        if moment != nil { parts[1] = start }
+        draft.set("schedule.when", .text(parts.joined(separator: "/"), at: field.place), because: reason)
+        let date = parts.last?.prefix { $0 != "T" } ?? ""
+        if let day = moment.flatMap({ Int($0.text.dropFirst(8).prefix(2)) }), day > 28, date.contains("M") {
+            field.remark(.schedule, "there a short month moves all later runs to an earlier day; here only its own")
+        }
+    }
+
+    /// `+08:00` of `+8`, `+08`, `+0800` and `+8:00`.
+    private static func offset(_ text: Substring) -> String? {
+        let (digits, rest) = String(text.dropFirst()).cut(at: ":")
+        let isJoined = rest == nil && digits.count > 2
+        guard let sign = text.first, "+-".contains(sign),
+            let hours = UInt8(isJoined ? String(digits.dropLast(2)) : digits),
+            let minutes = UInt8(rest ?? (isJoined ? String(digits.suffix(2)) : "0")), hours < 24, minutes < 60
+        else { return nil }
+        return "\(sign)\(hours < 10 ? "0" : "")\(hours):\(minutes < 10 ? "0" : "")\(minutes)"
+    }
+}

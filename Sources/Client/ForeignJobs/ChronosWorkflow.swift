@@ -1,0 +1,90 @@
+package import JobModel
+
+/// Reads a list of Chronos jobs that are tied by `parents` as one workflow with the schedule of the first ones.
+struct ChronosWorkflow {
+    let draft: Draft
+
+    /// The jobs of a list; nil unless all are of Chronos.
+    static func jobs(in root: DocumentNode) -> [DocumentNode]? {
+        guard case .sequence(let jobs) = root.content, !jobs.isEmpty, jobs.allSatisfy(isJob) else { return nil }
+        return jobs
+    }
+
+    fileprivate static func isJob(_ node: DocumentNode) -> Bool {
+        node["name"]?.scalar != nil && node["image"] == nil && (node["schedule"] ?? node["parents"]) != nil
+    }
+
+    /// Leaves the workflow's document in the draft.
+    func read(_ nodes: [DocumentNode]) throws(DocumentProblems) {
+        let names = Set(nodes.compactMap { $0["name"]?.scalar })
+        var (jobs, schedule) = ([DocumentNode](), DocumentNode?.none)
+        for node in nodes {
+            let own = Draft(draft.submitter)
+            let root = Field(node, draft: own)
+            let parents = root["parents"]?.texts ?? []
+            root["parents"]?.settle()
+            MesosJob(draft: own).readChronos(root)
+            let job = try own.finish()
+            for remark in own.remarks {
+                let subject = remark.subject.isEmpty ? own.name : "\(own.name): \(remark.subject)"
+                draft.remark(remark.line, subject, remark.difference, remark.reason)
+            }
+            draft.needsSecretNames = draft.needsSecretNames || own.needsSecretNames
+            if let missing = parents.first(where: { !names.contains($0) }) {
+                draft.refuse(node.place, "parents", "'\(missing)' is not among these jobs; submit its file with them")
+            }
+            if parents.isEmpty == (job["schedule"] == nil) {
+                draft.refuse(node.place, "schedule", "a job of Chronos has either a schedule or parents; give it one")
+            } else if let first = schedule, let other = job["schedule"], !Self.isSame(first, other) {
+                let message = "'\(draft.name)' has another schedule, and a workflow has one; submit the two apart"
+                draft.refuse(node.place, "schedule", message)
+            } else if schedule == nil, parents.isEmpty {
+                (schedule, draft.name) = (job["schedule"], own.name)
+            }
+            let pairs = job.pairs.filter { $0.key.text != "schedule" }.map { ($0.text, $1) }
+            let after = DocumentNode.list(parents.map { .text(label(from: $0)) }, at: node.place)
+            jobs.append(.mapping(pairs + (parents.isEmpty ? [] : [("after", after)]), at: node.place))
+        }
+        if schedule == nil, draft.problems.isEmpty {
+            draft.refuse(.nowhere, "", "none of these jobs has a schedule; submit the job that starts them with them")
+        }
+        guard let schedule, draft.problems.isEmpty else { throw DocumentProblems(draft.problems) }
+        draft.remark(0, "parents", nil, "the jobs are one workflow, and a run lasts until the last of them has ended")
+        let document = DocumentNode.mapping([
+            ("workflow", .text(draft.name)), ("schedule", schedule), ("jobs", .list(jobs)),
+        ])
+        _ = try Workflow(document, folder: draft.submitter.fileFolder, now: .epoch)
+        draft.workflow = document
+    }
+
+    private static func isSame(_ left: DocumentNode, _ right: DocumentNode) -> Bool {
+        left.pairs.elementsEqual(right.pairs) { $0.key.text == $1.key.text && $0.value.scalar == $1.value.scalar }
+    }
+}
+
+extension ForeignJob {
+    /// The positions of the documents that are Chronos jobs tied by `parents`, in one group for each workflow.
+    package static func chronosWorkflows(among documents: [DocumentNode?]) -> [[Int]] {
+        let jobs = documents.enumerated().compactMap { position, node in
+            node.flatMap { ChronosWorkflow.isJob($0) ? (position: position, node: $0) : nil }
+        }
+        let positions = Dictionary(jobs.map { ($0.node["name"]?.scalar, $0.position) }) { first, _ in first }
+        var links = Array(documents.indices)
+        func first(of position: Int) -> Int {
+            var found = position
+            while links[found] != found { found = links[found] }
+            links[position] = found
+            return found
+        }
+        for job in jobs {
+            guard case .sequence(let parents) = job.node["parents"]?.content else { continue }
+            for parent in parents.compactMap({ positions[$0.scalar] }) {
+                let (one, other) = (first(of: job.position), first(of: parent))
+                links[max(one, other)] = min(one, other)
+            }
+        }
+        return Dictionary(grouping: jobs.map(\.position), by: first).values.filter { $0.count > 1 }.sorted {
+            $0[0] < $1[0]
+        }
+    }
+}

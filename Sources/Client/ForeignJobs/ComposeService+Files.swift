@@ -1,0 +1,56 @@
+import JobModel
+
+// The secrets and configs of a service, which are files in its container.
+extension ComposeService {
+    func readFiles(of service: Field, root: Field) {
+        for (key, folder) in [("secrets", "/run/secrets"), ("configs", "/")] {
+            for use in service[key]?.elements ?? [] {
+                let isShort = use.node.scalar != nil
+                guard let name = (isShort ? use : use["source"]).flatMap(text) ?? use.wrong("a source") else {
+                    continue
+                }
+                root[key]?.settle()
+                guard let definition = root[key]?[name] else {
+                    use.remark(.secrets, "the file's \(key) have no such entry, and it is left out")
+                    continue
+                }
+                guard let source = source(of: definition, isSecret: key == "secrets") else { continue }
+                let target = (isShort ? nil : use["target"]).flatMap(text) ?? name
+                var placement = Placement(source, at: absolute(target, from: folder), for: use)
+                if !isShort, let mode = use["mode"], isExecutable(mode: text(mode)) {
+                    if case .secret = source {
+                        mode.remark(.privileges, "the file of a secret cannot be run")
+                    } else {
+                        placement.isExecutable = true
+                    }
+                }
+                draft.place(placement)
+                definition.remarkOnRest([Omission("name labels", nil, Reason.bookkeeping)])
+            }
+        }
+    }
+
+    private func source(of definition: Field, isSecret: Bool) -> Placement.Source? {
+        if let file = definition["file"], var path = text(file) {
+            if path.hasPrefix("~/"), let home = draft.submitter.environment("HOME") { path = home + path.dropFirst() }
+            guard !path.isEmpty else { return file.wrong("a path") }
+            path = absolute(path, from: draft.submitter.fileFolder)
+            // A file from elsewhere may name the user's keys.
+            let isBeside = path.hasPrefix(draft.submitter.fileFolder + "/")
+            let seal = isSecret ? ", not sealed as an external secret is" : ""
+            file.remark(isBeside ? nil : .files, "\(path) is sent to the cluster\(seal)")
+            return .from(path)
+        }
+        if !isSecret, let content = definition["content"].flatMap(pieces)?.text { return .text(content) }
+        var name: String?
+        if let field = definition["environment"], let variable = text(field) {
+            if !isSecret, let value = draft.submitter.environment(variable) { return .text(value) }
+            // The value of a secret stays out of the job.
+            name = variable
+        } else if let external = definition["external"], external.node.scalar == nil || external.flag == true {
+            name = (external.node.scalar == nil ? external : definition)["name"].flatMap(text) ?? definition.key
+        }
+        if name == nil { definition.remark(.secrets, "it is left out: it has no file and is not external") }
+        return name.flatMap { draft.secret($0, for: definition) }.map { .secret($0) }
+    }
+}

@@ -1,0 +1,268 @@
+import JobModel
+
+/// Reads the first service of a compose file.
+struct ComposeService {
+    let draft: Draft
+
+    private static let omissions = [
+        Omission("version .name container_name expose init", nil, Reason.bookkeeping),
+        Omission(".volumes .networks .secrets .configs", nil, "it is left out; what uses it is named by itself"),
+        Omission("uid gid", nil, "the file is there for the container's user"),
+        Omission("logging", nil, Reason.logs),
+        Omission("mem_reservation reservations.memory", nil, "memory is set aside only as far as it is limited"),
+        Omission("healthcheck", nil, Reason.health),
+        Omission("networks network_mode", nil, Reason.network),
+        Omission("domainname extra_hosts dns dns_search links external_links", .network, Reason.network),
+        Omission("ports", .ports, Reason.ports),
+        Omission("extends include", .files, "other files are not read; write what they say into this one"),
+        Omission("volumes_from", .volumes, Reason.volumes),
+        Omission("depends_on", .dependency, "the job waits for nothing, and no other service is started"),
+        Omission("build", .files, "nothing is built; the image must exist"),
+        Omission("tty stdin_open", .unknown, "the program has no terminal and no input"),
+        Omission("read_only", nil, Reason.privileges),
+        Omission("privileged devices security_opt group_add pid ipc runtime", .privileges, Reason.privileges),
+        Omission("sysctls", .limits, Reason.limits),
+        Omission("placement platform", .placement, Reason.placement),
+        Omission("restart_policy", .service, Reason.service),
+    ]
+
+    func read(_ root: Field) {
+        guard let services = root["services"]?.entries, let service = services.first else {
+            return draft.refuse(root.place, "services", "the file has no service; add one")
+        }
+        for other in services.dropFirst() { other.remark(.containers, Reason.containers) }
+        draft.name = service.key
+        for (key, path) in [("image", "image"), ("working_dir", "workingDirectory"), ("user", "user")] {
+            if let field = service[key], let text = text(field) { draft.set(path, .text(text, at: field.place)) }
+        }
+        draft.command = words(service["entrypoint"])
+        draft.arguments = words(service["command"])
+        if let entry = service["entrypoint"], draft.command.isEmpty {
+            // An empty entry point clears the image's.
+            swap(&draft.command, &draft.arguments)
+            if draft.command.isEmpty { entry.remark(.unknown, "the image's entry point runs all the same") }
+        }
+        for (index, file) in (service["env_file"]?.elements ?? []).enumerated() {
+            if index < 16 { read(environmentFile: file) } else { file.remark(.files, "16 files are read at most") }
+        }
+        if let environment = service["environment"] { read(environment: environment) }
+        for volume in service["volumes"]?.elements ?? [] { read(volume: volume) }
+        for field in service["tmpfs"]?.elements ?? [] {
+            if let path = text(field)?.cut(at: ":").head { draft.placeScratch(at: path, for: field) }
+        }
+        readFiles(of: service, root: root)
+        if let field = service["pull_policy"], let word = text(field), !draft.setPull(word, from: field) {
+            field.remark(word == "build" ? .files : nil, "the registry is asked at the first start of each job")
+        }
+        service["labels"]?.copyAsLabels()
+        if let restart = service["restart"], let (policy, count) = text(restart)?.cut(at: ":") {
+            if policy == "on-failure" {
+                draft.retry(count.flatMap(wholeNumber) ?? .max, at: restart.place.line)
+            } else if policy != "no" {
+                restart.remark(.service, Reason.service)
+            }
+        }
+        if let replicas = service["deploy"]?["replicas"] ?? service["scale"], let count = replicas.count {
+            if count > 1 { draft.set("array", .bare("\(count)", at: replicas.place)) }
+            if count == 0 { replicas.remark(.start, "one container runs all the same") }
+        }
+        readResources(service)
+        readContainer(service)
+        root.remarkOnRest(Self.omissions)
+    }
+
+    private func read(environment: Field) {
+        for entry in environment.isList ? environment.elements : environment.entries {
+            guard let text = pieces(entry)?.text else { continue }
+            let (name, value) = environment.isList ? text.cut(at: "=") : (entry.key, entry.node.isNull ? nil : text)
+            if let value = value ?? variable(name, of: entry) { draft.setVariable(name, value) }
+        }
+    }
+
+    private func read(environmentFile field: Field) {
+        let isShort = field.node.scalar != nil
+        guard let path = (isShort ? field : field["path"]).flatMap(text) ?? field.wrong("a path") else { return }
+        let isRequired = isShort || field["required"]?.flag != false
+        let isRaw = !isShort && field["format"]?.text == "raw"
+        guard let bytes = draft.submitter.file(absolute(path, from: draft.submitter.fileFolder)) else {
+            return field.remark(isRequired ? .files : nil, "the file cannot be read, so its variables are not set")
+        }
+        let lines: [String]
+        do { lines = try EnvironmentFile.lines(bytes) } catch {
+            return draft.refuse(field.place, field.path, "line \(error.place.line) of the file: \(error.message)")
+        }
+        for line in lines {
+            let (name, written) = line.cut(at: "=")
+            let value = written.map { isRaw ? $0 : unquoted($0, named: name, in: field) } ?? variable(name, of: field)
+            var text = ""
+            guard let value else { continue }
+            guard draft.append(value, to: &text) else { return }
+            draft.setVariable(name, text)
+        }
+    }
+
+    /// A value of an environment file without its quotes and comment.
+    private func unquoted(_ written: String, named name: String, in field: Field) -> String {
+        var value = written.drop(while: \.isWhitespace)
+        var isPlain = true
+        if let quote = value.first, "'\"".contains(quote) {
+            isPlain = value.dropFirst().contains(quote)
+            value = value.dropFirst().prefix { $0 != quote }
+            isPlain = isPlain && (quote == "'" ? value.last != "\\" : !value.contains(where: "$\\".contains))
+        } else {
+            value = value[..<(value.firstRange(of: " #")?.lowerBound ?? value.endIndex)]
+            while value.last?.isWhitespace == true { value.removeLast() }
+            isPlain = !value.contains("$")
+        }
+        if !isPlain {
+            field.remark(.variables, "in \(name.prefix(60)) nothing is expanded; write its text in single quotes")
+        }
+        return String(value)
+    }
+
+    private func readContainer(_ service: Field) {
+        if let field = service["hostname"], let name = text(field) { draft.setHostname(name, from: field) }
+        if let field = service["shm_size"] { draft.setSharedMemory(text(field), from: field) }
+        if let field = service["stop_signal"], let name = text(field), !name.isEmpty {
+            draft.set("stop.signal", .text(name, at: field.place))
+        }
+        if let field = service["stop_grace_period"] {
+            draft.setStopGrace(text(field).flatMap { try? Duration(text: $0) }, from: field)
+        }
+        for limit in service["ulimits"]?.entries ?? [] {
+            let parts = limit.node.scalar == nil ? [limit["soft"], limit["hard"]] : [limit]
+            draft.setUlimit(limit.key, parts.compactMap { $0.flatMap(text) }.joined(separator: ":"), from: limit)
+        }
+        draft.readCapabilities(of: service)
+    }
+
+    private func read(volume: Field) {
+        var parts = volume.node.scalar == nil ? [] : text(volume)?.parts(between: ":") ?? []
+        let type = volume.node.scalar == nil ? volume["type"]?.text : nil
+        if type == "tmpfs", let target = volume["target"].flatMap(text) {
+            volume["tmpfs"]?.settle()
+            return draft.placeScratch(at: target, for: volume)
+        }
+        // A volume without a name begins as the image's folder, and no later container finds it.
+        if type == "volume", volume["source"] == nil, let target = volume["target"].flatMap(text) { parts = [target] }
+        if parts.count == 1, parts[0].hasPrefix("/") {
+            return draft.place(Placement(.folder, at: parts[0], for: volume))
+        }
+        if type == "bind" || type == "volume" {
+            parts = [volume["source"], volume["target"]].compactMap { $0.flatMap(text) }
+            if type == "bind", parts.first?.first.map({ "/~".contains($0) }) == false { parts[0] = "./" + parts[0] }
+            if parts.count == 2, volume["read_only"]?.flag == true { parts.append("ro") }
+        }
+        if parts.first?.parts(between: "/")[0] == "~", let home = draft.submitter.environment("HOME") {
+            parts[0] = home + parts[0].dropFirst()
+        }
+        guard (2...3).contains(parts.count), !parts[0].hasPrefix("~") else {
+            return volume.remark(.volumes, Reason.volumes)
+        }
+        let options = parts.dropFirst(2).flatMap { $0.parts(between: ",") }
+        if !Set(options).isSubset(of: ["ro", "rw", "z", "Z", "cached", "delegated", "consistent"]) {
+            volume.remark(.volumes, "of its options only ro is kept")
+        }
+        guard parts[0].hasPrefix("/") || parts[0].hasPrefix(".") else {
+            if draft.submitter.volumes[parts[0]] != nil {
+                draft.remark(
+                    volume.line,
+                    volume.path,
+                    nil,
+                    "an empty folder is not filled with what the image has there"
+                )
+            }
+            return draft.mount(volume: parts[0], at: parts[1], isReadOnly: options.contains("ro"), for: volume)
+        }
+        let source = absolute(parts[0], from: draft.submitter.fileFolder)
+        draft.mount(source, at: parts[1], isReadOnly: options.contains("ro"))
+        draft.reasons["mounts"] = "these must exist on the node; none is made"
+    }
+
+    private func readResources(_ service: Field) {
+        let resources = service["deploy"]?["resources"]
+        let limit = resources?["limits"]?["cpus"] ?? service["cpus"]
+        for (key, field) in [("cpus", resources?["reservations"]?["cpus"] ?? limit), ("cpuLimit", limit)] {
+            guard let field, let count = text(field).flatMap(decimalNumber) ?? field.wrong("a number") else { continue }
+            if count > 0 { draft.set("resources.\(key)", .cpus(count, at: field.place)) }
+        }
+        if let field = resources?["limits"]?["memory"] ?? service["mem_limit"],
+            let bytes = text(field).flatMap({ binaryBytes($0, unit: 1) }) ?? field.wrong("a size such as 512m"),
+            bytes > 0
+        {
+            draft.set("resources.memory", .memory(bytes, at: field.place))
+        }
+        for device in resources?["reservations"]?["devices"]?.elements ?? [] {
+            guard device["capabilities"]?.texts.contains("gpu") == true else {
+                device.remark(.privileges, Reason.privileges)
+                continue
+            }
+            device["driver"]?.settle()
+            let count = device["count"]?.text.flatMap(wholeNumber)
+            draft.set("resources.gpus", .bare("\(count ?? 1)", at: device.place))
+            if count == nil { device.remark(.limits, "the job gets one GPU; write count for more") }
+        }
+    }
+
+    private func words(_ field: Field?) -> [String] {
+        guard let field else { return [] }
+        if field.isList { return field.elements.compactMap(pieces).map(draft.word) }
+        guard let line = pieces(field),
+            let words = splitWords(line.text, isDirective: false) ?? field.wrong("quotes that are closed")
+        else { return [] }
+        // Values are filled in before the line is split, so a word that has one is hidden as a whole.
+        let plain = Set(
+            splitWords(line.map { $0.variable == nil ? $0.content : "\0" }.joined(), isDirective: false) ?? []
+        )
+        let names = Dictionary(line.map { ($0.content, $0.variable ?? "") }) { first, _ in first }
+        return words.map { plain.contains($0) ? $0 : draft.word(of: [.value($0, of: names[$0] ?? "")]) }
+    }
+
+    /// The text for a key that other users see.
+    func text(_ field: Field) -> String? {
+        let all = pieces(field)
+        draft.show(all ?? [], in: field)
+        return all?.text
+    }
+
+    /// The text with the submitter's variables in it, as compose puts them there.
+    func pieces(_ field: Field) -> [Piece]? {
+        guard var rest = field.text?[...] else { return nil }
+        var (pieces, result) = ([Piece](), "")
+        while let character = rest.popFirst() {
+            guard character == "$", let next = rest.first, next == "{" || next.isOfName && !next.isNumber else {
+                if character == "$", rest.first == "$" { rest.removeFirst() }
+                result.append(character)
+                continue
+            }
+            let inner = next == "{" ? rest.dropFirst().prefix { $0 != "}" } : rest.prefix(while: \.isOfName)
+            let name = String(inner.prefix(while: \.isOfName))
+            let form = inner.dropFirst(name.count)
+            let (sign, other) = (form.trimmingPrefix(":").first, String(form.trimmingPrefix(":").dropFirst()))
+            guard next != "{" || inner.endIndex < rest.endIndex, !name.isEmpty, !other.contains("$"),
+                "-?+".contains(sign ?? "-")
+            else { return field.wrong("$$, ${NAME} or ${NAME:-text} without another variable inside") }
+            rest = rest.dropFirst(inner.count + (next == "{" ? 2 : 0))
+            var value = variable(name, of: field, isNeeded: sign == nil)
+            if form.first == ":", value == "" { value = nil }
+            if sign == "?", value == nil { draft.refuse(field.place, field.path, "\(name) is not set; set it") }
+            let chosen = sign == "+" ? value.map { _ in other } : value ?? (sign == "-" ? other : nil)
+            guard draft.count(chosen ?? "") else { break }
+            pieces += [
+                .text(result), sign == "+" || value == nil ? .text(chosen ?? "") : .value(chosen ?? "", of: name),
+            ]
+            result = ""
+        }
+        return pieces + [.text(result)]
+    }
+
+    private func variable(_ name: String, of field: Field, isNeeded: Bool = false) -> String? {
+        let value = draft.submitter.environment(name)
+        if value == nil, draft.submitter.hasEnvironmentFile {
+            field.remark(.variables, "\(name) is not set, and .env is not read; export its variables first")
+        } else if value == nil, isNeeded {
+            field.remark(nil, "\(name) is not set, and stands for nothing")
+        }
+        return value
+    }
+}

@@ -1,0 +1,93 @@
+import JobModel
+
+/// How another system reads a cron line, where that differs from crontab(5), which Godwit follows.
+///
+/// Both take a day or a weekday unless one of the two is `*` itself, whereas crontab(5) asks for both as soon as one
+/// begins with `*`. Their weekdays end at 6, not at 7.
+enum CronDialect {
+    /// The library robfig/cron: `*/1` counts as `*`, a step may be of any size, and there are `@every` and `TZ=`.
+    case kubernetes
+    /// The library hashicorp/cronexpr: a sixth field is the year, seven begin with the seconds, names may be whole, and
+    /// a range of weekdays up to Sunday ends on Saturday.
+    case nomad
+
+    /// How many values each field has in Godwit's lines, which is the largest step.
+    private static let stepLimits = [60, 24, 31, 12, 8]
+    private static let (day, weekday) = (2, 4)
+    private static let wholeNames = """
+        january february march april june july august september october november december sunday monday tuesday \
+        wednesday thursday friday saturday
+        """.fields
+
+    /// Sets `schedule.when` to a line that means the same here; the file's own zone must be set before.
+    func read(_ field: Field, into draft: Draft) {
+        guard let written = field.text else { return }
+        var fields = written.fields
+        if self == .kubernetes, let (key, zone) = fields.first?.cut(at: "="), ["TZ", "CRON_TZ"].contains(key) {
+            draft.set("schedule.zone", .text(zone ?? "", at: field.place))
+            fields.removeFirst()
+        }
+        if self == .kubernetes, fields.count == 2, fields[0] == "@every" {
+            guard let period = (try? Duration(text: fields[1])) ?? field.wrong("a period such as @every 1h30m") else {
+                return
+            }
+            field.remark(nil, "the first run is at once; there it is after one period")
+            return draft.set("schedule.when", .text("R//PT\(max(1, period.components.seconds))S", at: field.place))
+        }
+        if self == .nomad, fields.count == 7, ["0", "00"].contains(fields[0]) { fields.removeFirst() }
+        if self == .nomad, fields.count == 6, ["*", "?"].contains(fields[5]) { fields.removeLast() }
+        guard self != .nomad || fields.count <= 5 else {
+            let message =
+                "a schedule has no seconds and no year here; write five fields, or convert the file and write "
+            return draft.refuse(field.place, field.path, message + "an interval such as R//PT30S")
+        }
+        if fields.count == 5 { fields = translated(fields, of: field) }
+        let line = fields.joined(separator: " ")
+        let reason = line == written.lowercased() || line == written ? nil : "what '\(written.prefix(80))' means there"
+        draft.set("schedule.when", .text(reason == nil ? written : line, at: field.place), because: reason)
+        if let zone = draft.text(of: "schedule.zone"), !zone.hasSuffix("UTC"), fields.count == 5, isAtNight(fields) {
+            field.remark(nil, "a time that a change of the clocks skips or repeats runs once; there never or twice")
+        }
+    }
+
+    private func translated(_ written: [String], of field: Field) -> [String] {
+        var fields = written.enumerated().map { position, text in
+            let items = text.lowercased().split(separator: ",").map { item(String($0), at: position, of: field) }
+            let isAll = items.contains { $0 == "*" || self == .kubernetes && $0 == "*/1" }
+            return isAll ? "*" : items.isEmpty ? text : items.joined(separator: ",")
+        }
+        if fields[Self.day] != "*", fields[Self.weekday] != "*" {
+            fields[Self.day] = fields[Self.day].replacing("*", with: "1-31")
+            fields[Self.weekday] = fields[Self.weekday].replacing("*", with: "0-6")
+        }
+        return fields
+    }
+
+    /// One of the items between commas; what is wrong stays as it is for Godwit's parser to refuse.
+    private func item(_ text: String, at position: Int, of field: Field) -> String {
+        let (range, step) = text.cut(at: "/")
+        var ends = range.parts(between: "-").map { end in
+            end == "?" ? "*" : Self.wholeNames.contains(end) ? String(end.prefix(3)) : end
+        }
+        if position == Self.weekday, ends[0] != "*" {
+            if step != nil, ends.count == 1 { ends.append("6") }
+            if self == .nomad, ends.count == 2 {
+                if ends[0] == "7" { ends[0] = "0" }
+                if ["0", "7", "sun"].contains(ends[1]) {
+                    ends[1] = "6"
+                    if !["0", "sun"].contains(ends[0]) {
+                        field.remark(nil, "as in Nomad, \(range.prefix(20)) leaves Sunday out; add ,0 to include it")
+                    }
+                }
+            }
+        }
+        let bounded = step.map { "/" + (Int($0).map { String(min($0, Self.stepLimits[position])) } ?? $0) }
+        return ends.joined(separator: "-") + (bounded ?? "")
+    }
+
+    /// Whether the line names a fixed time in the hours in which clocks are changed.
+    private func isAtNight(_ fields: [String]) -> Bool {
+        fields[0].first != "*"
+            && fields[1].split(separator: ",").contains { Int($0.prefix(while: \.isNumber)).map { $0 < 4 } ?? false }
+    }
+}

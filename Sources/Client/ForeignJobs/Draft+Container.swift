@@ -1,0 +1,57 @@
+import JobModel
+
+// What several systems say of a container in Docker's words.
+extension Draft {
+    func setHostname(_ text: String, from field: Field) {
+        if ContainerSetup.isHostname(text) {
+            set("hostname", .text(text, at: field.place))
+        } else if !text.isEmpty {
+            field.remark(.network, "it cannot be a host name here; the container has the job's name")
+        }
+    }
+
+    func setSharedMemory(_ text: String?, from field: Field) {
+        guard let bytes = text.flatMap({ binaryBytes($0, unit: 1) }) ?? field.wrong("a size such as 512m"), bytes > 0
+        else { return }
+        set("resources.sharedMemory", .memory(bytes, at: field.place))
+    }
+
+    func setStopGrace(_ grace: Duration?, from field: Field) {
+        guard let grace = grace ?? field.wrong("a length of time") else { return }
+        let longest = ContainerSetup.graces.upperBound
+        if grace > longest { field.remark(.signal, "a job has \(longest.documentText) at most to end") }
+        set("stop.grace", .bare(min(grace, longest).documentText, at: field.place))
+    }
+
+    /// Sets CPUs that the other system guarantees: the job runs only on a node that has them free.
+    func requireCPUs(_ count: Double, at place: DocumentPlace, because reason: String? = nil) {
+        set("resources.cpus", .cpus(count, at: place), because: reason)
+        set("resources.requireCpus", .bare("true"))
+    }
+
+    func setUlimit(_ name: String, _ text: String, from field: Field) {
+        guard Ulimit.Name(rawValue: name) != nil else { return field.remark(.limits, Reason.limits) }
+        set("ulimits.\(name)", .text(text, at: field.place))
+    }
+
+    /// Adds to the list `capabilities.add` or `capabilities.drop`.
+    func listCapability(_ field: Field, under key: String) {
+        guard let text = field.text else { return }
+        let isAll = key == "drop" && text.uppercased() == "ALL"
+        guard let name = isAll ? "ALL" : LinuxCapability.name(text) else {
+            return field.remark(key == "add" ? .privileges : nil, "it names no single capability, and is left out")
+        }
+        capabilities[key, default: []].insert(name)
+        let names = capabilities[key, default: []].sorted()
+        let isFurther = key == "add" && !LinuxCapability.beyondStandard(names).isEmpty
+        let list = DocumentNode.list(names.map { .bare($0) }, at: field.place)
+        set("capabilities.\(key)", list, because: isFurther ? "the node must allow these" : nil)
+    }
+
+    /// Reads `cap_add` and `cap_drop`.
+    func readCapabilities(of parent: Field?) {
+        for key in ["add", "drop"] {
+            for field in parent?["cap_" + key]?.elements ?? [] { listCapability(field, under: key) }
+        }
+    }
+}

@@ -1,0 +1,208 @@
+import JobModel
+
+/// A file, folder or secret that is to be in the container.
+struct Placement {
+    /// Where it comes from.
+    enum Source: Equatable {
+        /// A URL, or a path of the submitting machine.
+        case from(String)
+        case text(String)
+        case folder
+        case secret(String)
+    }
+
+    var source: Source
+    /// An absolute path in the container.
+    var target: String
+    var digest: String?
+    var login: String?
+    var unpacks = false
+    var isExecutable = false
+    /// What asked for it, for a remark when it cannot be placed.
+    var origin = (line: 0, subject: "")
+
+    init(_ source: Source, at target: String, for field: Field? = nil) {
+        (self.source, self.target) = (source, absolute(target, from: "/"))
+        origin = field.map { ($0.line, $0.path) } ?? (0, self.target)
+    }
+
+    fileprivate var secret: String? { if case .secret(let name) = source { name } else { nil } }
+
+    fileprivate var node: DocumentNode {
+        let start: (String, DocumentNode) =
+            switch source {
+            case .from(let text): ("from", .text(text))
+            case .text(let text): ("text", .text(text))
+            case .folder: ("folder", .bare("true"))
+            case .secret(let name): ("name", .text(name))
+            }
+        var pairs = [start, ("to", .text(target))]
+        for case (let key, let text?) in [("sha256", digest), ("login", login)] { pairs.append((key, .text(text))) }
+        if unpacks || isExecutable { pairs.append((unpacks ? "unpack" : "executable", .bare("true"))) }
+        return .mapping(pairs, at: DocumentPlace(line: origin.line, column: 1))
+    }
+}
+
+// Files, secrets, disk and mail, as several systems ask for them.
+extension Draft {
+    /// Endings of what `unpack` takes.
+    static let archiveEndings = "tar tar.gz tgz tar.bz2 tbz2 tar.xz txz tar.zst tzst zip".fields
+
+    /// Puts something into the container, in the place of what was to be at the same path.
+    func place(_ new: Placement) {
+        if case .text(let text) = new.source, text.utf8.count > InputFile.textLimit {
+            return remark(new.origin.line, new.origin.subject, .files, "it is longer than 64 KiB, and is not written")
+        }
+        // A file may name one large volume at thousands of paths.
+        guard placements.count < 4 * JobFiles.entryLimit else { return remarkOnExcess() }
+        guard !new.unpacks, let old = placements.firstIndex(where: { $0.target == new.target && !$0.unpacks }) else {
+            return placements.append(new)
+        }
+        placements[old] = new
+    }
+
+    /// Stands in for a volume that begins empty and ends with the container.
+    func placeScratch(at target: String, for field: Field) {
+        place(Placement(.folder, at: target, for: field))
+        let reason = "it is a plain folder on disk, new at each try, and hides nothing that the image has there"
+        remark(field.line, field.path, nil, reason)
+    }
+
+    /// Mounts the folder that the user has given for a volume, or its `part`; else a remark says how to give it.
+    func mount(volume name: String, part: String = "", at target: String, isReadOnly: Bool, for field: Field) {
+        guard let folder = submitter.volumes[name].map({ absolute($0, from: "/") }) else {
+            let remedy = "name the folder that stands for it, as in --volume \(name.prefix(253))=/FOLDER"
+            return field.remark(.volumes, "what is written there is lost with the container; " + remedy)
+        }
+        usedVolumes.insert(name)
+        mount(absolute("." + absolute(part, from: "/"), from: folder), at: target, isReadOnly: isReadOnly)
+        remark(field.line, field.path, nil, "\(folder) stands for it, and must be on each node that may run the job")
+    }
+
+    /// What fetches a URL of http, https or `s3://BUCKET/KEY`; nil, with a remark, of any other.
+    func download(_ url: String, to target: String, for field: Field) -> Placement? {
+        guard !(url + target).contains(Self.index) else {
+            field.remark(.index, "it is not fetched: all tasks get the same files")
+            return nil
+        }
+        var placement = Placement(.from(url), at: target, for: field)
+        if let place = StoragePlace(text: url), !place.key.isEmpty, !url.hasSuffix("/") {
+            placement.login = secret("s3." + place.bucket, holding: "the key of the storage", for: field)
+            return placement.login == nil ? nil : placement
+        }
+        var parts = url.parts(between: "/")
+        guard parts.count > 2, ["http:", "https:"].contains(parts[0]), parts[1].isEmpty, url.utf8.count <= 4096,
+            url.utf8.allSatisfy({ $0 > 32 && $0 < 127 }), let host = parts[2].parts(between: "@").last, !host.isEmpty
+        else {
+            field.remark(.files, "it is not fetched: only a plain URL of http or https, or one object of S3, can be")
+            return nil
+        }
+        if host != parts[2] {
+            parts[2] = host
+            placement.source = .from(parts.joined(separator: "/"))
+            placement.login = secret(host, holding: "USER:PASSWORD, which are not copied", for: field)
+        }
+        return placement
+    }
+
+    // MARK: Secrets
+
+    /// The name of the secret that stands for something which the other system keeps; a note says how to store it.
+    func secret(_ written: String, holding content: String = "it", for field: Field) -> String? {
+        let name = written.split { !$0.isOfName && $0 != "-" }.joined(separator: ".")
+        guard SecretUse.isName(name) else {
+            field.remark(.secrets, "it is left out: no secret can have its name")
+            return nil
+        }
+        remark(field.line, field.path, nil, "'godwit secret set \(name)' stores \(content)")
+        return name
+    }
+
+    /// What follows `start` in the names of the user's stored secrets.
+    func storedKeys(after start: String) -> [String] {
+        needsSecretNames = true
+        let names = submitter.secretNames.filter { $0.hasPrefix(start) && $0 != start }
+        return names.map { String($0.dropFirst(start.count)) }.sorted()
+    }
+
+    /// Logs in at the registry of the file's image with a secret, by default one that is named after the registry.
+    func setRegistryLogin(_ written: String? = nil, for field: Field) {
+        // The password of one registry must not reach another.
+        guard submitter.image == nil, let image = text(of: "image") else {
+            return field.remark(nil, "it is for the file's own image, and is left out")
+        }
+        let (first, rest) = image.cut(at: "/")
+        let host = rest != nil && (first == "localhost" || first.contains(where: ".:".contains)) ? first : "docker.io"
+        field.settle()
+        let content = "the login, as USER:PASSWORD or Docker's config.json"
+        if let name = secret(written ?? "registry." + host, holding: content, for: field) {
+            set("registryLogin", .text(name))
+        }
+    }
+
+    // MARK: The image, disk and mail
+
+    /// Takes the words of Kubernetes and of compose; false of one that is not known.
+    @discardableResult
+    func setPull(_ word: String, from field: Field) -> Bool {
+        switch word.lowercased() {
+        case "always": set("pull", .bare("always"), because: "at the first start; retries keep that image")
+        case "missing", "ifnotpresent", "if_not_present": set("pull", .bare("missing"))
+        case "never":
+            set("pull", .bare("missing"))
+            field.remark(nil, "a node that has no copy asks the registry; --image ./image.tar sends your own")
+        default: return false
+        }
+        return true
+    }
+
+    func setDisk(_ bytes: Double, at place: DocumentPlace) {
+        if bytes > 0 { set("resources.disk", .memory(bytes, at: place), because: "set aside, not enforced") }
+    }
+
+    /// Mails the first of a list of addresses; returns what is left to say.
+    func setMail(to list: String?, onlyOnFailure: Bool) -> String? {
+        let addresses = (list ?? "").replacing(",", with: " ").fields
+        guard let address = addresses.first(where: NotifyRules.isAddress) else {
+            return "no mail is sent: the file names no address such as ada@example.org"
+        }
+        set("notify.mail", .text(address), because: "where administrators allow it")
+        set("notify.on", .bare(onlyOnFailure ? "failure" : "end"))
+        return addresses.count > 1 ? "only \(address) gets mail" : nil
+    }
+
+    // MARK: The document
+
+    /// Writes `files` and `secrets`; the mounts must be known, since nothing can be put below one.
+    func finishFiles() {
+        var covers = mounts.map(\.target) + "/proc /sys /dev /etc/hosts /etc/hostname /etc/resolv.conf".fields
+        covers = covers.map { absolute($0, from: "/") }
+        if runsOnNodeFiles { covers += Self.programFolders + openFolders }
+        var (files, secrets) = ([DocumentNode](), [DocumentNode]())
+        for one in placements {
+            let cover = one.target == "/" ? "/" : covers.first { one.target.lies(in: $0) }
+            if one.source == .folder, one.origin.line == 0, cover == one.target { continue }
+            if let cover {
+                let difference: Difference = one.source == .folder ? .volumes : one.secret == nil ? .files : .secrets
+                let reason = cover == "/" ? "it cannot be all of the container" : "\(cover) is mounted over it"
+                remark(one.origin.line, one.origin.subject, difference, "\(one.target) is left out: \(reason)")
+            } else if one.secret == nil {
+                files.append(one.node)
+            } else {
+                secrets.append(one.node)
+            }
+        }
+        for (variable, name) in secretVariables.sorted(by: { $0.key < $1.key }) {
+            secrets.append(.mapping([("name", .text(name)), ("env", .text(variable))]))
+        }
+        for (key, all) in [("files", files), ("secrets", secrets)] where !all.isEmpty {
+            if all.count > JobFiles.entryLimit { remarkOnExcess() }
+            set(key, .list(Array(all.prefix(JobFiles.entryLimit))))
+        }
+    }
+
+    private func remarkOnExcess() {
+        let reason = "a job has \(JobFiles.entryLimit) files and as many secrets at most; further ones are left out"
+        if remarks.last?.reason != reason { remark(0, "", .files, reason) }
+    }
+}

@@ -1,0 +1,83 @@
+import JobModel
+
+/// A part of a text in which a file uses variables.
+enum Piece {
+    /// What the file itself says, or what is public anyway.
+    case text(String)
+    /// The value of a variable, which other users must not see.
+    case value(String, of: String)
+
+    var content: String {
+        switch self {
+        case .text(let text), .value(let text, _): text
+        }
+    }
+
+    /// Nil of an empty value, which tells nothing.
+    var variable: String? { if case .value(let value, let name) = self, !value.isEmpty { name } else { nil } }
+}
+
+extension [Piece] {
+    var text: String { map(\.content).joined() }
+}
+
+// Everybody with the role `read` sees a job's command, image and paths, but not the values of its variables.
+extension Draft {
+    /// A word for the command or the arguments; the job gets it without the values, which are filled in at its start.
+    func word(of pieces: [Piece]) -> String {
+        let text = pieces.text
+        if pieces.contains(where: { $0.variable != nil }) { wordsWithValues[text] = pieces }
+        return text
+    }
+
+    /// Notes that these pieces go into a key that cannot hide them.
+    func show(_ pieces: some Sequence<Piece>, in field: Field) {
+        shownValues += pieces.filter { $0.variable != nil }.map { ($0, field.line, field.path) }
+    }
+
+    /// A new variable that holds a text which has no variable of its own.
+    func holder(of text: String) -> String {
+        repeat { holderCount += 1 } while variable("GODWIT_TEXT_\(holderCount)") != nil
+        setVariable("GODWIT_TEXT_\(holderCount)", text)
+        return "GODWIT_TEXT_\(holderCount)"
+    }
+
+    /// Takes the values out of the command and the arguments, and remarks on those that other keys show.
+    func hideValues() {
+        let values = Set(variables.map(\.value))
+        var told: Set<[String]> = []
+        for (piece, line, path) in shownValues where values.contains(piece.content) {
+            guard let name = piece.variable, told.insert([name, path]).inserted else { continue }
+            let reason = "other users would see the value of \(name.prefix(60)) in it; write it out if it is no secret"
+            // Nomad's `meta` is for names and versions.
+            remark(line, path, name.hasPrefix("NOMAD_META_") ? nil : .secrets, reason)
+        }
+        guard (command + arguments).contains(where: { wordsWithValues[$0] != nil }) else { return }
+        (command, arguments) = (command.map(template), arguments.map(template))
+        set("expandCommand", .bare("true"), because: "other users do not see the values of env")
+    }
+
+    /// A word as `expandCommand` reads it.
+    private func template(_ word: String) -> String {
+        var (result, literal) = ("", "")
+        func refer(to name: String) {
+            // `$${` would be an escape.
+            let dollars = literal.reversed().prefix { $0 == "$" }
+            result += literal.dropLast(dollars.count).replacing("${", with: "$${")
+            if !dollars.isEmpty { result += "${\(holder(of: String(dollars)))}" }
+            result += "${\(name)}"
+            literal = ""
+        }
+        for piece in wordsWithValues[word] ?? [.text(word)] {
+            for (position, part) in piece.content.parts(between: "\0").enumerated() {
+                if position > 0 { refer(to: "GODWIT_TASK_INDEX") }
+                guard let name = piece.variable, !part.isEmpty else {
+                    literal += part
+                    continue
+                }
+                refer(to: isVariableName(name) && variable(name) == part ? name : holder(of: part))
+            }
+        }
+        return result + literal.replacing("${", with: "$${")
+    }
+}

@@ -1,0 +1,78 @@
+import JobModel
+
+// The image of a job whose file may name none, and the node's own programs in place of one.
+extension Draft {
+    /// What a job without an image sees of its node, read-only.
+    static let programFolders = "/usr /bin /sbin /lib /lib32 /lib64 /libx32 /etc /opt".fields
+
+    /// Whether the job runs among the programs of its node; ask only when the file's image was read.
+    var runsOnNodeFiles: Bool {
+        guard case .rootFolder(let path) = submitter.image ?? (has("image") ? nil : submitter.defaultImage) else {
+            return false
+        }
+        return absolute(path, from: "/") == "/"
+    }
+
+    /// The folders that the node mounts by itself.
+    var openFolders: [String] { runsOnNodeFiles ? submitter.openFolders.map { absolute($0, from: "/") } : [] }
+
+    /// Where the job's programs come from, for people.
+    var software: String { runsOnNodeFiles ? "the node" : "the image" }
+
+    /// All that the job sees, for people.
+    var observation: String {
+        let base = runsOnNodeFiles ? "the node's programs, read-only" : "the image"
+        let folders = openFolders + mounts.map(\.source)
+        return folders.isEmpty ? base : "\(base)\(runsOnNodeFiles ? "," : "") and \(folders.joined(separator: ", "))"
+    }
+
+    /// Whether an absolute path is in an open or mounted folder of the node.
+    func sees(_ path: String) -> Bool { (mounts.map(\.target) + openFolders).contains { path.lies(in: $0) } }
+
+    /// Whether a container has an absolute path without a mount, as far as can be told.
+    func brings(_ path: String) -> Bool {
+        let own = "/dev /proc /sys /tmp".fields + (runsOnNodeFiles ? [] : ["/var", "/run"])
+        return (Self.programFolders + own + placements.map(\.target)).contains { path.lies(in: $0) }
+    }
+
+    /// Says what a task sees that has no container where it comes from.
+    func remarkOnSight(line: Int, subject: String) {
+        guard runsOnNodeFiles else {
+            let reason = "there it runs among the files of the node; here it sees only \(observation)"
+            return remark(line, subject, .paths, reason)
+        }
+        remark(line, subject, nil, "it sees only \(observation)")
+        // The id of an app only looks like a path.
+        var said: Set<String> = [variable("MARATHON_APP_ID") ?? ""]
+        for word in (command + arguments + variables.map(\.value)).flatMap(pathWords)
+        where word.hasPrefix("/") && word.dropFirst().first?.isLetter == true && said.insert(word).inserted {
+            let path = absolute(word, from: "/")
+            if !sees(path), !brings(path) { remark(0, word, .paths, Reason.unseen) }
+        }
+    }
+
+    func chooseImage() {
+        let isOnNode = runsOnNodeFiles
+        if has("image"), submitter.image != nil { remark(0, "--image", nil, "it takes the place of the file's image") }
+        guard submitter.image != nil || !has("image") else { return }
+        let reason = submitter.image == nil ? "the cluster's default" : "from --image"
+        let shown: String
+        switch submitter.image ?? submitter.defaultImage {
+        case .named(let text):
+            shown = text
+            set("image", .text(text), because: reason)
+        case .rootFolder(let path):
+            shown = isOnNode ? "the node's own programs" : path
+            set("image", .mapping([("rootfs", .text(path))]), because: reason)
+        case nil:
+            guard problems.isEmpty else { return }
+            let remedy =
+                "name one that has its programs, as in --image python:3.12 or --image ./folder; "
+                + "administrators can set a default with 'godwit access scripts'"
+            return refuse(.nowhere, "image", "the file names no image, and every job runs in one; \(remedy)")
+        }
+        if submitter.image == nil { remark(0, "", nil, "the file names no image; the cluster's default is \(shown)") }
+        guard isOnNode, let user = remove("user") else { return }
+        remark(user.place.line, "user", .privileges, "among the node's programs a job runs as your account")
+    }
+}

@@ -1,0 +1,102 @@
+import JobModel
+
+// Which system a file is of. A file of Godwit is never taken for another's, however wrong it is.
+extension Draft {
+    /// The most documents of one YAML file.
+    private static let documentLimit = 64
+
+    /// Whose script a file is; nil when it is none.
+    static func scriptKind(of lines: [String]) -> ForeignJob.Kind? {
+        func begins(_ starts: String...) -> Bool { lines.contains { line in starts.contains { line.hasPrefix($0) } } }
+        let namesInterpreter = lines[0].hasPrefix("#!") && !lines[0].contains("godwit")
+        let looksOwn = begins("image:", "workflow:")
+        if !namesInterpreter, looksOwn { return nil }
+        if begins("#SBATCH") { return .slurm }
+        return begins("#PBS") ? .pbs : namesInterpreter && !looksOwn ? .slurm : nil
+    }
+
+    /// Reads the file into the draft; nil when it is of no other system.
+    func translate(_ text: String, reader: ForeignJob.Reader) throws(DocumentProblems) -> ForeignJob.Kind? {
+        let lines = text.parts(between: "\n")
+        func begins(_ starts: String...) -> Bool { lines.contains { line in starts.contains { line.hasPrefix($0) } } }
+        if let found = Self.scriptKind(of: lines) {
+            // A script without directives is of the system whose options it is given.
+            let kind = submitter.qsubOptions.isEmpty || begins("#SBATCH") ? found : .pbs
+            if !(kind == .pbs ? submitter.sbatchOptions : submitter.qsubOptions).isEmpty {
+                let (wrong, right) = kind == .pbs ? ("--sbatch", "--qsub") : ("--qsub", "--sbatch")
+                refuse(.nowhere, wrong, "this is a \(kind.rawValue); use \(right)")
+            }
+            let script = BatchScript(lines, draft: self)
+            if kind == .pbs { PBSScript(script).read() } else { SlurmScript(script).read() }
+            return kind
+        }
+        if begins("image:", "workflow:") { return nil }
+        let isManifest = begins("apiVersion:", "services:")
+        let kind: ForeignJob.Kind?
+        if !isManifest, lines.contains(where: { $0.fields.first == "job" && $0.contains("{") }) {
+            NomadJob(draft: self).read(Field(try HCL.read(text), draft: self, ignoresSpelling: true))
+            kind = .nomad
+        } else if isManifest {
+            kind = translate(try documents(of: lines, reader: reader), isJSON: false)
+        } else if text.first(where: { !$0.isWhitespace }) == "[",
+            let jobs = (try? reader(text)).flatMap(ChronosWorkflow.jobs)
+        {
+            try ChronosWorkflow(draft: self).read(jobs)
+            kind = .chronos
+        } else {
+            let isJSON = text.first { !$0.isWhitespace } == "{"
+            kind = (try? reader(text)).flatMap { translate([$0], isJSON: isJSON) }
+        }
+        if kind != nil, !submitter.arguments.isEmpty {
+            refuse(.nowhere, "", "only a script takes arguments; write them into the file")
+        }
+        if kind != nil, !(submitter.sbatchOptions + submitter.qsubOptions).isEmpty {
+            refuse(.nowhere, "", "--sbatch and --qsub are for scripts; write the settings into the file")
+        }
+        return kind
+    }
+
+    private func translate(_ documents: [DocumentNode], isJSON: Bool) -> ForeignJob.Kind? {
+        guard let root = documents.first else { return nil }
+        func has(_ keys: String) -> Bool { root.pairs.contains { keys.fields.contains($0.key.text) } }
+        if has("image workflow") { return nil }
+        if has("apiVersion") {
+            KubernetesJob(draft: self).read(documents.map { Field($0, draft: self) })
+            return .kubernetes
+        }
+        for other in documents.dropFirst() { remark(other.place.line, "", .documents, "only the first one is read") }
+        if has("services") {
+            ComposeService(draft: self).read(Field(root, draft: self))
+            return .compose
+        }
+        if has("Job TaskGroups") {
+            NomadJob(draft: self).read(Field(root, draft: self, ignoresSpelling: true))
+            return .nomad
+        }
+        if has("id"), has("cmd args container") {
+            MesosJob(draft: self).readMarathon(Field(root, draft: self))
+            return .marathon
+        }
+        let hasShellCommand = root.pairs.contains { $0.key.text == "command" && $0.value.scalar != nil }
+        guard isJSON, has("name"), has("parents epsilon owner container") || hasShellCommand && has("schedule mem")
+        else { return nil }
+        MesosJob(draft: self).readChronos(Field(root, draft: self))
+        return .chronos
+    }
+
+    /// The documents between lines of `---`, each with the line numbers of the file.
+    private func documents(of lines: [String], reader: ForeignJob.Reader) throws(DocumentProblems) -> [DocumentNode] {
+        let starts = lines.indices.filter { $0 == 0 || lines[$0].hasPrefix("---") && lines[$0].fields.first == "---" }
+        guard starts.count <= Self.documentLimit else {
+            let message = "the file has more than \(Self.documentLimit) documents; give the job a file of its own"
+            throw DocumentProblems([DocumentProblem(place: .nowhere, path: "", message: message)])
+        }
+        var found: [DocumentNode] = []
+        for (start, end) in zip(starts, starts.dropFirst() + [lines.count]) {
+            let text = String(repeating: "\n", count: start) + lines[start..<end].joined(separator: "\n")
+            let document = try reader(end < lines.count ? text + "\n" : text)
+            if !document.isNull { found.append(document) }
+        }
+        return found
+    }
+}

@@ -1,0 +1,252 @@
+import JobModel
+
+/// The job while a file is read, with all that was remarked and all that is wrong.
+final class Draft {
+    /// Stands in commands and variables for the index of the task; no text of a file has a zero byte.
+    static let index = "\0"
+
+    let submitter: Submitter
+    var name = ""
+    var command: [String] = []
+    var arguments: [String] = []
+    private(set) var variables: [(name: String, value: String)] = []
+    private(set) var mounts: [(source: String, target: String, isReadOnly: Bool)] = []
+    private(set) var remarks: [Remark] = []
+    private(set) var problems: [DocumentProblem] = []
+    /// Why a line is as it is, by the path of its key.
+    var reasons: [String: String] = [:]
+    /// Those that are added and those that are dropped.
+    var capabilities: [String: Set<String>] = [:]
+    /// Files, folders and secrets, in the order in which they are put into the container.
+    var placements: [Placement] = []
+    /// Whether ``Submitter/secretNames`` were looked at.
+    var needsSecretNames = false
+    /// Whether ``Submitter/allowedFolders`` were looked at.
+    var needsAllowedFolders = false
+    /// Those of ``Submitter/volumes`` that the file has named.
+    var usedVolumes: Set<String> = []
+    /// The names of secrets by the variables that hold them.
+    private(set) var secretVariables: [String: String] = [:]
+    /// The words of the command that hold values of variables, with their pieces.
+    var wordsWithValues: [String: [Piece]] = [:]
+    /// Values of variables that went into other keys.
+    var shownValues: [(piece: Piece, line: Int, path: String)] = []
+    var holderCount = 0
+    /// The whole document, where the file becomes several jobs.
+    var workflow: DocumentNode?
+    private var values: [(path: String, node: DocumentNode)] = []
+    private var expansionBytes = 0
+    private var variablePositions: [String: Int] = [:]
+
+    private static let order = """
+        name image pull registryLogin user workingDirectory hostname capabilities mounts files secrets resources \
+        ulimits longestRun stop logFile retries checkpoint array schedule notify constraints labels env \
+        expandCommand command arguments
+        """.fields
+
+    init(_ submitter: Submitter) { self.submitter = submitter }
+
+    // MARK: What readers say
+
+    /// Sets a key such as `resources.cpus`; a later value wins.
+    func set(_ path: String, _ node: DocumentNode, because reason: String? = nil) {
+        values.removeAll { $0.path == path }
+        values.append((path, node))
+        reasons[path] = reason
+    }
+
+    func has(_ key: String) -> Bool { values.contains { $0.path == key || $0.path.hasPrefix(key + ".") } }
+
+    func text(of path: String) -> String? { values.first { $0.path == path }?.node.scalar }
+
+    /// Takes a key out again, and returns what it was.
+    func remove(_ path: String) -> DocumentNode? {
+        values.firstIndex { $0.path == path }.map { values.remove(at: $0).node }
+    }
+
+    func setVariable(_ name: String, toSecret secret: String) { secretVariables[name] = secret }
+
+    func setVariable(_ name: String, _ value: String) {
+        secretVariables[name] = nil
+        if let position = variablePositions[name] { return variables[position].value = value }
+        variablePositions[name] = variables.count
+        variables.append((name, value))
+    }
+
+    /// Nil also of one that a secret holds.
+    func variable(_ name: String) -> String? {
+        secretVariables[name] == nil ? variablePositions[name].map { variables[$0].value } : nil
+    }
+
+    /// Adds the value of a variable to a text; false when all of them together have grown too long.
+    func append(_ value: String, to text: inout String) -> Bool {
+        guard count(value) else { return false }
+        text += value
+        return true
+    }
+
+    /// Counts one more use of a value; false when all of them together have grown too long.
+    func count(_ value: String) -> Bool {
+        // Variables that repeat one another double with each line.
+        expansionBytes += value.utf8.count
+        guard expansionBytes <= 1 << 20 else {
+            if problems.isEmpty { refuse(.nowhere, "", "the variables expand to more than 1 MiB; make them shorter") }
+            return false
+        }
+        return true
+    }
+
+    func mount(_ source: String, at target: String, isReadOnly: Bool = false) {
+        mounts.append((source, target, isReadOnly))
+    }
+
+    func remark(_ line: Int, _ subject: String, _ difference: Difference?, _ reason: String) {
+        remarks.append(Remark(line: line, subject: subject, difference: difference, reason: reason))
+    }
+
+    func refuse(_ place: DocumentPlace, _ subject: String, _ message: String) {
+        problems.append(DocumentProblem(place: place, path: String(subject.prefix(100)), message: message))
+    }
+
+    /// Lets a failed command be tried again, as often as a job can be.
+    func retry(_ count: Int, at line: Int, because reason: String? = nil) {
+        if count > 100 { remark(line, "", .retries, "the job is tried again 100 times at most") }
+        if count > 0 { set("retries.limit", .bare("\(min(count, 100))"), because: reason) }
+    }
+
+    /// Remarks on variables of the other system that the command reads and that are not set here.
+    func remarkOnVariables(beginningWith prefixes: [String]) {
+        let names = Set((command + arguments).flatMap(variableNames)).subtracting(secretVariables.keys).sorted()
+        for name in names where variable(name) == nil && prefixes.contains(where: { name.hasPrefix($0) }) {
+            remark(0, "$" + name, .variables, "this variable is not set here")
+        }
+    }
+
+    // MARK: The document
+
+    /// The job as a document that Godwit's parser accepts.
+    func finish() throws(DocumentProblems) -> DocumentNode {
+        if let workflow {
+            guard problems.isEmpty else { throw DocumentProblems(problems) }
+            return workflow
+        }
+        let written = name
+        name = label(from: written)
+        set("name", .text(name), because: name == written ? nil : "a name has 1 to 63 of a-z, 0-9 and -")
+        finishFiles()
+        for unused in Set(submitter.volumes.keys).subtracting(usedVolumes).sorted() {
+            remark(0, "--volume " + unused, nil, "the job mounts no volume of this name")
+        }
+        let isOnNode = runsOnNodeFiles
+        chooseImage()
+        if !has("checkpoint.recovery") {
+            let reason = "as there, a lost job begins anew; with restore it goes on from a checkpoint"
+            set("checkpoint.recovery", .bare("restart"), because: reason)
+        }
+        hideValues()
+        handOverIndex(isOnNode: isOnNode)
+        variables.removeAll { secretVariables[$0.name] != nil }
+        if !command.isEmpty { set("command", .list(command.map { .text($0) }), because: reasons["command"]) }
+        if !arguments.isEmpty { set("arguments", .list(arguments.map { .text($0) }), because: reasons["arguments"]) }
+        if !variables.isEmpty { set("env", .mapping(variables.map { ($0.name, .text($0.value)) })) }
+        let folders: [DocumentNode] = mounts.map {
+            let paths: [(String, DocumentNode)] = [("source", .text($0.source)), ("target", .text($0.target))]
+            return .mapping($0.isReadOnly ? paths + [("readOnly", .bare("true"))] : paths)
+        }
+        if !folders.isEmpty { set("mounts", .list(folders), because: reasons["mounts"]) }
+        guard problems.isEmpty else { throw DocumentProblems(problems) }
+        let document = DocumentNode.mapping(Self.order.compactMap { key in node(of: key).map { (key, $0) } })
+        _ = try JobSpecificationParser.parse(document, folder: submitter.fileFolder, now: .epoch)
+        return document
+    }
+
+    private func node(of key: String) -> DocumentNode? {
+        if let whole = values.first(where: { $0.path == key }) { return whole.node }
+        let parts = values.filter { $0.path.hasPrefix(key + ".") }
+        return parts.isEmpty ? nil : .mapping(parts.map { (String($0.path.dropFirst(key.count + 1)), $0.node) })
+    }
+
+    /// A text that may hold ``index`` as one word of shell.
+    static func word(_ text: String) -> String {
+        let parts = text.parts(between: "\0").map { $0.isEmpty && !text.isEmpty ? "" : shellWord($0) }
+        return parts.joined(separator: "\"$GODWIT_TASK_INDEX\"")
+    }
+
+    /// Puts the index where the other system has it: a container learns it only as it starts, so a shell must do that.
+    private func handOverIndex(isOnNode: Bool) {
+        let indexed = variables.filter { $0.value.contains(Self.index) && secretVariables[$0.name] == nil }
+        guard !indexed.isEmpty || (command + arguments).contains(where: { $0.contains(Self.index) }) else { return }
+        defer { variables.removeAll { $0.value.contains(Self.index) } }
+        guard !command.isEmpty, (variables.map(\.name) + secretVariables.keys).allSatisfy(isVariableName)
+        else {
+            let names = indexed.map(\.name).joined(separator: ", ")
+            let lack =
+                command.isEmpty ? "the file must name the program" : "all variables must have names that it takes"
+            remark(0, names, .index, "not set: a shell has to copy it from GODWIT_TASK_INDEX, for which \(lack)")
+            command = command.map { $0.replacing(Self.index, with: "") }
+            arguments = arguments.map { $0.replacing(Self.index, with: "") }
+            return
+        }
+        // The rest of such a value stays in the environment, where others do not see it.
+        let exports = indexed.map { name, value in
+            let parts = value.parts(between: "\0").map { $0.isEmpty ? "" : "\"$\(holder(of: $0))\"" }
+            return "export \(name)=\(parts.joined(separator: "\"$GODWIT_TASK_INDEX\""))\n"
+        }.joined()
+        if has("expandCommand") {
+            // A value that was filled into the script would be read as shell.
+            (command, arguments) = (["/bin/sh", "-c", exports + "exec \"$@\"\n", "sh"] + command + arguments, [])
+        } else {
+            let program = (command + arguments).map(Self.word).joined(separator: " ")
+            (command, arguments) = (["/bin/sh", "-c", exports + "exec \(program)\n"], [])
+        }
+        reasons["command"] = "a shell hands the index of the task to the program"
+        if !isOnNode { remark(0, "", nil, "the image needs /bin/sh, which hands the index of the task to the program") }
+    }
+}
+
+extension DocumentPlace {
+    /// Of the whole file.
+    static let nowhere = DocumentPlace(line: 0, column: 0)
+}
+
+extension DocumentNode {
+    /// What users wrote.
+    static func text(_ text: String, at place: DocumentPlace = .nowhere) -> DocumentNode {
+        DocumentNode(content: .scalar(text: text, isQuoted: true), place: place)
+    }
+
+    /// A number, quantity or word that was made here, and needs no quotes.
+    static func bare(_ text: String, at place: DocumentPlace = .nowhere) -> DocumentNode {
+        DocumentNode(content: .scalar(text: text, isQuoted: false), place: place)
+    }
+
+    static func list(_ elements: [DocumentNode], at place: DocumentPlace = .nowhere) -> DocumentNode {
+        DocumentNode(content: .sequence(elements), place: place)
+    }
+
+    static func mapping(_ pairs: [(String, DocumentNode)], at place: DocumentPlace = .nowhere) -> DocumentNode {
+        DocumentNode(content: .mapping(pairs.map { (DocumentKey(text: $0, place: $1.place), $1) }), place: place)
+    }
+
+    /// Rounded up to whole MiB.
+    static func memory(_ bytes: Double, at place: DocumentPlace) -> DocumentNode {
+        let mebibytes = Int(min(bytes / 1_048_576, 1e15).rounded(.up))
+        return .bare(mebibytes > 0 && mebibytes % 1024 == 0 ? "\(mebibytes / 1024)GiB" : "\(mebibytes)MiB", at: place)
+    }
+
+    /// No less than a job can have.
+    static func cpus(_ count: Double, at place: DocumentPlace) -> DocumentNode {
+        let thousandths = Int((min(max(count, 0.01), 1e9) * 1000).rounded())
+        return .bare(thousandths % 1000 == 0 ? "\(thousandths / 1000)" : "\(Double(thousandths) / 1000)", at: place)
+    }
+
+    static func seconds(_ count: Int, at place: DocumentPlace = .nowhere) -> DocumentNode {
+        .bare(Duration.seconds(count).documentText, at: place)
+    }
+
+    /// Looks at a key without counting it as read.
+    subscript(key: String) -> DocumentNode? { pairs.first { $0.key.text == key }?.value }
+
+    var pairs: [(key: DocumentKey, value: DocumentNode)] { if case .mapping(let all) = content { all } else { [] } }
+    var scalar: String? { if case .scalar(let text, _) = content { text } else { nil } }
+}

@@ -1,0 +1,145 @@
+import JobModel
+
+/// A part of a foreign document that knows whether it was read, so that nothing can be dropped without a remark.
+final class Field {
+    let key: String
+    let path: String
+    let node: DocumentNode
+    /// That of its key.
+    let line: Int
+    private let draft: Draft
+    /// Nomad writes `work_dir` in HCL and `WorkDir` in JSON.
+    private let ignoresSpelling: Bool
+    private var isEntered = false
+    private var isSettled = false
+    private lazy var children = makeChildren()
+
+    init(_ node: DocumentNode, draft: Draft, ignoresSpelling: Bool = false) {
+        (key, path, line) = ("", "", node.place.line)
+        (self.node, self.draft, self.ignoresSpelling) = (node, draft, ignoresSpelling)
+    }
+
+    private init(_ node: DocumentNode, key: String, path: String, line: Int, in parent: Field) {
+        (self.key, self.path, self.line) = (key, path, line)
+        (self.node, draft, ignoresSpelling) = (node, parent.draft, parent.ignoresSpelling)
+    }
+
+    private func makeChildren() -> [Field] {
+        if case .sequence(let elements) = node.content {
+            return elements.enumerated().map {
+                Field($1, key: key, path: "\(path)[\($0)]", line: $1.place.line, in: self)
+            }
+        }
+        let start = path.isEmpty ? "" : path + "."
+        return node.pairs.map { Field($1, key: $0.text, path: start + $0.text, line: $0.place.line, in: self) }
+    }
+
+    var place: DocumentPlace { node.place }
+    var isList: Bool { if case .sequence = node.content { true } else { false } }
+
+    // MARK: Reading
+
+    /// The first of these keys that has a value.
+    subscript(keys: String...) -> Field? {
+        let wanted = keys.map(spelled)
+        return entries.first { wanted.contains(spelled($0.key)) && !$0.node.isNull }
+    }
+
+    /// The values of a mapping.
+    var entries: [Field] {
+        guard case .mapping = node.content else { return wrong("keys with values") ?? [] }
+        isEntered = true
+        return children
+    }
+
+    /// The elements of a list; anything else stands for a list of itself.
+    var elements: [Field] {
+        guard isList else { return [self] }
+        isEntered = true
+        return children
+    }
+
+    var text: String? {
+        guard let text = node.scalar, !text.utf8.contains(0) else { return wrong("a text") }
+        isSettled = true
+        return node.isNull ? "" : text
+    }
+
+    var texts: [String] { isList ? elements.compactMap(\.text) : wrong("a list") ?? [] }
+    var count: Int? {
+        text.flatMap { wholeNumber($0.hasSuffix(".0") ? String($0.dropLast(2)) : $0) ?? wrong("a whole number") }
+    }
+    var number: Double? { text.flatMap { decimalNumber($0).flatMap { $0 < 0 ? nil : $0 } ?? wrong("a number") } }
+
+    var flag: Bool? {
+        let words = ["true": true, "yes": true, "on": true, "false": false, "no": false, "off": false]
+        return text.flatMap { words[$0.lowercased()] ?? wrong("true or false") }
+    }
+
+    /// Reports that something else was expected.
+    func wrong<Value>(_ expected: String) -> Value? {
+        if !isSettled || node.scalar != nil, !draft.problems.suffix(1).contains(where: { $0.path == path }) {
+            draft.refuse(place, path, "expected \(expected), found \(node.kindText.prefix(80))")
+        }
+        isSettled = true
+        return nil
+    }
+
+    /// Gives the text to a key of the job.
+    func copy(to path: String) {
+        if let text, !text.isEmpty { draft.set(path, .text(text, at: place)) }
+    }
+
+    /// Takes the entries as labels of the job, as far as they fit.
+    func copyAsLabels() {
+        var labels: [(String, DocumentNode)] = []
+        for entry in isList ? elements : entries {
+            guard let text = entry.text else { continue }
+            let (key, value) = isList ? text.cut(at: "=") : (entry.key, text)
+            if (1...63).contains(key.utf8.count), text.utf8.count <= 1024 {
+                labels.append((key, .text(value ?? "", at: entry.place)))
+            } else {
+                entry.remark(nil, "it is too long for a label, and is left out")
+            }
+        }
+        if !labels.isEmpty { draft.set("labels", .mapping(labels)) }
+    }
+
+    // MARK: What is not read
+
+    /// Says that this part, with all that it holds, means nothing beyond what was read.
+    func settle() { isSettled = true }
+
+    /// Says what becomes of this part, with all that it holds.
+    func remark(_ difference: Difference?, _ reason: String) {
+        isSettled = true
+        draft.remark(line, path, difference, reason)
+    }
+
+    /// Remarks on all that was not read: as the table says, or as unknown.
+    func remarkOnRest(_ omissions: [Omission]) {
+        var table: [String: Omission] = [:]
+        for omission in omissions { for key in omission.keys.fields { table[spelled(key)] = omission } }
+        remarkOnRest(table, parent: "")
+    }
+
+    private func remarkOnRest(_ table: [String: Omission], parent: String) {
+        guard !isSettled, !node.isNull else { return }
+        guard !isEntered else {
+            for child in children { child.remarkOnRest(table, parent: isList ? parent : key) }
+            return
+        }
+        guard let omission = table[spelled("\(parent).\(key)")] ?? table[spelled(key)] else {
+            return remark(
+                key.hasPrefix("x-") ? nil : .unknown,
+                key.hasPrefix("x-") ? Reason.bookkeeping : Reason.unknown
+            )
+        }
+        // Programs write every key; one that is empty or off asks for nothing that could be missed.
+        let isOff = node.scalar.map { ["", "false"].contains($0.lowercased()) } ?? children.isEmpty
+        guard isOff else { return remark(omission.difference, omission.reason) }
+        remark(nil, "it is empty or off, and is left out")
+    }
+
+    private func spelled(_ key: String) -> String { ignoresSpelling ? key.lowercased().filter { $0 != "_" } : key }
+}

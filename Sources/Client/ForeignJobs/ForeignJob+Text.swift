@@ -1,0 +1,78 @@
+import JobModel
+
+// The job as a file: what `convert` prints is also what is submitted.
+extension ForeignJob {
+    /// The job as YAML, with the remarks above it and a reason beside each line that has one.
+    ///
+    /// It holds no control characters but tabs and ends of lines. `keys` are the paths of keys to leave out.
+    package func text(named name: String, without keys: Set<String> = []) -> String {
+        var lines = ["# Converted from a \(kind.rawValue)."]
+        lines += remarks.map { "# " + ($0.line > 0 ? "line \($0.line): " : "") + Self.escaped($0.text) }
+        for (key, value) in Self.leavingOut(keys, of: document).pairs {
+            write(key.text, key.text == "name" ? .text(name) : value, path: key.text, indent: "", into: &lines)
+        }
+        return lines.joined(separator: "\n") + "\n"
+    }
+
+    /// The paths begin anew in each job of a workflow.
+    private static func leavingOut(_ keys: Set<String>, of node: DocumentNode, at path: String = "") -> DocumentNode {
+        if path == "jobs.", case .sequence(let jobs) = node.content {
+            return .list(jobs.map { leavingOut(keys, of: $0) })
+        }
+        guard !node.pairs.isEmpty else { return node }
+        let kept = node.pairs.filter { !keys.contains(path + $0.key.text) }
+        return .mapping(kept.map { ($0.text, leavingOut(keys, of: $1, at: "\(path)\($0.text).")) })
+    }
+
+    private func write(_ key: String, _ node: DocumentNode, path: String, indent: String, into lines: inout [String]) {
+        let start = indent + Self.quoted(key) + ":"
+        let comment = reasons[path].map { "  # " + Self.escaped($0) } ?? ""
+        switch node.content {
+        case .mapping(let pairs) where indent.isEmpty:
+            lines.append(start + comment)
+            for (key, value) in pairs {
+                write(key.text, value, path: "\(path).\(key.text)", indent: "  ", into: &lines)
+            }
+        case .sequence(let elements) where elements.contains(where: { $0.scalar?.contains("\n") ?? true }):
+            lines.append(start + comment)
+            for element in elements { lines += element.scalar.flatMap(Self.block) ?? ["  - " + Self.flow(element)] }
+        default: lines.append("\(start) \(Self.flow(node))\(comment)")
+        }
+    }
+
+    /// An element of a list as lines that people can edit; nil when they would not be read back as the same text.
+    private static func block(_ text: String) -> [String]? {
+        guard text.hasSuffix("\n"), text.first?.isWhitespace == false,
+            text.unicodeScalars.allSatisfy({ $0 == "\n" || $0 == "\t" || isVisible($0) })
+        else { return nil }
+        let lines = text.parts(between: "\n").dropLast()
+        return [lines.last == "" ? "  - |+" : "  - |"] + lines.map { $0.isEmpty ? "" : "    " + $0 }
+    }
+
+    private static func flow(_ node: DocumentNode) -> String {
+        switch node.content {
+        case .scalar(let text, let isQuoted): isQuoted ? quoted(text) : text
+        case .sequence(let elements): "[" + elements.map(flow).joined(separator: ", ") + "]"
+        case .mapping(let pairs): "{" + pairs.map { "\(quoted($0.text)): \(flow($1))" }.joined(separator: ", ") + "}"
+        }
+    }
+
+    private static func quoted(_ text: String) -> String { escaped(yamlScalar(text, isQuoted: true)) }
+
+    /// With what terminals act on, and what is tidied when a saved file is read, written as YAML escapes it.
+    private static func escaped(_ text: String) -> String {
+        var result = ""
+        for scalar in text.unicodeScalars {
+            let digits = isVisible(scalar) ? "" : String(scalar.value, radix: 16)
+            result += digits.isEmpty ? String(scalar) : "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
+        }
+        return result
+    }
+
+    private static func isVisible(_ scalar: Unicode.Scalar) -> Bool {
+        switch scalar.value {
+        case 0xA0, 0xAD, 0x1680, 0x2000...0x200F, 0x202F, 0x205F...0x206F, 0x3000, 0xFEFF, 0xFFFE, 0xFFFF: false
+        default: !scalar.isControl
+        }
+    }
+}

@@ -1,0 +1,160 @@
+package import JobModel
+
+/// A job file of another system as a job of Godwit, with all that differs.
+package struct ForeignJob: Sendable {
+    /// Where a file comes from, as people call it.
+    package enum Kind: String, Sendable {
+        case slurm = "Slurm script"
+        case pbs = "PBS script"
+        case kubernetes = "Kubernetes manifest"
+        case marathon = "Marathon app"
+        case chronos = "Chronos job"
+        case nomad = "Nomad job"
+        case compose = "compose file"
+    }
+
+    /// Reads YAML and JSON, which takes a library that a pure module cannot have.
+    package typealias Reader = (String) throws(DocumentProblems) -> DocumentNode
+
+    package let kind: Kind
+    /// In the order of the file; those about the whole file come last.
+    package let remarks: [Remark]
+    /// The name of the job unless another job has it.
+    package let name: String
+    /// Whether the file asks for all keys of a secret, which only ``Submitter/secretNames`` can tell.
+    package let needsSecretNames: Bool
+    /// Whether a link leads to a folder that ``Submitter/allowedFolders`` may rule out.
+    package let needsAllowedFolders: Bool
+    /// A valid job document; the places are those in the foreign file.
+    let document: DocumentNode
+    /// Why a line is as it is, by the path of its key.
+    let reasons: [String: String]
+
+    /// The keys that agents of 0.4.0 do not know; without them a job runs as it did there.
+    package static let newerKeys: Set = ["stop.allProcesses", "stop.atTimeLimit", "resources.requireCpus", "logFile"]
+
+    /// The text of a script in which bytes that are not UTF-8 are replaced; nil when the file is no script.
+    package static func text(ofScript bytes: [UInt8]) -> String? {
+        let repaired = { Array(String(decoding: bytes, as: UTF8.self).utf8) }
+        guard let text = (try? SavedText.read(bytes)) ?? (try? SavedText.read(repaired())) else { return nil }
+        return Draft.scriptKind(of: text.parts(between: "\n")) == nil ? nil : text
+    }
+
+    /// Translates a file; nil when it is of no other system.
+    ///
+    /// - Throws: what is wrong with the file, or keeps it from becoming a job at all. When it lacks nothing but an
+    ///   image, that is one problem with the path `image` and line 0.
+    package init?(text: String, by submitter: Submitter, reader: Reader) throws(DocumentProblems) {
+        let draft = Draft(submitter)
+        guard let kind = try draft.translate(text, reader: reader) else { return nil }
+        self.kind = kind
+        document = try draft.finish()
+        (name, reasons, needsSecretNames) = (draft.name, draft.reasons, draft.needsSecretNames)
+        needsAllowedFolders = draft.needsAllowedFolders
+        func rank(_ remark: Remark) -> Int { remark.line == 0 ? .max : remark.line }
+        remarks = draft.remarks.sorted { rank($0) < rank($1) }
+    }
+
+    /// Whether the file is a script, which runs as its submitter.
+    package var isScript: Bool { kind == .slurm || kind == .pbs }
+
+    /// Whether the job has a top-level key such as `user` or `notify`.
+    package func has(_ key: String) -> Bool { document[key] != nil }
+
+    /// Whether the job runs in turns, so that a second one would double each of them.
+    package var isScheduled: Bool { has("schedule") }
+
+    /// What would change the result and is not among `accepted`, each once, in the order of the file.
+    package func differences(beyond accepted: [Difference]) -> [Difference] {
+        var found: [Difference] = []
+        for case let next? in remarks.map(\.difference) where !(accepted + found).contains(next) { found.append(next) }
+        return found
+    }
+
+    /// The first of `train`, `train-2`, `train-3` and so on that is not taken.
+    package func name(beside taken: Set<String>) -> String {
+        var (candidate, number) = (name, 1)
+        while taken.contains(candidate) {
+            number += 1
+            candidate = label(from: String(name.prefix(62 - String(number).count))) + "-\(number)"
+        }
+        return candidate
+    }
+}
+
+/// Who submits a file, from where, and what the command line adds to it.
+package struct Submitter {
+    /// An image that is given beside the file.
+    package enum Image: Sendable, Equatable {
+        /// What `image:` takes; a path is absolute.
+        case named(String)
+        /// The absolute path of a root file system; `/` stands for the node's own programs.
+        case rootFolder(String)
+    }
+
+    /// The submitter's view of the file system, by absolute paths.
+    package struct Files {
+        /// What a folder holds.
+        package var names: (String) -> [String] = { _ in [] }
+        /// Whether a folder is there.
+        package var isFolder: (String) -> Bool = { _ in true }
+        /// What a symbolic link says, and where it leads in the end; nil for anything else, and for a dangling one.
+        package var link: (String) -> (text: String, destination: String)? = { _ in nil }
+        /// Time of modification and size, as `stat -c %Y.%s` prints them; nil when there is no such file.
+        package var stamp: (String) -> String? = { _ in nil }
+
+        package init() {}
+    }
+
+    /// The file's name without its folder.
+    package var fileName = ""
+    /// Whether the file came on standard input, so that it has no name of its own.
+    package var isStandardInput = false
+    /// The absolute path of the folder that holds the file.
+    package var fileFolder = "/"
+    /// The absolute path of the folder in which the user stands.
+    package var folder = "/"
+    /// Takes the place of the file's own.
+    package var image: Image?
+    /// The cluster's, for a file that names none.
+    package var defaultImage: Image?
+    /// The absolute paths that a node mounts by itself for a job among its own programs.
+    package var openFolders: [String] = []
+    /// The absolute paths of the folders that stand for volumes, by the names that the file has for those.
+    package var volumes: [String: String] = [:]
+    /// The names of the user's stored secrets, as far as they are known.
+    package var secretNames: [String] = []
+    /// The folders that the user may mount; nil when any.
+    package var allowedFolders: [(path: String, isWritable: Bool)]?
+    /// The file as it was read, which a script keeps byte for byte.
+    package var bytes: [UInt8] = []
+    /// Options of `sbatch` from the command line; each text is split as a shell would.
+    package var sbatchOptions: [String] = []
+    /// The same for `qsub`.
+    package var qsubOptions: [String] = []
+    /// Whether the job is printed instead of submitted, so that it must not hold the whole environment.
+    package var isPrinted = false
+    /// For a script.
+    package var umask = 0o022
+    /// For a script.
+    package var arguments: [String] = []
+    /// As `uid:gid`.
+    package var user = "0:0"
+    /// The user's login name.
+    package var userName = ""
+    /// The name of the user's machine.
+    package var host = ""
+    /// Stands for the number that Slurm or PBS would give the job; no two submissions should have the same.
+    package var number = 1
+    /// Whether a file `.env` lies beside the file.
+    package var hasEnvironmentFile = false
+    /// The user's variables.
+    package var environment: (String) -> String? = { _ in nil }
+    /// The names of all of them.
+    package var environmentNames: [String] = []
+    package var files = Files()
+    /// The content of a file of the user's by its absolute path; nil when it cannot be read.
+    package var file: (String) -> [UInt8]? = { _ in nil }
+
+    package init() {}
+}

@@ -1,0 +1,171 @@
+import JobModel
+
+/// Reads what a pod takes from ConfigMaps and Secrets, and its volumes.
+///
+/// A ConfigMap of the same file gives its texts. All else is a stored secret for each key, so that no value of a Secret
+/// gets into the job.
+final class KubernetesData {
+    /// A ConfigMap or a Secret, as a pod names it.
+    private struct Store {
+        let isSecret: Bool
+        let name: String
+        /// Nil unless it is in the file.
+        let entries: [Field]?
+
+        /// How the names of its stored secrets begin.
+        var start: String { "\(isSecret ? "" : "config.")\(name)." }
+
+        /// Why nothing comes of it, with the remedy.
+        var lack: String {
+            "its keys are not known; store each with 'godwit secret set \(start.prefix(128))KEY', and 'job submit' "
+                + "finds them"
+        }
+    }
+
+    private let draft: Draft
+    private let documents: [Field]
+    /// The documents that the pod has named.
+    private(set) var used: Set<ObjectIdentifier> = []
+
+    init(draft: Draft, documents: [Field]) { (self.draft, self.documents) = (draft, documents) }
+
+    private func use(_ kind: String, named name: String) -> Field? {
+        let document = documents.last {
+            $0.node["kind"]?.scalar == kind && $0.node["metadata"]?["name"]?.scalar == name
+        }
+        if let document { used.insert(ObjectIdentifier(document)) }
+        return document
+    }
+
+    private func store(_ reference: Field, isSecret: Bool) -> Store {
+        let name = reference["name", "secretName"]?.text ?? ""
+        let document = use(isSecret ? "Secret" : "ConfigMap", named: name)
+        if let optional = reference["optional"], optional.flag == true, isSecret || document == nil {
+            optional.remark(nil, "a job is refused without the secrets that it names")
+        }
+        let entries = document.map { all in ["data", "stringData", "binaryData"].flatMap { all[$0]?.entries ?? [] } }
+        return Store(isSecret: isSecret, name: name, entries: entries)
+    }
+
+    /// Those of its document, else those that the user has stored; nil when there is neither.
+    private func keys(of store: Store) -> [String]? {
+        if let entries = store.entries { return entries.map(\.key) }
+        let stored = draft.storedKeys(after: store.start)
+        return stored.isEmpty ? nil : stored
+    }
+
+    private func value(_ key: String, in store: Store, for field: Field) -> Placement.Source? {
+        guard !store.isSecret, let entries = store.entries else {
+            return draft.secret(store.start + key, for: field).map { .secret($0) }
+        }
+        if let entry = entries.first(where: { $0.key == key }), entry.path.hasPrefix("data."), let text = entry.text {
+            var copy = ""
+            return draft.append(text, to: &copy) ? .text(copy) : nil
+        }
+        draft.remark(field.line, field.path, .secrets, "the ConfigMap has no text for \(key.prefix(60))")
+        return nil
+    }
+
+    // MARK: Variables
+
+    private func setVariable(_ name: String, to source: Placement.Source?) {
+        if case .text(let text) = source { draft.setVariable(name, text) }
+        if case .secret(let secret) = source { draft.setVariable(name, toSecret: secret) }
+    }
+
+    /// Reads an element of `envFrom`.
+    func setVariables(from entry: Field) {
+        guard let reference = entry["secretRef", "configMapRef"] else { return }
+        let store = store(reference, isSecret: reference.key == "secretRef")
+        guard let keys = keys(of: store) else { return entry.remark(.secrets, "nothing is set: " + store.lack) }
+        let prefix = entry["prefix"]?.text ?? ""
+        for key in keys { setVariable(prefix + key, to: value(key, in: store, for: entry)) }
+    }
+
+    /// Reads a `secretKeyRef` or `configMapKeyRef`.
+    func setVariable(_ name: String, from reference: Field) {
+        let store = store(reference, isSecret: reference.key == "secretKeyRef")
+        guard let key = reference["key"]?.text ?? reference.wrong("a name and a key") else { return }
+        setVariable(name, to: value(key, in: store, for: reference))
+    }
+
+    // MARK: Volumes
+
+    /// Reads all `volumeMounts`; `quantity` reads a size.
+    func read(mounts: [Field], volumes: [Field], quantity: (Field) -> Double?) {
+        let named = Dictionary(volumes.map { ($0["name"]?.text ?? "", $0) }) { first, _ in first }
+        var parts: [String: [String]] = [:]
+        for mount in mounts {
+            guard let name = mount["name"]?.text, let volume = named[name], let target = mount["mountPath"]?.text
+            else {
+                mount.remark(.volumes, "it names no volume of the pod or no path, and is left out")
+                continue
+            }
+            let (part, isReadOnly) = (mount["subPath"]?.text ?? "", mount["readOnly"]?.flag ?? false)
+            let path = absolute(part, from: "/")
+            if let folder = volume["hostPath"]?["path"]?.text {
+                if let type = volume["hostPath"]?["type"], type.text?.hasSuffix("OrCreate") == true {
+                    type.remark(nil, "\(folder) is not created; make it first on each node that may run the job")
+                }
+                draft.mount(absolute(part, from: folder), at: target, isReadOnly: isReadOnly)
+            } else if let claim = volume["persistentVolumeClaim"], let claimed = claim["claimName"]?.text {
+                _ = use("PersistentVolumeClaim", named: claimed)
+                let isReadOnly = claim["readOnly"]?.flag == true || isReadOnly
+                draft.mount(volume: claimed, part: part, at: target, isReadOnly: isReadOnly, for: mount)
+            } else if let reference = volume["secret", "configMap"] {
+                place(reference, part: path, at: target, for: mount)
+            } else if volume.node.pairs.allSatisfy({ ["name", "emptyDir"].contains($0.key.text) }) {
+                let empty = volume["emptyDir"]
+                empty?.settle()
+                // The way in which pods enlarge /dev/shm; without a limit it is as large as their memory, as here.
+                if absolute(target, from: "/") == "/dev/shm", empty?["medium"]?.text == "Memory" {
+                    if let field = empty?["sizeLimit"], let bytes = quantity(field) {
+                        draft.set("resources.sharedMemory", .memory(bytes, at: field.place))
+                    }
+                } else if parts[name]?.contains(where: { $0.lies(in: path) || path.lies(in: $0) }) == true {
+                    mount.remark(.volumes, "a folder cannot be shown at a second path; this one is left out")
+                } else {
+                    draft.placeScratch(at: target, for: mount)
+                }
+            } else {
+                volume.settle()
+                mount.remark(.volumes, Reason.volumes)
+            }
+            parts[name, default: []].append(path)
+        }
+        for volume in volumes where parts[volume["name"]?.text ?? ""] == nil {
+            volume.remark(nil, "the container does not mount it, and it is left out")
+        }
+    }
+
+    /// Places the keys of a volume that lie in `part`, an absolute path in the volume.
+    private func place(_ reference: Field, part: String, at target: String, for mount: Field) {
+        let store = store(reference, isSecret: reference.key == "secret")
+        let usual = reference["defaultMode"]?.text
+        var items: [(key: String, path: String, mode: String?)] = (reference["items"]?.elements ?? []).map {
+            ($0["key"]?.text ?? "", $0["path"]?.text ?? "", $0["mode"]?.text ?? usual)
+        }
+        if items.isEmpty {
+            guard let keys = store.entries == nil && part != "/" ? [String(part.dropFirst())] : keys(of: store) else {
+                return mount.remark(.secrets, "nothing is put there: " + store.lack)
+            }
+            items = keys.map { ($0, $0, usual) }
+        }
+        let shown = items.filter { absolute($0.path, from: "/").lies(in: part) }
+        if !shown.contains(where: { absolute($0.path, from: "/") == part }) {
+            draft.place(Placement(.folder, at: target, for: mount))
+            draft.remark(mount.line, mount.path, nil, "its files hide nothing else that the image has in the folder")
+        }
+        for item in shown {
+            guard let source = value(item.key, in: store, for: mount) else { continue }
+            let rest = absolute(item.path, from: "/").dropFirst(part.count)
+            var placement = Placement(source, at: target + "/" + rest, for: mount)
+            if case .text = source {
+                placement.isExecutable = isExecutable(mode: item.mode)
+            } else if isExecutable(mode: item.mode) {
+                draft.remark(mount.line, mount.path, .privileges, "the file of a secret cannot be run")
+            }
+            draft.place(placement)
+        }
+    }
+}

@@ -1,0 +1,299 @@
+import JobModel
+
+/// Reads a `Job` or `CronJob` of Kubernetes (batch/v1).
+struct KubernetesJob {
+    let draft: Draft
+
+    private static let omissions = [
+        Omission(
+            """
+            annotations creationTimestamp uid resourceVersion generation selfLink managedFields ownerReferences \
+            finalizers status selector manualSelector ttlSecondsAfterFinished successfulJobsHistoryLimit \
+            failedJobsHistoryLimit terminationMessagePath terminationMessagePolicy template.metadata \
+            jobTemplate.metadata podReplacementPolicy
+            """,
+            nil,
+            Reason.bookkeeping
+        ),
+        Omission("namespace tolerations schedulerName", nil, Reason.foreignName),
+        Omission("priorityClassName priority preemptionPolicy", nil, Reason.order),
+        Omission("requests.memory", nil, "memory is set aside only as far as it is limited"),
+        Omission("dnsPolicy hostNetwork enableServiceLinks", nil, Reason.network),
+        Omission("hostAliases dnsConfig subdomain", .network, Reason.network),
+        Omission(
+            "serviceAccountName serviceAccount automountServiceAccountToken",
+            .secrets,
+            "the container gets no token, and reaches no Kubernetes"
+        ),
+        Omission("initContainers", .containers, Reason.containers),
+        Omission("affinity topologySpreadConstraints nodeName", .placement, Reason.placement),
+        Omission("livenessProbe startupProbe", .health, Reason.health),
+        Omission("readinessProbe", nil, Reason.health),
+        Omission("suspend", .start, "the job is not held; hold it with 'godwit job hold'"),
+        Omission("podFailurePolicy successPolicy maxFailedIndexes", .retries, "every failure counts alike"),
+        Omission("postStart preStop", .containers, "nothing runs after the start or before the end"),
+        Omission(
+            "runAsNonRoot allowPrivilegeEscalation readOnlyRootFilesystem seccompProfile",
+            nil,
+            Reason.privileges
+        ),
+        Omission(
+            "privileged fsGroup supplementalGroups hostPID hostIPC runtimeClassName",
+            .privileges,
+            Reason.privileges
+        ),
+        Omission("sysctls", .limits, Reason.limits),
+    ]
+
+    func read(_ documents: [Field]) {
+        let kinds = documents.map { $0["kind"]?.text ?? "" }
+        guard let position = kinds.firstIndex(where: { $0 == "Job" || $0 == "CronJob" }) else {
+            let message = "of Kubernetes only a Job or a CronJob can run here, and this is '\(kinds[0].prefix(63))'"
+            return draft.refuse(documents[0]["kind"]?.place ?? .nowhere, "kind", message)
+        }
+        let root = documents[position]
+        if let version = root["apiVersion"], version.text?.hasPrefix("batch/") == false {
+            version.remark(.unknown, "the file is read as batch/v1")
+        }
+        draft.name = root["metadata"]?["name", "generateName"]?.text ?? ""
+        root["metadata"]?["labels"]?.copyAsLabels()
+        var job = root["spec"]
+        if kinds[position] == "CronJob", let turns = job {
+            schedule(turns)
+            job = turns["jobTemplate"]?["spec"]
+        }
+        guard let job, let pod = job["template"]?["spec"], let containers = pod["containers"]?.elements,
+            let container = containers.first
+        else { return draft.refuse(root.place, "spec", "the job has no container; add template.spec.containers") }
+        for other in containers.dropFirst() { other.remark(.containers, Reason.containers) }
+        read(job: job)
+        let data = KubernetesData(draft: draft, documents: documents)
+        readVariables(of: container, data: data, facts: facts(root: root, job: job))
+        read(container: container)
+        read(pod: pod, container: container)
+        let (mounts, volumes) = (container["volumeMounts"]?.elements ?? [], pod["volumes"]?.elements ?? [])
+        data.read(mounts: mounts, volumes: volumes, quantity: quantity)
+        for (other, kind) in zip(documents, kinds) where other !== root {
+            if !data.used.contains(ObjectIdentifier(other)) {
+                draft.remark(
+                    other.place.line,
+                    kind,
+                    .documents,
+                    "only the first job and the data that it names are read"
+                )
+            } else if kind == "Secret" {
+                draft.remark(other.place.line, kind, nil, "only its keys are read; no value gets into the job")
+            } else if kind == "PersistentVolumeClaim" {
+                draft.remark(other.place.line, kind, nil, "no volume is made, so its size and class are left out")
+            }
+        }
+        draft.remarkOnVariables(beginningWith: ["KUBERNETES_"])
+        draft.remark(0, "", nil, Reason.network + "; it knows no services of Kubernetes")
+        root.remarkOnRest(Self.omissions)
+    }
+
+    private func schedule(_ turns: Field) {
+        guard let when = turns["schedule"], when.text != nil else {
+            return draft.refuse(turns.place, "spec.schedule", "a CronJob needs a schedule; add one")
+        }
+        turns["timeZone"]?.copy(to: "schedule.zone")
+        CronDialect.kubernetes.read(when, into: draft)
+        let policy = turns["concurrencyPolicy"]
+        let overlap = ["Allow": "allow", "Forbid": "skip", "Replace": "replace"][policy?.text ?? "Allow"]
+        if let overlap = overlap ?? policy?.wrong("Allow, Forbid or Replace") {
+            draft.set("schedule.overlap", .bare(overlap), because: policy == nil ? "the default there" : nil)
+        }
+        if let late = turns["startingDeadlineSeconds"], let seconds = late.count {
+            draft.set("schedule.missed", .bare("skip"))
+            draft.set("schedule.missedAfter", .seconds(max(1, seconds), at: late.place))
+        }
+    }
+
+    private func read(job: Field) {
+        let (completions, parallelism) = (job["completions"], job["parallelism"])
+        let atOnce = parallelism?.count ?? 1
+        let count = completions?.count ?? atOnce
+        if count == 0 || atOnce == 0 {
+            (count == 0 ? completions ?? parallelism : parallelism)?.remark(.start, Reason.start)
+        }
+        if count > 1 {
+            draft.set("array.indices", .text("0-\(count - 1)", at: (completions ?? job).place))
+            draft.set("array.atOnce", .bare("\(max(1, min(atOnce, count)))"))
+            if completions == nil {
+                parallelism?.remark(.tasks, "there the job is done when one pod succeeds; here all tasks must")
+            }
+        }
+        if job["completionMode"]?.text == "Indexed" {
+            draft.setVariable("JOB_COMPLETION_INDEX", count > 1 ? Draft.index : "0")
+        }
+        let each = job["backoffLimitPerIndex"]
+        let limit = each ?? job["backoffLimit"]
+        let retries = limit?.count ?? 6
+        draft.retry(retries, at: limit?.place.line ?? 0, because: limit == nil ? "the default there" : nil)
+        if retries > 0 {
+            draft.set("retries.backoff", .bare("10s"))
+            draft.set("retries.maximumBackoff", .bare("6m"))
+        }
+        if count > 1, each == nil {
+            let reason = "retries count for each task, and the other tasks go on when one has failed"
+            draft.remark(limit?.place.line ?? 0, "backoffLimit", nil, reason)
+        }
+        if let deadline = job["activeDeadlineSeconds"], let seconds = deadline.count {
+            draft.set("longestRun", .seconds(seconds, at: deadline.place))
+            draft.set("stop.atTimeLimit", .bare("true"))
+            // The default of terminationGracePeriodSeconds.
+            if !draft.has("stop.grace") { draft.set("stop.grace", .seconds(30)) }
+            deadline.remark(count > 1 ? .limits : nil, "it holds for each try of each task, without the waiting")
+        }
+    }
+
+    /// What a `fieldRef` can name that the file itself says, by its `fieldPath`.
+    private func facts(root: Field, job: Field) -> [String: String] {
+        var facts: [String: String] = [:]
+        facts["metadata.namespace"] = root.node["metadata"]?["namespace"]?.scalar
+        for kind in ["labels", "annotations"] {
+            for (key, value) in job.node["template"]?["metadata"]?[kind]?.pairs ?? [] {
+                facts["metadata.\(kind)['\(key.text)']"] = value.scalar
+            }
+            facts["metadata.\(kind)['batch.kubernetes.io/job-completion-index']"] = draft.variable(
+                "JOB_COMPLETION_INDEX"
+            )
+        }
+        // The jobs of a CronJob and of generateName get names of their own.
+        if root.node["kind"]?.scalar == "Job", let name = root.node["metadata"]?["name"]?.scalar {
+            for key in ["job-name", "batch.kubernetes.io/job-name"] { facts["metadata.labels['\(key)']"] = name }
+        }
+        return facts
+    }
+
+    private func readVariables(of container: Field, data: KubernetesData, facts: [String: String]) {
+        for entry in container["envFrom"]?.elements ?? [] { data.setVariables(from: entry) }
+        for entry in container["env"]?.elements ?? [] {
+            guard let name = entry["name"]?.text ?? entry.wrong("a name and a value") else { continue }
+            guard let source = entry["valueFrom"] else {
+                draft.setVariable(name, expanded(entry["value"]?.text ?? "").text)
+                continue
+            }
+            let path = source["fieldRef"]?["fieldPath"]?.text
+            if let reference = source["secretKeyRef", "configMapKeyRef"] {
+                data.setVariable(name, from: reference)
+            } else if let value = path.flatMap({ facts[$0] }) {
+                draft.setVariable(name, value)
+                source.settle()
+            } else if path == "metadata.namespace" {
+                draft.setVariable(name, "default")
+                source.remark(nil, "the file names no namespace, so \(name) is 'default'")
+            } else {
+                source.remark(.variables, "\(name) is not set: there is no pod to take it from")
+            }
+        }
+    }
+
+    private func read(container: Field) {
+        container["name"]?.settle()
+        // Kubernetes only lists a port that is not the host's.
+        for port in container["ports"]?.elements ?? [] {
+            port.remark(port["hostPort"] == nil ? nil : .ports, Reason.ports)
+        }
+        container["image"]?.copy(to: "image")
+        container["workingDir"]?.copy(to: "workingDirectory")
+        container["lifecycle"]?["stopSignal"]?.copy(to: "stop.signal")
+        for key in ["add", "drop"] {
+            for field in container["securityContext"]?["capabilities"]?[key]?.elements ?? [] {
+                draft.listCapability(field, under: key)
+            }
+        }
+        if let field = container["imagePullPolicy"], let word = field.text, !draft.setPull(word, from: field) {
+            let _: Bool? = field.wrong("Always, IfNotPresent or Never")
+        }
+        draft.command = container["command"]?.texts.map(expanded).map(draft.word) ?? []
+        draft.arguments = container["args"]?.texts.map(expanded).map(draft.word) ?? []
+        let (requests, limits) = (container["resources"]?["requests"], container["resources"]?["limits"])
+        if let field = requests?["cpu"] ?? limits?["cpu"], let count = quantity(field) {
+            draft.requireCPUs(count, at: field.place)
+        }
+        if let field = limits?["cpu"], let count = quantity(field) {
+            draft.set("resources.cpuLimit", .cpus(count, at: field.place))
+        }
+        if let field = limits?["memory"], let bytes = quantity(field) {
+            draft.set("resources.memory", .memory(bytes, at: field.place))
+        }
+        // A request wins; a limit alone is also the request.
+        for case let field? in [limits, requests].map({ $0?["ephemeral-storage"] }) {
+            if let bytes = quantity(field) { draft.setDisk(bytes, at: field.place) }
+        }
+        limits?["ephemeral-storage"]?.remark(nil, "the job is not kept from writing more")
+        for case let field? in [requests, limits].map({ $0?["nvidia.com/gpu", "amd.com/gpu"] }) {
+            if let count = field.count { draft.set("resources.gpus", .bare("\(count)", at: field.place)) }
+        }
+    }
+
+    private func read(pod: Field, container: Field) {
+        if let policy = pod["restartPolicy"], policy.text == "Always" { policy.remark(.service, Reason.service) }
+        if let field = pod["hostname"], let name = field.text { draft.setHostname(name, from: field) }
+        if let field = pod["terminationGracePeriodSeconds"], let seconds = field.count {
+            draft.setStopGrace(.seconds(seconds), from: field)
+        }
+        func identity(_ key: String) -> Int? {
+            let ofPod = pod["securityContext"]?[key]?.count
+            return container["securityContext"]?[key]?.count ?? ofPod
+        }
+        let group = identity("runAsGroup").map { ":\($0)" }
+        if let user = identity("runAsUser") {
+            draft.set("user", .text("\(user)\(group ?? "")"))
+        } else if group != nil {
+            draft.remark(pod.place.line, "runAsGroup", .privileges, "a group is set only with a user; add runAsUser")
+        }
+        var labels: [(String, DocumentNode)] = []
+        for entry in pod["nodeSelector"]?.entries ?? [] {
+            guard let text = entry.text, !(entry.key.hasSuffix("kubernetes.io/os") && text == "linux") else { continue }
+            labels.append((entry.key, .text(text, at: entry.place)))
+            entry.remark(nil, "the job waits for a node with this label; see 'godwit node label'")
+        }
+        if !labels.isEmpty { draft.set("constraints.labels", .mapping(labels)) }
+        for (index, entry) in (pod["imagePullSecrets"]?.elements ?? []).enumerated() {
+            guard index == 0, let name = entry["name"]?.text else {
+                entry.remark(nil, "a job has one login; this one is left out")
+                continue
+            }
+            draft.setRegistryLogin(name, for: entry)
+        }
+    }
+
+    /// With `$(NAME)` replaced where the variable is set so far, and `$$` by `$`.
+    private func expanded(_ text: String) -> [Piece] {
+        var (pieces, result, rest) = ([Piece](), "", text[...])
+        while let character = rest.popFirst() {
+            let name = character == "$" && rest.first == "(" ? rest.dropFirst().prefix(256).prefix { $0 != ")" } : ""
+            if !name.isEmpty, rest.dropFirst(name.count + 1).first == ")" {
+                if draft.secretVariables[String(name)] != nil {
+                    draft.remark(0, "$(\(name))", .secrets, "a secret is not put into other texts; let a shell read it")
+                }
+                if let value = draft.variable(String(name)) {
+                    guard draft.count(value) else { break }
+                    pieces += [.text(result), value == Draft.index ? .text(value) : .value(value, of: String(name))]
+                    result = ""
+                } else {
+                    result += "$(\(name))"
+                }
+                rest = rest.dropFirst(name.count + 2)
+            } else {
+                if character == "$", rest.first == "$" { rest.removeFirst() }
+                result.append(character)
+            }
+        }
+        return pieces + [.text(result)]
+    }
+
+    private func quantity(_ field: Field) -> Double? {
+        let units: [String: Double] = [
+            "": 1, "m": 0.001, "k": 1e3, "M": 1e6, "G": 1e9, "T": 1e12, "Ki": 0x1p10, "Mi": 0x1p20, "Gi": 0x1p30,
+            "Ti": 0x1p40,
+        ]
+        guard let text = field.text else { return nil }
+        let suffix = String(text.reversed().prefix(while: \.isLetter).reversed())
+        guard let unit = units[suffix], let number = decimalNumber(String(text.dropLast(suffix.count))), number >= 0
+        else { return field.wrong("a quantity such as 2, 500m or 512Mi") }
+        return number > 0 ? number * unit : nil
+    }
+}

@@ -1,0 +1,160 @@
+import JobModel
+
+/// Reads an app of Marathon or a job of Chronos, which both describe a task of Mesos.
+struct MesosJob {
+    let draft: Draft
+
+    private static let omissions = [
+        Omission(
+            """
+            description version versionInfo upgradeStrategy killSelection unreachableStrategy successCount errorCount \
+            lastSuccess lastError errorsSinceLastSuccess softError dataProcessingJobType container.type \
+            docker.type backoffSeconds backoffFactor maxLaunchDelaySeconds ownerName secrets
+            """,
+            nil,
+            Reason.bookkeeping
+        ),
+        Omission("acceptedResourceRoles role", nil, Reason.foreignName),
+        Omission("highPriority", nil, Reason.order),
+        Omission("network networks", nil, Reason.network),
+        Omission("ipAddress networkName networkInfos", .network, Reason.network),
+        Omission("ports portDefinitions portMappings requirePorts", .ports, Reason.ports),
+        Omission("storeUrls", .files, "they are not fetched; name them in fetch"),
+        Omission("healthChecks readinessChecks", .health, Reason.health),
+        Omission("constraints", .placement, Reason.placement),
+        Omission("privileged", .privileges, Reason.privileges),
+        Omission("dependencies", .dependency, "the job does not wait for them; convert the file and add after"),
+        Omission(
+            "parents",
+            .dependency,
+            "alone, the job runs once and at once; submit their files in the same command"
+        ),
+        Omission("disabled", .start, "the job is not held; hold it with 'godwit job hold'"),
+        Omission("executor executorFlags async", .scheduler, "there is no executor; the command runs by itself"),
+    ]
+
+    func readMarathon(_ root: Field) {
+        draft.name = root["id"]?.text ?? ""
+        draft.setVariable("MARATHON_APP_ID", absolute(draft.name, from: "/"))
+        draft.remark(0, "", .service, Reason.service)
+        if let line = root["cmd"]?.text, !line.isEmpty { draft.command = ["/bin/sh", "-c", line] }
+        if draft.command.isEmpty { draft.arguments = root["args"]?.texts ?? [] }
+        if let instances = root["instances"], let count = instances.count {
+            if count > 1 { draft.set("array", .bare("\(count)", at: instances.place)) }
+            if count == 0 { instances.remark(.start, "one instance runs all the same") }
+        }
+        for entry in root["env"]?.entries ?? [] {
+            if entry.node.scalar == nil {
+                let secret = MesosSandbox(draft: draft, root: root).secret(of: entry)
+                if let secret { draft.setVariable(entry.key, toSecret: secret) }
+            } else if let text = entry.text {
+                draft.setVariable(entry.key, text)
+            }
+        }
+        root["user"]?.copy(to: "user")
+        root["labels"]?.copyAsLabels()
+        readTask(root, isChronos: false)
+    }
+
+    func readChronos(_ root: Field) {
+        draft.name = root["name"]?.text ?? ""
+        draft.setVariable("CHRONOS_JOB_NAME", draft.name)
+        let (line, arguments) = (root["command"]?.text ?? "", root["arguments"]?.texts ?? [])
+        if root["shell"]?.flag ?? true, !line.isEmpty {
+            draft.command = ["/bin/sh", "-c", line]
+            if !arguments.isEmpty { root["arguments"]?.remark(.unknown, "they are left out; add them to the command") }
+        } else {
+            draft.arguments = (line.isEmpty ? [] : [line]) + arguments
+        }
+        for entry in root["environmentVariables"]?.elements ?? [] {
+            if let name = entry["name"]?.text { draft.setVariable(name, entry["value"]?.text ?? "") }
+        }
+        root["runAsUser"]?.copy(to: "user")
+        let retries = root["retries"]
+        draft.retry(
+            retries?.count ?? 2,
+            at: retries?.place.line ?? 0,
+            because: retries == nil ? "the default there" : nil
+        )
+        ChronosSchedule.read(root, into: draft)
+        if draft.has("schedule") {
+            draft.set("schedule.missed", .bare("skip"), because: "as there, a turn that is too late is left out")
+            root["epsilon"]?.copy(to: "schedule.missedAfter")
+            if root["concurrent"]?.flag == true { draft.set("schedule.overlap", .bare("allow")) }
+        } else {
+            for key in ["scheduleTimeZone", "epsilon", "concurrent"] { root[key]?.remark(nil, "there is no schedule") }
+        }
+        if let owner = root["owner"], let list = owner.text, !list.isEmpty,
+            let reason = draft.setMail(to: list, onlyOnFailure: true)
+        {
+            owner.remark(nil, reason)
+        }
+        readTask(root, isChronos: true)
+    }
+
+    /// An option of `docker run`.
+    private func read(parameter: Field) {
+        guard let key = parameter["key"]?.text, let field = parameter["value"], let text = field.text else {
+            return parameter.remark(.unknown, Reason.unknown)
+        }
+        switch key {
+        case "hostname": draft.setHostname(text, from: field)
+        case "shm-size": draft.setSharedMemory(text, from: field)
+        case "ulimit": draft.setUlimit(text.cut(at: "=").head, text.cut(at: "=").tail ?? "", from: field)
+        case "cap-add", "cap-drop": draft.listCapability(field, under: String(key.dropFirst(4)))
+        case "stop-signal": field.copy(to: "stop.signal")
+        case "stop-timeout": draft.setStopGrace(wholeNumber(text).map { .seconds($0) }, from: field)
+        default: parameter.remark(.unknown, "this option of Docker is left out")
+        }
+    }
+
+    private func readTask(_ root: Field, isChronos: Bool) {
+        if let field = root["cpus"], let count = field.number {
+            draft.requireCPUs(count, at: field.place)
+        }
+        if let field = root["mem"], let size = field.number, size > 0 {
+            draft.set("resources.memory", .memory(size * 0x1p20, at: field.place))
+        }
+        if let field = root["gpus"], let count = field.count, count > 0 {
+            draft.set("resources.gpus", .bare("\(count)", at: field.place))
+        }
+        if let field = root["disk"], let size = field.number { draft.setDisk(size * 0x1p20, at: field.place) }
+        let container = root["container"]
+        (container?["docker"]?["image"] ?? container?["image"])?.copy(to: "image")
+        for parameter in (container?["docker"]?["parameters"] ?? container?["parameters"])?.elements ?? [] {
+            read(parameter: parameter)
+        }
+        if let field = root["taskKillGracePeriodSeconds"], let seconds = field.count {
+            draft.setStopGrace(.seconds(seconds), from: field)
+        }
+        if let field = container?["docker"]?["forcePullImage"] ?? container?["forcePullImage"], let flag = field.flag {
+            draft.setPull(flag ? "always" : "missing", from: field)
+        }
+        // Without an image there is no entry point that the arguments could follow.
+        if !draft.has("image"), draft.command.isEmpty { swap(&draft.command, &draft.arguments) }
+        let sandbox = MesosSandbox(draft: draft, root: root)
+        sandbox.read(isChronos: isChronos)
+        if let login = container?["docker"]?["pullConfig"], let source = sandbox.source(of: login) {
+            draft.setRegistryLogin(source, for: login)
+        }
+        for volume in container?["volumes"]?.elements ?? [] {
+            if volume["secret"] != nil, let path = volume["containerPath"]?.text {
+                let target = absolute(path, from: MesosSandbox.folder)
+                if let name = sandbox.secret(of: volume) {
+                    draft.place(Placement(.secret(name), at: target, for: volume))
+                }
+                continue
+            }
+            guard let source = volume["hostPath"]?.text, let target = volume["containerPath"]?.text,
+                source.hasPrefix("/"), target.hasPrefix("/")
+            else {
+                volume.remark(.volumes, Reason.volumes)
+                continue
+            }
+            draft.mount(source, at: target, isReadOnly: volume["mode"]?.text?.uppercased() == "RO")
+        }
+        if !draft.has("image") { draft.remarkOnSight(line: 0, subject: "") }
+        draft.remarkOnVariables(beginningWith: ["MESOS_", "mesos_", "MARATHON_", "CHRONOS_", "PORT"])
+        root.remarkOnRest(Self.omissions + [Omission("args", .unknown, "they are left out; add them to cmd")])
+    }
+}

@@ -1,0 +1,78 @@
+import JobModel
+
+/// Reads what Mesos puts into the sandbox of a task: fetched files and secrets.
+struct MesosSandbox {
+    static let folder = "/mnt/mesos/sandbox"
+
+    let draft: Draft
+    /// The app or job.
+    let root: Field
+
+    /// Makes the sandbox and reads `uris` and `fetch`; the image and the command must be known.
+    func read(isChronos: Bool) {
+        draft.place(Placement(.folder, at: Self.folder))
+        draft.setVariable("MESOS_SANDBOX", Self.folder)
+        if !draft.has("image") { draft.set("workingDirectory", .text(Self.folder)) }
+        // Marathon's API writes the same files under both keys.
+        let entries = root["fetch"]?.elements ?? []
+        let named = Set(entries.compactMap { $0["uri"]?.text })
+        for uri in root["uris"]?.elements ?? [] where !named.contains(uri.text ?? "") {
+            fetch(uri.text ?? "", name: nil, extracts: true, isExecutable: false, for: uri)
+        }
+        for entry in entries {
+            guard let uri = entry["uri"]?.text ?? entry.wrong("a uri") else { continue }
+            _ = entry["cache"]?.flag
+            let name = entry["destPath", "outputFile", "output_file"]?.text.flatMap { $0.isEmpty ? nil : $0 }
+            let (extracts, isExecutable) = (entry["extract"]?.flag ?? true, entry["executable"]?.flag)
+            if isChronos, entry["extract"] == nil, Draft.archiveEndings.contains(where: { uri.hasSuffix("." + $0) }) {
+                draft.remark(entry.line, entry.path, .files, "it is unpacked, as only some Chronos do; write extract")
+            }
+            fetch(uri, name: name, extracts: extracts, isExecutable: isExecutable == true, for: entry)
+        }
+        if draft.has("image"), draft.placements.count > 1, let type = root["container"]?["type"],
+            type.text?.uppercased() == "MESOS"
+        {
+            type.remark(.paths, "there it starts in the sandbox unless the image names a folder; here in / then")
+        }
+    }
+
+    private func fetch(_ uri: String, name: String?, extracts: Bool, isExecutable: Bool, for field: Field) {
+        let isOfNode = uri.hasPrefix("file://") || uri.hasPrefix("/")
+        // The way in which Marathon's manual hands Docker its login.
+        if isOfNode, ["/docker.tar.gz", "/.dockercfg"].contains(where: uri.hasSuffix) {
+            return draft.setRegistryLogin(for: field)
+        }
+        let name = name ?? uri.parts(between: "/").last ?? ""
+        let (scheme, rest) = uri.cut(at: ":")
+        let url = ["s3a", "s3n"].contains(scheme) ? "s3:" + (rest ?? "") : uri
+        let isOpened = extracts && !isExecutable
+        let unpacks = isOpened && Draft.archiveEndings.contains { name.hasSuffix("." + $0) && !$0.hasSuffix("zst") }
+        guard !name.isEmpty else { return field.remark(.files, "it is not fetched: it names no file") }
+        guard var placement = draft.download(url, to: Self.folder + "/" + name, for: field) else { return }
+        placement.isExecutable = isExecutable
+        if isOpened, !unpacks, name.hasSuffix(".gz") {
+            field.remark(.files, "it stays packed: only tar and zip do not")
+        }
+        // There the archive stays beside its content, which here takes a second download.
+        if !unpacks || (draft.command + draft.arguments).contains(where: { $0.contains(name) }) {
+            draft.place(placement)
+        } else {
+            draft.remark(field.line, field.path, nil, "the sandbox gets the content, without the archive itself")
+        }
+        guard unpacks else { return }
+        (placement.target, placement.unpacks) = (Self.folder, true)
+        draft.place(placement)
+    }
+
+    /// The `source` of the entry of `secrets` that `{"secret": NAME}` names.
+    func source(of use: Field) -> String? {
+        let key = use["secret"]?.text
+        root["secrets"]?.settle()
+        if let source = key.flatMap({ root.node["secrets"]?[$0]?["source"]?.scalar }) { return source }
+        use.remark(.secrets, "it names no entry of secrets that has a source, and is left out")
+        return nil
+    }
+
+    /// The stored secret for `{"secret": NAME}`.
+    func secret(of use: Field) -> String? { source(of: use).flatMap { draft.secret($0, for: use) } }
+}

@@ -1,0 +1,266 @@
+import JobModel
+
+/// Reads the folders, artifacts and templates of a task of Nomad.
+struct NomadFiles {
+    let job: NomadJob
+    /// The task's folder, which holds `local` and `secrets`.
+    let root: String
+    /// Docker shows a task only the three folders; other drivers all of ``root``.
+    private let isContainer: Bool
+    private var draft: Draft { job.draft }
+
+    /// Makes the folders and their variables.
+    init(_ job: NomadJob, driver: String) {
+        self.job = job
+        isContainer = ["docker", "podman"].contains(driver)
+        // Without a root of its own a task starts in a folder that it may write, beside `alloc`.
+        root = isContainer || driver == "exec" ? "/" : "/task"
+        let folders = [("TASK", "local"), ("SECRETS", "secrets"), ("ALLOC", "../alloc")]
+        if root != "/" { draft.place(Placement(.folder, at: root)) }
+        for (name, folder) in folders {
+            draft.setVariable("NOMAD_\(name)_DIR", absolute(folder, from: root))
+            draft.place(Placement(.folder, at: absolute(folder, from: root)))
+        }
+        for folder in ["/alloc/data", "/alloc/tmp"] { draft.place(Placement(.folder, at: folder)) }
+    }
+
+    /// Places artifacts and templates, also where Docker's `volumes` show them.
+    func read(task: Field) {
+        var all = task["artifact", "artifacts"]?.elements.compactMap(artifact) ?? []
+        all += task["template", "templates"]?.elements.compactMap(template) ?? []
+        for one in all where !isContainer || ["/local", "/secrets", "/alloc"].contains(where: one.target.lies) {
+            draft.place(one)
+        }
+        for volume in isContainer ? task["config"]?["volumes"]?.elements ?? [] : [] {
+            let parts = job.text(volume).parts(between: ":")
+            guard parts.count > 1, [[], ["ro"], ["rw"]].contains(Array(parts.dropFirst(2))) else {
+                volume.remark(.volumes, Reason.volumes)
+                continue
+            }
+            if parts[0].hasPrefix("/") {
+                draft.mount(parts[0], at: parts[1], isReadOnly: parts.last == "ro")
+            } else {
+                show(all, below: absolute(parts[0], from: root), at: parts[1], for: volume)
+            }
+        }
+    }
+
+    /// Mounts those of the group's volumes that the task asks for.
+    func mountVolumes(of group: Field, in task: Field) {
+        // HCL has blocks with a label, JSON a mapping by name.
+        let blocks = group["volume"]?.elements.map { ($0["name"]?.text ?? "", $0) } ?? []
+        let all = blocks + (group["volumes"]?.entries.map { ($0.key, $0) } ?? [])
+        var unused = Set(all.map(\.0))
+        for mount in task["volume_mount", "volume_mounts"]?.elements ?? [] {
+            guard let (name, volume) = all.first(where: { $0.0 == mount["volume"]?.text }),
+                let source = volume["source"]?.text, let target = mount["destination"].map(job.text)
+            else {
+                mount.remark(.volumes, "it names no volume of the group or no destination, and is left out")
+                continue
+            }
+            unused.remove(name)
+            for key in ["name", "type"] { volume[key]?.settle() }
+            if let mode = mount["propagation_mode"], !["", "private"].contains(mode.text) {
+                mode.remark(.volumes, "later mounts are not passed on")
+            }
+            let isReadOnly = [volume, mount].map { $0["read_only"]?.flag }.contains(true)
+            draft.mount(volume: source, at: absolute("./" + target, from: root), isReadOnly: isReadOnly, for: mount)
+        }
+        for (name, volume) in all where unused.contains(name) {
+            volume.remark(nil, "the task does not mount it, and it is left out")
+        }
+    }
+
+    /// The program of a task without a container, which Nomad looks for among the task's files first.
+    func program(_ name: String, for field: Field) -> String {
+        let paths = [absolute(name, from: absolute("local", from: root)), absolute(name, from: root)]
+        for path in paths {
+            guard var one = draft.placements.first(where: { $0.target == path && !$0.unpacks && $0.source != .folder })
+            else { continue }
+            one.isExecutable = true
+            draft.place(one)
+            return path
+        }
+        if draft.placements.contains(where: \.unpacks), !["/", "local/"].contains(where: name.hasPrefix) {
+            field.remark(name.contains("/") ? .paths : nil, "it is not looked for in archives; write local/NAME then")
+        }
+        return name
+    }
+
+    private func show(_ all: [Placement], below source: String, at target: String, for volume: Field) {
+        let shown = all.filter { $0.target.lies(in: source) }
+        guard !shown.isEmpty, !all.contains(where: { $0.unpacks && source.lies(in: $0.target) && source != $0.target })
+        else { return volume.remark(.volumes, "only whole artifacts and templates can be shown at another path") }
+        if shown.contains(where: { $0.unpacks || $0.target != source }) {
+            volume.remark(nil, "the folder gets a copy of the files, and hides nothing that the image has there")
+        }
+        for var one in shown {
+            one.target = absolute(target + "/" + one.target.dropFirst(source.count), from: "/")
+            draft.place(one)
+        }
+    }
+
+    /// Even an absolute destination starts at the task's folder, unless a variable of Nomad has made it so.
+    private func path(_ field: Field?) -> String {
+        let text = field.map(job.text) ?? "local"
+        let isWhole = field?.text?.hasPrefix("${NOMAD_") == true && text.hasPrefix("/")
+        return absolute(isWhole ? text : "./" + text, from: root)
+    }
+
+    // MARK: Artifacts
+
+    /// As go-getter reads a source.
+    private func artifact(_ field: Field) -> Placement? {
+        guard let source = field["source", "getter_source"].map(job.pieces) ?? field.wrong("a source") else {
+            return nil
+        }
+        // The query is hidden, and a login in front of the host is not copied.
+        let visible = source.prefix { $0.variable != nil || !$0.content.contains("?") }
+        let login = visible.firstIndex { $0.variable == nil && $0.content.prefix { $0 != "/" }.contains("@") }
+        draft.show(visible.dropFirst(login ?? 0), in: field)
+        var (address, query) = source.text.cut(at: "?")
+        var options: [String: String] = [:]
+        var kept: [String] = []
+        for pair in query?.parts(between: "&") ?? [] {
+            let (key, value) = pair.cut(at: "=")
+            if ["checksum", "archive", "filename"].contains(key) { options[key] = value } else { kept.append(pair) }
+        }
+        for entry in field["options", "getter_options"]?.elements.flatMap(\.entries) ?? [] {
+            options[entry.key] = entry.key == "filename" ? job.text(entry) : job.pieces(entry).text
+        }
+        let (checksum, archive) = (options.removeValue(forKey: "checksum"), options.removeValue(forKey: "archive"))
+        let name = options.removeValue(forKey: "filename") ?? address.parts(between: "/").last ?? ""
+        var others = Array(options.keys)
+        query = kept.isEmpty ? nil : kept.joined(separator: "&")
+        if let object = Self.object(address) {
+            // The secret takes the place of keys and region.
+            others = (others + kept).filter { !$0.hasPrefix("aws_") && !$0.hasPrefix("region") }
+            let host = address.parts(between: "/").first { $0.contains(".") } ?? ""
+            draft.remark(
+                field.line,
+                field.path,
+                nil,
+                "its secret must have the AWS_ENDPOINT_URL or AWS_REGION of \(host)"
+            )
+            (address, query) = (object, nil)
+        } else if address.hasPrefix("s3:") {
+            address = ""
+        }
+        let endings = Draft.archiveEndings + ["gz", "bz2", "xz", "zst"]
+        let ending = archive.map { endings.contains($0) ? $0 : nil } ?? endings.first { address.hasSuffix("." + $0) }
+        let mode = field["mode", "getter_mode"]?.text ?? "any"
+        let isPlain =
+            ending.map { Draft.archiveEndings.contains($0) && mode != "file" }
+            ?? (mode == "file" || mode != "dir" && !name.isEmpty && !name.contains("%"))
+        guard isPlain, others.isEmpty, address.ranges(of: "//").count <= 1 else {
+            field.remark(
+                .files,
+                "it is not fetched: only a file, or a whole tar or zip, without further options can be"
+            )
+            return nil
+        }
+        let target = path(field["destination", "relative_dest"]) + (ending != nil || mode == "file" ? "" : "/" + name)
+        guard var placement = draft.download(address + (query.map { "?" + $0 } ?? ""), to: target, for: field) else {
+            return nil
+        }
+        placement.unpacks = ending != nil
+        if let digest = checksum.map({ String($0.lowercased().trimmingPrefix("sha256:")) }) {
+            placement.digest = JobFiles.isDigest(digest) ? digest : nil
+            if placement.digest == nil {
+                draft.remark(field.line, field.path, .files, "its checksum is not checked; write sha256:DIGITS")
+            }
+        }
+        return placement
+    }
+
+    /// `s3://BUCKET/KEY` of the forms in which go-getter names an object, all of which have a host.
+    private static func object(_ address: String) -> String? {
+        let isForced = address.hasPrefix("s3:")
+        guard isForced || !address.contains("://") else { return nil }
+        let rest = address.firstRange(of: "://").map { address[$0.upperBound...] } ?? address.trimmingPrefix("s3::")
+        guard case (let host, let path?) = String(rest).cut(at: "/") else { return nil }
+        guard host.hasSuffix(".amazonaws.com") else { return isForced ? "s3://" + path : nil }
+        return "s3://" + (host.firstRange(of: ".s3").map { host[..<$0.lowerBound] + "/" } ?? "") + path
+    }
+
+    // MARK: Templates
+
+    private func template(_ field: Field) -> Placement? {
+        guard let data = field["data", "embedded_tmpl"]?.text, !data.isEmpty,
+            let destination = field["destination", "dest_path"]
+        else {
+            field.remark(.files, "it is not written: only a template with data and a destination is")
+            return nil
+        }
+        let target = path(destination)
+        guard let text = rendered(data, of: field) else { return nil }
+        guard !(text + target).contains(Draft.index) else {
+            field.remark(.index, "it is not written: all tasks get the same files")
+            return nil
+        }
+        if field["env", "envvars"]?.flag == true { setVariables(text, of: field) }
+        var placement = Placement(.text(text), at: target, for: field)
+        placement.isExecutable = field["perms"]?.text.flatMap { Int($0, radix: 8) }.map { $0 & 0o111 != 0 } ?? false
+        return placement
+    }
+
+    /// The text with `{{ env "NAME" }}` filled in; nil, with a remark, when it asks for more.
+    private func rendered(_ data: String, of field: Field) -> String? {
+        func delimiter(_ side: String, _ usual: String) -> String {
+            field[side + "_delimiter", side + "_delim"]?.text.flatMap { $0.isEmpty ? nil : $0 } ?? usual
+        }
+        let (left, right) = (delimiter("left", "{{"), delimiter("right", "}}"))
+        let isOfHCL = data.split(separator: "${", omittingEmptySubsequences: false).dropFirst().contains {
+            $0.hasPrefix("var.") || $0.hasPrefix("local.") || $0.drop(while: \.isOfName).first == "("
+        }
+        if isOfHCL || ["%{ ", "%{if ", "%{for ", "%{~"].contains(where: { data.contains($0) }) {
+            draft.remark(field.line, field.path, .variables, "expressions of HCL stay as they are; write them out")
+        }
+        let parts = data.split(separator: left, omittingEmptySubsequences: false)
+        var result = String(parts[0])
+        for part in parts.dropFirst() {
+            let end = part.firstRange(of: right)
+            var (words, tail) = (String(part[..<(end?.lowerBound ?? part.startIndex)]).fields, part[...])
+            if let end { tail = part[end.upperBound...] }
+            if words.first == "-" {
+                words.removeFirst()
+                while result.last?.isWhitespace == true { result.removeLast() }
+            }
+            if words.last == "-" { (words, tail) = (words.dropLast(), tail.drop(while: \.isWhitespace)) }
+            if words.first?.hasPrefix("/*") != true || words.last?.hasSuffix("*/") != true {
+                guard words.count == 2, words[0] == "env", words[1].hasPrefix("\""), words[1].hasSuffix("\"") else {
+                    field.remark(.files, "it is not written: of a template's calls only env \"NAME\" is known")
+                    return nil
+                }
+                let name = String(words[1].dropFirst().dropLast())
+                let value = draft.variable(name)
+                if value == nil {
+                    draft.remark(field.line, field.path, .variables, "\(name.prefix(60)) has no value here")
+                }
+                guard draft.append(value ?? "", to: &result) else { return nil }
+            }
+            result += tail
+        }
+        return result
+    }
+
+    /// As go-envparse reads them, as far as a value is bare or in one pair of quotes.
+    private func setVariables(_ text: String, of field: Field) {
+        guard let lines = try? EnvironmentFile.lines(Array(text.utf8)) else {
+            return draft.remark(field.line, field.path, .variables, "no variable is set: write NAME=text on each line")
+        }
+        for (name, written) in lines.map({ $0.cut(at: "=") }) {
+            var value = (written ?? "").drop(while: \.isWhitespace)
+            while value.last?.isWhitespace == true { value.removeLast() }
+            var special = "\"'\\#"
+            if let quote = value.first, "\"'".contains(quote), value.count > 1, value.last == quote {
+                (value, special) = (value.dropFirst().dropLast(), quote == "'" ? "'" : "\"\\")
+            }
+            if written == nil || value.contains(where: special.contains) {
+                let reason = "in \(name.prefix(60)) quotes, escapes and comments are text; use single quotes"
+                draft.remark(field.line, field.path, .variables, reason)
+            }
+            draft.setVariable(name, String(value))
+        }
+    }
+}

@@ -1,0 +1,218 @@
+import JobModel
+
+/// Reads the first task of a job of Nomad, from HCL or from the JSON of its API.
+struct NomadJob {
+    let draft: Draft
+
+    private static let omissions = [
+        Omission(
+            """
+            job.name update migrate version status status_description stable submit_time create_index modify_index \
+            job_modify_index all_at_once leader spec_type restart.interval restart_policy.interval reschedule.interval \
+            reschedule.delay delay_function max_delay reschedule_policy.interval reschedule_policy.delay \
+            render_templates variable variables locals change_mode change_signal change_script splay wait once \
+            vault_grace error_on_missing_key err_missing_key chown auth_soft_fail
+            """,
+            nil,
+            Reason.bookkeeping
+        ),
+        Omission("datacenters region namespace node_pool", nil, Reason.foreignName),
+        Omission("priority affinity affinities spread spreads", nil, Reason.order),
+        Omission("sticky ephemeral_disk.migrate", .volumes, "every try begins with empty folders"),
+        Omission("template.source source_path", .files, "only the data of a template is written"),
+        Omission("uid gid", nil, "the file is there for the container's user"),
+        Omission("headers getter_headers insecure getter_insecure", .files, "a URL is fetched without this"),
+        Omission("logs log_config logging", nil, Reason.logs),
+        Omission("shutdown_delay", nil, "a job that is to stop gets its signal at once"),
+        Omission("network_mode", nil, Reason.network),
+        Omission("dns_servers extra_hosts", .network, Reason.network),
+        Omission("network networks ports port_map service services", .ports, Reason.ports),
+        Omission("dispatch_payload", .files, "the job is not dispatched, so there is no payload"),
+        Omission("vault identity consul", .secrets, "the job gets no token; convert the file and add secrets"),
+        Omission("volume volumes volume_mount volume_mounts mount mounts", .volumes, Reason.volumes),
+        Omission(
+            "access_mode attachment_mode mount_options selinux_label",
+            nil,
+            "the folder is mounted as the node has it"
+        ),
+        Omission("per_alloc", .volumes, "all tasks get the same folder"),
+        Omission("constraint constraints", .placement, Reason.placement),
+        Omission("privileged devices device", .privileges, Reason.privileges),
+        Omission("sysctl", .limits, Reason.limits),
+        Omission("parameterized parameterized_job", .start, "the job is not dispatched; it runs at once, and once"),
+        Omission("stop", .start, Reason.start),
+    ]
+
+    func read(_ root: Field) {
+        let job = root["job"] ?? root
+        let groups = job["group", "task_groups"]?.elements ?? []
+        let group = groups.first ?? job
+        let tasks = group["task", "tasks"]?.elements ?? []
+        // Those with a lifecycle only attend the main one.
+        guard let task = tasks.first(where: { $0["lifecycle"] == nil }) ?? tasks.first else {
+            return draft.refuse(job.place, job.path, "the job has no task; add a group with one")
+        }
+        for other in groups.dropFirst() + tasks where other !== task { other.remark(.containers, Reason.containers) }
+        draft.name = (job["id"] ?? job["name"])?.text ?? ""
+        let type = job["type"]?.text ?? "service"
+        let line = job["type"]?.place.line ?? 0
+        if !type.hasSuffix("batch") { draft.remark(line, "type \(type)", .service, Reason.service) }
+        if type.hasPrefix("sys") { draft.remark(line, "type \(type)", .nodes, "it runs on one node, not on each") }
+        let count = group["count"]?.count ?? 1
+        if count > 1 { draft.set("array", .bare("\(count)", at: group.place)) }
+        if count == 0 { group["count"]?.remark(.start, "one task runs all the same") }
+        let names = [("JOB", job), ("GROUP", group), ("TASK", task)]
+        for (level, field) in names { draft.setVariable("NOMAD_\(level)_NAME", field["name"]?.text ?? draft.name) }
+        draft.setVariable("NOMAD_JOB_ID", draft.name)
+        draft.setVariable("NOMAD_ALLOC_INDEX", count > 1 ? Draft.index : "0")
+        let files = NomadFiles(self, driver: task["driver"]?.text ?? "")
+        for entry in [job, group, task].flatMap({ $0["meta"]?.elements.flatMap(\.entries) ?? [] }) {
+            let (key, value) = (String(entry.key.map { $0.isOfName ? $0 : "_" }), pieces(entry).text)
+            for name in [key, key.uppercased()] { draft.setVariable("NOMAD_META_" + name, value) }
+        }
+        for constraint in [job, group, task].flatMap({ $0["constraint", "constraints"]?.elements ?? [] }) {
+            let words = Set(constraint.node.pairs.compactMap(\.value.scalar)).subtracting(["="])
+            // Every node runs Linux.
+            if words == ["${attr.kernel.name}", "linux"] { constraint.settle() }
+        }
+        if let periodic = job["periodic"] { read(periodic: periodic) }
+        readRetries(job: job, group: group, task: task)
+        if let resources = task["resources"] { read(resources: resources) }
+        // Older files ask for it among the resources.
+        for case let field? in [task["resources"]?["disk", "disk_mb"], group["ephemeral_disk"]?["size", "size_mb"]] {
+            if let size = field.number { draft.setDisk(size * 0x1p20, at: field.place) }
+        }
+        files.mountVolumes(of: group, in: task)
+        read(task: task, files: files)
+        draft.remarkOnVariables(beginningWith: ["NOMAD_"])
+        root.remarkOnRest(Self.omissions)
+    }
+
+    private func read(periodic: Field) {
+        let lines = periodic["cron", "spec", "crons", "specs"]?.elements ?? []
+        guard let first = lines.first else {
+            return draft.refuse(periodic.place, periodic.path, "cron is missing; add it")
+        }
+        periodic["time_zone"]?.copy(to: "schedule.zone")
+        CronDialect.nomad.read(first, into: draft)
+        for other in lines.dropFirst() { other.remark(.schedule, "a job has one schedule; this one is left out") }
+        draft.set("schedule.overlap", .bare(periodic["prohibit_overlap"]?.flag == true ? "skip" : "allow"))
+        if let enabled = periodic["enabled"], enabled.flag == false {
+            enabled.remark(.start, "the turns run all the same")
+        }
+    }
+
+    /// Nomad starts a task again on its node, and then all of that again on other nodes.
+    private func readRetries(job: Field, group: Field, task: Field) {
+        let restarts = [group, task].compactMap { $0["restart", "restart_policy"] }
+        let moves = [job, group].compactMap { $0["reschedule", "reschedule_policy"] }
+        let onNode = restarts.compactMap { $0["attempts"]?.count }.last ?? 3
+        let elsewhere = moves.compactMap { $0["attempts"]?.count }.last ?? 1
+        let modes = restarts.compactMap { $0["mode"]?.text }
+        let isEndless = moves.compactMap { $0["unlimited"]?.flag }.last == true || modes.last == "delay"
+        let count = isEndless ? Int.max : (onNode + 1) * (elsewhere + 1) - 1
+        draft.retry(count, at: (restarts + moves).last?.place.line ?? 0, because: "restart and reschedule together")
+        var delay = DocumentNode.bare("15s")
+        for case let field? in restarts.map({ $0["delay"] }) {
+            // JSON has nanoseconds.
+            let text = field.text ?? ""
+            delay = Int(text).map { .seconds($0 / 1_000_000_000, at: field.place) } ?? .text(text, at: field.place)
+        }
+        if count > 0 { for key in ["backoff", "maximumBackoff"] { draft.set("retries.\(key)", delay) } }
+    }
+
+    private func read(resources: Field) {
+        if let field = resources["cpu"], let megahertz = field.number, megahertz > 0 {
+            draft.set("resources.cpus", .cpus(megahertz / 2500, at: field.place), because: "2500 MHz count as one")
+            draft.setVariable("NOMAD_CPU_LIMIT", field.text ?? "")
+        }
+        if let field = resources["cores"], let count = field.number, count > 0 {
+            draft.requireCPUs(count, at: field.place)
+        }
+        for case let field? in [resources["memory", "memory_mb"], resources["memory_max", "memory_max_mb"]] {
+            guard let size = field.count, size > 0 else { continue }
+            draft.set("resources.memory", .memory(Double(size) * 0x1p20, at: field.place))
+            if draft.variable("NOMAD_MEMORY_LIMIT") == nil { draft.setVariable("NOMAD_MEMORY_LIMIT", "\(size)") }
+        }
+        for device in resources["device", "devices"]?.elements ?? [] {
+            if ["gpu", "nvidia/gpu", "amd/gpu"].contains(device["name"]?.text) {
+                draft.set("resources.gpus", .bare("\(device["count"]?.count ?? 1)", at: device.place))
+            } else {
+                device.remark(.privileges, Reason.privileges)
+            }
+        }
+    }
+
+    private func read(task: Field, files: NomadFiles) {
+        for entry in task["env"]?.elements.flatMap(\.entries) ?? [] { draft.setVariable(entry.key, pieces(entry).text) }
+        files.read(task: task)
+        task["user"]?.copy(to: "user")
+        let config = task["config"]
+        readContainer(task: task, config: config)
+        func words(_ key: String) -> [String] { config?[key]?.elements.map(pieces).map(draft.word) ?? [] }
+        if let folder = config?["work_dir"]?.elements.first.map(text) {
+            draft.set("workingDirectory", .text(folder, at: task.place))
+        }
+        let driver = task["driver"]
+        guard ["docker", "podman"].contains(driver?.text) else {
+            draft.command = words("command") + words("args")
+            if let field = config?["command"], let name = draft.command.first {
+                draft.command[0] = files.program(name, for: field)
+            }
+            if !draft.has("workingDirectory") { draft.set("workingDirectory", .text(files.root)) }
+            if ["exec", "raw_exec"].contains(driver?.text) {
+                draft.remarkOnSight(line: driver?.line ?? 0, subject: driver?.path ?? "")
+            } else {
+                (driver ?? task).remark(.unknown, "of drivers docker, podman, exec and raw_exec are known")
+            }
+            return
+        }
+        if let image = config?["image"] { draft.set("image", .text(text(image), at: image.place)) }
+        draft.command = words("entrypoint")
+        draft.arguments = words("command") + words("args")
+        if let field = config?["force_pull"], field.flag == true { draft.setPull("always", from: field) }
+        if let field = config?["auth"] { draft.setRegistryLogin(for: field) }
+    }
+
+    private func readContainer(task: Field, config: Field?) {
+        task["kill_signal"]?.copy(to: "stop.signal")
+        if let field = task["kill_timeout"], let text = field.text {
+            // JSON has nanoseconds.
+            draft.setStopGrace(Int64(text).map { .nanoseconds($0) } ?? (try? Duration(text: text)), from: field)
+        }
+        if let field = config?["hostname"] { draft.setHostname(text(field), from: field) }
+        if let field = config?["shm_size"] { draft.setSharedMemory(field.text, from: field) }
+        for limit in config?["ulimit"]?.elements.flatMap(\.entries) ?? [] {
+            draft.setUlimit(limit.key, text(limit), from: limit)
+        }
+        draft.readCapabilities(of: config)
+    }
+
+    /// The text for a key that other users see.
+    func text(_ field: Field) -> String {
+        let all = pieces(field)
+        draft.show(all, in: field)
+        return all.text
+    }
+
+    /// The text with `${NAME}` replaced where the variable is set; as in Nomad, others stay for a shell.
+    func pieces(_ field: Field) -> [Piece] {
+        let parts = (field.text ?? "").split(separator: "${", omittingEmptySubsequences: false)
+        var result = [Piece.text(String(parts[0]))]
+        for part in parts.dropFirst() {
+            let (name, tail) = String(part).cut(at: "}")
+            guard let tail, let value = draft.variable(name) else {
+                let isOfNomad = ["attr", "node", "meta", "var", "local", "env"].contains(name.cut(at: ".").head)
+                if isOfNomad || name.hasPrefix("NOMAD_") && field.key != "args" || name.contains("(") {
+                    field.remark(.variables, "${\(name.prefix(60))} has no value here; write it out")
+                }
+                result.append(.text("${" + part))
+                continue
+            }
+            guard draft.count(value) else { break }
+            let isPublic = name.hasPrefix("NOMAD_") && !name.hasPrefix("NOMAD_META_")
+            result += [isPublic ? .text(value) : .value(value, of: name), .text(tail)]
+        }
+        return result
+    }
+}

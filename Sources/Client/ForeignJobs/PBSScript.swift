@@ -1,0 +1,204 @@
+import JobModel
+
+/// Reads the `#PBS` lines of a script as qsub(1) of Torque and of PBS Professional do.
+struct PBSScript {
+    private let script: BatchScript
+    /// By letter; a later one wins.
+    private var options: [Character: ScriptOption] = [:]
+    /// What `-l` asks for, by name.
+    private var resources: [String: ScriptOption] = [:]
+    private var draft: Draft { script.draft }
+
+    private static let omissions = [
+        Omission("q A P", nil, Reason.foreignName),
+        Omission("p", nil, Reason.order),
+        Omission("z", nil, Reason.bookkeeping),
+        Omission("k", nil, "the output is written to its files while the job runs, and never to your home folder"),
+        Omission("c", nil, "checkpoints follow the rules of this cluster"),
+        Omission("a h", .start, Reason.start),
+        Omission("I X", .unknown, "the program has no terminal and no input"),
+        Omission("file", nil, "the size of a file is not limited"),
+        Omission("vmem pvmem", nil, "virtual memory is not limited"),
+        Omission("place naccesspolicy", nil, "the job gets what it asks for, beside other jobs"),
+        Omission("qos partition group_list", nil, Reason.foreignName),
+        Omission("cput pcput", .limits, "CPU time is not limited"),
+        Omission("depend", .dependency, "the job waits for nothing; convert the file and add after"),
+        Omission("stagein stageout", .files, "nothing is copied; convert the file and add files or output"),
+        Omission("host vnode feature arch model", .placement, Reason.placement),
+    ]
+    private static let disks = "scratch_local jobfs".fields
+    private static let carried = "walltime mem pmem ncpus ppn procs gpus ngpus mpiprocs ompthreads".fields + disks
+
+    init(_ script: BatchScript) {
+        self.script = script
+        let given = script.directives(given: script.draft.submitter.qsubOptions, to: "--qsub")
+        for (line, words) in script.directives(marked: "#PBS") + given {
+            var rest = words[...]
+            while let word = rest.popFirst() {
+                let letter = word.hasPrefix("-") ? word.dropFirst().first ?? "-" : "-"
+                let next = word.count == 2 && !"VhzIX".contains(letter) ? rest.popFirst() : nil
+                let (written, value) = (next.map { "\(word) \($0)" } ?? word, next ?? String(word.dropFirst(2)))
+                take(ScriptOption(line: line, written: written, value: value, draft: draft), letter: letter)
+            }
+        }
+    }
+
+    private mutating func take(_ option: ScriptOption, letter: Character) {
+        guard "lWvNoejdwStJrVmM".contains(letter) else { return omit(option, key: String(letter)) }
+        guard letter == "V" || !option.value.isEmpty else { return option.refuse("a value") }
+        if letter == "v" { return script.export(option.value) }
+        guard letter == "l" || letter == "W" else { return options[letter] = option }
+        for request in option.value.parts(between: ",") {
+            let (name, value) = request.cut(at: "=")
+            let part = option.part(request, value: value ?? "")
+            if name == "nodes" || name == "select" { take(chunks: part) } else { take(resource: part, name: name) }
+        }
+    }
+
+    /// Reads `nodes=1:ppn=4` and `select=1:ncpus=4:mem=2gb`.
+    private mutating func take(chunks option: ScriptOption) {
+        let chunks = option.value.parts(between: "+")
+        var parts = chunks[0].parts(between: ":")
+        let count = wholeNumber(parts[0])
+        if count != nil { parts.removeFirst() }
+        if chunks.count > 1 || count ?? 1 > 1 { option.remark(.nodes, "a job runs on one node") }
+        for part in parts {
+            let (name, value) = part.cut(at: "=")
+            take(resource: option.part(part, value: value ?? ""), name: value == nil ? "feature" : name)
+        }
+    }
+
+    private mutating func take(resource: ScriptOption, name: String) {
+        if Self.carried.contains(name) { resources[name] = resource } else { omit(resource, key: name) }
+    }
+
+    private func omit(_ option: ScriptOption, key: String) {
+        let omission = Self.omissions.first { $0.keys.fields.contains(key) }
+        option.remark(omission == nil ? .unknown : omission?.difference, omission?.reason ?? Reason.unknown)
+    }
+
+    func read() {
+        let submitter = draft.submitter
+        let name = options["N"]?.value ?? submitter.fileName
+        draft.name = options["N"]?.value ?? name.cut(at: ".").head
+        if let shell = options["S"] { script.interpreter = shell.value.cut(at: "@").head }
+        if options["r"]?.value == "n" { draft.set("checkpoint.recovery", .bare("fail"), because: "-r n") }
+        script.set("PBS_JOBNAME", to: name)
+        script.set("PBS_O_WORKDIR", to: submitter.folder)
+        script.set("PBS_O_HOST", to: submitter.host)
+        script.set("PBS_O_LOGNAME", to: submitter.userName)
+        script.set("PBS_O_HOME", to: submitter.environment("HOME") ?? "/")
+        script.set("PBS_ENVIRONMENT", to: "PBS_BATCH")
+        if (options["t"] ?? options["J"])?.makeArray() != nil {
+            script.setLate("PBS_ARRAYID PBS_ARRAY_INDEX", to: "\"$GODWIT_TASK_INDEX\"")
+            script.setLate("PBS_JOBID", to: "\"\(submitter.number)[$GODWIT_TASK_INDEX].godwit\"")
+        } else {
+            script.set("PBS_JOBID", to: "\(submitter.number).godwit")
+        }
+        readResources()
+        readMail()
+        readFiles(name: name)
+        readFolder()
+        script.launch(exportsAll: options["V"] != nil)
+    }
+
+    private func readResources() {
+        let option = resources["ncpus"] ?? resources["ppn"] ?? resources["procs"]
+        let cpus = option?.count ?? 1
+        draft.set("resources.cpus", .cpus(1, at: .nowhere))
+        if let option { draft.requireCPUs(Double(cpus), at: option.place) }
+        // The default of kill_delay in PBS Professional; Torque's is shorter.
+        script.stopAllProcesses(grace: 10)
+        script.set("PBS_NUM_NODES", to: 1)
+        script.set("PBS_NP PBS_NUM_PPN NCPUS", to: cpus)
+        let processes = resources["mpiprocs"]?.count ?? (resources["ncpus"] == nil ? cpus : 1)
+        if resources["ncpus"] != nil { script.set("OMP_NUM_THREADS", to: resources["ompthreads"]?.count ?? cpus) }
+        script.setLate("PBS_NODEFILE", to: "\"$(mktemp)\"")
+        script.preparations.append(
+            "(i=0; while [ $((i += 1)) -le \(processes) ]; do echo \"$HOSTNAME\"; done) >\"$PBS_NODEFILE\""
+        )
+        for (key, count) in [("pmem", cpus), ("mem", 1)] {
+            guard let memory = resources[key], let bytes = memory.bytes(unit: 1) else { continue }
+            draft.set("resources.memory", .memory(bytes * Double(count), at: memory.place))
+        }
+        if let gpus = resources["ngpus"] ?? resources["gpus"], gpus.value != "0", let count = gpus.count {
+            draft.set("resources.gpus", .bare("\(count)", at: gpus.place))
+        }
+        let disks = Self.disks.compactMap { resources[$0] }
+        draft.setDisk(disks.compactMap { $0.bytes(unit: 1) }.max() ?? 0, at: disks.first?.place ?? .nowhere)
+        guard let time = resources["walltime"] else { return }
+        let parts = time.value.parts(between: ":")
+        let numbers = parts.compactMap(wholeNumber)
+        guard numbers.count == parts.count, parts.count <= 4 else { return time.refuse("HOURS:MINUTES:SECONDS") }
+        let seconds = zip(numbers.reversed(), [1, 60, 3600, 86400]).reduce(0) { $0 + $1.0 * $1.1 }
+        draft.set("longestRun.time", .seconds(seconds, at: time.place))
+    }
+
+    /// Without `-m` PBS tells of jobs that it has aborted.
+    private func readMail() {
+        guard let option = options["m"] ?? options["M"], case let events = options["m"]?.value ?? "a", events != "n"
+        else { return }
+        if events.contains(where: "aef".contains) {
+            if let reason = draft.setMail(to: options["M"]?.value, onlyOnFailure: !events.contains("e")) {
+                option.remark(nil, reason)
+            }
+            guard draft.has("notify") else { return }
+            if !events.contains(where: "ef".contains) { option.remark(nil, "every failure is told, not only an abort") }
+        }
+        if events.contains(where: "bj".contains) { option.remark(nil, Reason.mail) }
+    }
+
+    /// PBS starts a script in the home folder, which is why nearly all of them go elsewhere first.
+    private func readFolder() {
+        if let folder = options["d"] ?? options["w"] {
+            script.folder = absolute(folder.value, from: script.folder)
+            script.set("PBS_O_WORKDIR", to: script.folder)
+            return script.see(script.folder)
+        }
+        let target = ScriptSurvey(script: script).uses(of: "cd").first?.words.dropFirst().first
+        guard script.folder != draft.submitter.environment("HOME"),
+            target?.first(where: { $0 != "\"" }).map({ "$/~".contains($0) }) != true
+        else { return }
+        if let home = draft.submitter.environment("HOME"), draft.sees(home) { return script.folder = home }
+        let reason =
+            "there the script starts in your home folder, which it does not see here; add #PBS -d with a folder"
+        draft.remark(0, "", .paths, reason)
+    }
+
+    private func readFiles(name: String) {
+        let joined = options["j"]?.value ?? "n"
+        if !["oe", "eo", "n"].contains(joined) { options["j"]?.refuse("oe, eo or n") }
+        let first = file(joined == "eo" ? "e" : "o", name: name)
+        let second = joined == "n" ? file("e", name: name) : first
+        script.redirect(output: first, errors: second)
+    }
+
+    /// The file of a stream.
+    private func file(_ stream: Character, name: String) -> BatchScript.StreamFile {
+        let given = options[stream].map { $0.value.cut(at: ":").tail ?? $0.value } ?? "./"
+        let isFolder = given.hasSuffix("/") || given == "."
+        let known = [
+            ("PBS_JOBNAME", name), ("PBS_O_WORKDIR", draft.submitter.folder),
+            ("HOME", draft.submitter.environment("HOME")),
+        ]
+        var path = isFolder ? "\(given)/\(name).\(stream)\(draft.submitter.number)" : given
+        let task = draft.has("array") ? Draft.index : nil
+        let job = "\(draft.submitter.number)\(task.map { "[\($0)]" } ?? "").godwit"
+        for case (let variable, let value?) in known + [("PBS_JOBID", job), ("PBS_ARRAYID", task)] {
+            path = path.replacing("${\(variable)}", with: value).replacing("$" + variable, with: value)
+        }
+        if path.contains("$") { options[stream]?.remark(.variables, "a variable in it is not filled in") }
+        path = absolute(path.replacing("^array_index^", with: task ?? ""), from: draft.submitter.folder)
+        // Torque numbers every file of an array; PBS Professional only those that it names itself.
+        if let task, options["t"] != nil || isFolder, path != "/dev/null" {
+            path += (options["t"] == nil ? "." : "-") + task
+        }
+        let parts = path.parts(between: "\0")
+        script.see(folderOf: parts[0])
+        return .init(
+            word: Draft.word(path),
+            shown: parts.joined(separator: "$GODWIT_TASK_INDEX"),
+            isFixed: parts.count == 1
+        )
+    }
+}

@@ -1,0 +1,50 @@
+import JobModel
+
+/// One option in the directives of a script; a value that cannot be read is reported in its line.
+struct ScriptOption {
+    let line: Int
+    /// As the script has it.
+    let written: String
+    let value: String
+    let draft: Draft
+
+    var place: DocumentPlace { DocumentPlace(line: line, column: 1) }
+
+    func remark(_ difference: Difference?, _ reason: String) { draft.remark(line, written, difference, reason) }
+    func refuse(_ expected: String) { draft.refuse(place, written, "expected \(expected)") }
+
+    /// A part of the value that stands for itself, as `mem=4gb` in a list of resources.
+    func part(_ written: String, value: String) -> ScriptOption {
+        ScriptOption(line: line, written: written, value: value, draft: draft)
+    }
+
+    /// At least 1.
+    var count: Int? {
+        if let count = wholeNumber(value), count > 0 { return count }
+        refuse("a whole number above 0")
+        return nil
+    }
+
+    /// `unit` is that of a number without one.
+    func bytes(unit: Double) -> Double? {
+        if let bytes = binaryBytes(value, unit: unit) { return bytes }
+        refuse("a size such as 512M or 4G")
+        return nil
+    }
+
+    /// Makes the job an array of `1-9:2%4`.
+    func makeArray() -> TaskIndices? {
+        let (list, atOnce) = value.cut(at: "%")
+        do {
+            let indices = try TaskIndices(text: list)
+            draft.set("array.indices", .text(indices.description, at: place))
+            if let count = atOnce.flatMap({ part(written, value: $0).count }) {
+                draft.set("array.atOnce", .bare("\(count)", at: place))
+            }
+            return indices
+        } catch {
+            draft.refuse(place, written, error.description)
+            return nil
+        }
+    }
+}

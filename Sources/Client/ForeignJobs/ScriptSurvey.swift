@@ -1,0 +1,131 @@
+import JobModel
+
+/// Looks through a script for what it expects of the other cluster: folders, variables, modules, commands.
+///
+/// It reads words and runs nothing, so it does not see what the programs that the script calls expect.
+struct ScriptSurvey {
+    let script: BatchScript
+
+    private static let ofSchedulers = """
+        sbatch salloc scancel scontrol squeue sacct sstat sinfo sbcast seff qsub qstat qdel qalter pbsdsh pbsnodes \
+        aprun ibrun
+        """.fields
+    private static let ofContainers = "singularity apptainer shifter enroot docker podman".fields
+    /// Words behind which a command begins.
+    private static let openers = "if then else elif do while until time exec eval nohup srun ! {".fields
+
+    private static let needsBash =
+        "this line needs bash, which sh is on most clusters and in few images; write #!/bin/bash"
+
+    private var draft: Draft { script.draft }
+
+    /// The lines that are no comments, without the comment at their end.
+    private var code: [(line: Int, text: String)] {
+        zip(1..., script.lines).filter { $1.fields.first?.hasPrefix("#") == false }
+            .map { ($0, String($1.split(separator: " #", maxSplits: 1).first ?? "")) }
+    }
+
+    /// Every word of the script and its arguments as an absolute path, whether or not it is one.
+    var namedPaths: [(line: Int, path: String)] {
+        var seen: Set<String> = []
+        return (code + draft.submitter.arguments.map { (line: 0, text: $0) }).flatMap { line, text in
+            pathWords(in: text).compactMap { expanded($0, assigned: []) }.filter { seen.insert($0).inserted }
+                .map { (line, absolute($0, from: script.folder)) }
+        }
+    }
+
+    func remark() {
+        let code = code
+        var said: Set<String> = []
+        func say(_ line: Int, _ subject: String, _ difference: Difference?, _ reason: String) {
+            if said.insert(subject).inserted { draft.remark(line, subject, difference, reason) }
+        }
+        let assigned = Set(code.flatMap { assignedNames(in: $0.text) })
+        let given = draft.submitter.arguments.map { (line: 0, text: $0) }
+        for (line, text) in code {
+            for name in variableNames(in: text)
+            where draft.variable(name) == nil && !script.lateVariables.contains(name) {
+                let isOfScheduler = name.hasPrefix("SLURM") || name.hasPrefix("PBS_")
+                if isOfScheduler, !assigned.contains(name), !SlurmScript.setOnRequest.contains(name) {
+                    say(line, "$" + name, .variables, "this variable is not set here")
+                } else if name.contains("SCRATCH") || ["WORK", "PROJECT"].contains(name), !assigned.contains(name) {
+                    say(line, "$" + name, .paths, "this folder of the other cluster is not set here")
+                }
+            }
+            if script.shell == "sh", text.fields.contains(where: { $0.hasPrefix("((") || $0 == "&>" }) {
+                say(line, "#!/bin/sh", .shell, Self.needsBash)
+            }
+            for words in commands(in: text) {
+                if words[0] == "module" || words[0] == "ml" {
+                    if !script.programs.contains(where: { $0.name == words[0] }) {
+                        script.programs.append((words[0], "#!/bin/sh\n"))
+                    }
+                    say(
+                        line,
+                        words.joined(separator: " "),
+                        nil,
+                        "no module is loaded; \(draft.software) must have the software in PATH"
+                    )
+                } else if ["conda", "mamba", "source"].contains(words[0]), words.dropFirst().first == "activate" {
+                    say(line, words.joined(separator: " "), nil, "\(draft.software) must have this environment")
+                } else if ["source", "[[", "declare", "function"].contains(words[0]), script.shell == "sh" {
+                    say(line, "#!/bin/sh", .shell, Self.needsBash)
+                } else if Self.ofSchedulers.contains(words[0]) {
+                    say(line, words[0], .scheduler, "this command of the other system does not exist here")
+                } else if Self.ofContainers.contains(words[0]) {
+                    say(line, words[0], .containers, "a container cannot start another; give its image with --image")
+                }
+            }
+        }
+        for (line, text) in code + given {
+            for path in paths(in: text, assigned: assigned) where !draft.sees(path.resolved) {
+                say(line, path.written, .paths, Reason.unseen)
+            }
+        }
+        draft.remark(0, "", nil, "the script sees \(draft.observation)")
+    }
+
+    /// The words of each command of a line, and once more without each word that only opens it.
+    func commands(in text: String) -> [[String]] {
+        text.split { ";|&()`".contains($0) }.flatMap { part -> [[String]] in
+            var words = String(part).fields.drop { isVariableName($0.cut(at: "=").head) && $0.contains("=") }
+            var found: [[String]] = []
+            while let first = words.first, found.count < 8 {
+                found.append(Array(words))
+                guard Self.openers.contains(first) else { break }
+                words = words.dropFirst().drop { $0.hasPrefix("-") }
+            }
+            return found
+        }
+    }
+
+    /// Each use of a command, with its line.
+    func uses(of command: String) -> [(line: Int, words: [String])] {
+        code.flatMap { line, text in commands(in: text).filter { $0[0] == command }.map { (line, $0) } }
+    }
+
+    private func assignedNames(in text: String) -> [String] {
+        text.fields.filter { $0.contains("=") }.map { $0.cut(at: "=").head }
+    }
+
+    /// A word with `~` or a variable at its start filled in; nil when that variable holds no absolute path.
+    private func expanded(_ word: String, assigned: Set<String>) -> String? {
+        if word == "~" || word.hasPrefix("~/") { return (draft.variable("HOME") ?? "/home") + word.dropFirst() }
+        guard word.hasPrefix("$"), let name = variableNames(in: word).first, !assigned.contains(name) else {
+            return word
+        }
+        guard let value = draft.variable(name), value.hasPrefix("/") else { return nil }
+        return value + word.dropFirst().trimmingPrefix("{").dropFirst(name.count).trimmingPrefix("}")
+    }
+
+    /// Words that look like a path of the node: above the script's folder, or absolute and none that containers have.
+    private func paths(in text: String, assigned: Set<String>) -> [(written: String, resolved: String)] {
+        pathWords(in: text).compactMap { word in
+            guard let path = expanded(word, assigned: assigned) else { return nil }
+            if path == ".." || path.hasPrefix("../") { return (word, absolute(path, from: script.folder)) }
+            guard path.hasPrefix("/"), path.dropFirst().first?.isLetter == true else { return nil }
+            let resolved = absolute(path, from: "/")
+            return draft.brings(resolved) ? nil : (word, resolved)
+        }
+    }
+}

@@ -1,0 +1,312 @@
+import JobModel
+
+/// Reads the `#SBATCH` lines of a script as sbatch(1) of Slurm 22.05 does.
+struct SlurmScript {
+    private let script: BatchScript
+    /// By long name; a later one wins.
+    private var options: [String: ScriptOption] = [:]
+    private var draft: Draft { script.draft }
+
+    /// Slurm leaves these unset too unless an option asks for them.
+    static let setOnRequest = """
+        SLURM_NTASKS SLURM_NPROCS SLURM_CPUS_PER_TASK SLURM_NTASKS_PER_NODE SLURM_MEM_PER_NODE SLURM_MEM_PER_CPU \
+        SLURM_ARRAY_JOB_ID SLURM_ARRAY_TASK_ID SLURM_ARRAY_TASK_COUNT SLURM_ARRAY_TASK_MIN SLURM_ARRAY_TASK_MAX \
+        SLURM_ARRAY_TASK_STEP SLURM_EXPORT_ENV PBS_ARRAYID PBS_ARRAY_INDEX
+        """.fields
+
+    private static let carried = """
+        job-name output error input chdir open-mode export array time signal nodes ntasks ntasks-per-node \
+        tasks-per-node cpus-per-task cpus-per-gpu mem mem-per-cpu mem-per-gpu gres gpus gpus-per-node gpus-per-task \
+        requeue no-requeue tmp mail-type mail-user
+        """.fields
+    private static let omissions = [
+        Omission("partition account qos reservation clusters wckey licenses exclude", nil, Reason.foreignName),
+        Omission("nice priority", nil, Reason.order),
+        Omission("time-min", nil, "the job always gets its whole time"),
+        Omission("comment quiet verbose profile", nil, Reason.bookkeeping),
+        Omission("parsable", nil, "it is left out; --output json gives the job's ID"),
+        Omission("kill-on-invalid-dep no-kill", nil, "the job has one node and waits for no other job"),
+        Omission("exclusive oversubscribe overcommit", nil, "the job gets what it asks for, beside other jobs"),
+        Omission(
+            """
+            hint distribution threads-per-core cores-per-socket sockets-per-node ntasks-per-core ntasks-per-socket \
+            mem-bind gpu-bind gres-flags cpu-freq switches contiguous
+            """,
+            nil,
+            "nothing is bound to cores or sockets"
+        ),
+        Omission("get-user-env", nil, "there is no login whose variables could be taken"),
+        Omission("wait", nil, "it is left out; submit with --wait"),
+        Omission("constraint nodelist", .placement, Reason.placement),
+        Omission("dependency", .dependency, "the job waits for nothing; convert the file and add after"),
+        Omission("begin hold deadline test-only", .start, Reason.start),
+        Omission("propagate", .limits, Reason.limits),
+    ]
+    private static let withoutValue = """
+        requeue no-requeue exclusive oversubscribe overcommit parsable quiet verbose no-kill contiguous get-user-env \
+        wait hold test-only nice propagate
+        """.fields
+    /// The variables `SBATCH_*` that stand for options, with the option where its name differs.
+    private static let variables = """
+        JOB_NAME OUTPUT ERROR INPUT OPEN_MODE EXPORT ARRAY_INX=array TIMELIMIT=time SIGNAL CPUS_PER_GPU \
+        MEM_PER_NODE=mem MEM_PER_CPU MEM_PER_GPU GRES GPUS GPUS_PER_NODE GPUS_PER_TASK NO_REQUEUE REQUEUE CONSTRAINT \
+        PARTITION ACCOUNT QOS RESERVATION
+        """
+    /// Options of which only the last one given counts.
+    private static let alternatives = ["requeue no-requeue", "mem mem-per-cpu mem-per-gpu"].map(\.fields)
+    private static let longNames: [Character: String] = [
+        "J": "job-name", "o": "output", "e": "error", "i": "input", "D": "chdir", "a": "array", "t": "time",
+        "N": "nodes", "n": "ntasks", "c": "cpus-per-task", "G": "gpus", "p": "partition", "A": "account", "q": "qos",
+        "M": "clusters", "L": "licenses", "x": "exclude", "w": "nodelist", "C": "constraint", "d": "dependency",
+        "b": "begin", "H": "hold", "m": "distribution", "s": "oversubscribe", "O": "overcommit", "k": "no-kill",
+        "Q": "quiet", "v": "verbose", "W": "wait",
+    ]
+
+    init(_ script: BatchScript) {
+        self.script = script
+        let inherited = Self.variables.fields.map { $0.cut(at: "=") }.compactMap { variable, option in
+            script.draft.submitter.environment("SBATCH_" + variable).map { value -> BatchScript.Directive in
+                let name = option ?? variable.lowercased().replacing("_", with: "-")
+                return (0, [Self.withoutValue.contains(name) ? "--\(name)" : "--\(name)=\(value)"])
+            }
+        }
+        let given = script.directives(given: script.draft.submitter.sbatchOptions, to: "--sbatch")
+        // Later ones win, as in sbatch.
+        for directive in script.directives(marked: "#SBATCH") + inherited + given { take(directive) }
+    }
+
+    private mutating func take(_ directive: BatchScript.Directive) {
+        let known = Self.carried + Self.omissions.flatMap(\.keys.fields)
+        var rest = directive.words[...]
+        while let word = rest.popFirst() {
+            var (name, value): (String?, String?)
+            if word.hasPrefix("--") {
+                let (start, tail) = String(word.dropFirst(2)).cut(at: "=")
+                let candidates = known.contains(start) ? [start] : known.filter { $0.hasPrefix(start) }
+                (name, value) = (candidates.count == 1 ? candidates[0] : nil, tail)
+            } else if word.hasPrefix("-"), let letter = word.dropFirst().first {
+                (name, value) = (Self.longNames[letter], word.count > 2 ? String(word.dropFirst(2)) : nil)
+            }
+            let needsValue = name.map { !Self.withoutValue.contains($0) } ?? (rest.first?.hasPrefix("-") == false)
+            let next = value == nil && needsValue ? rest.popFirst() : nil
+            let written = next.map { "\(word) \($0)" } ?? word
+            let option = ScriptOption(line: directive.line, written: written, value: value ?? next ?? "", draft: draft)
+            if let name, Self.carried.contains(name) {
+                for other in Self.alternatives.first(where: { $0.contains(name) }) ?? [] { options[other] = nil }
+                if needsValue, option.value.isEmpty { option.refuse("a value") } else { options[name] = option }
+            } else if let omission = Self.omissions.first(where: { $0.keys.fields.contains(name ?? "") }) {
+                option.remark(omission.difference, omission.reason)
+            } else {
+                option.remark(.unknown, Reason.unknown)
+            }
+        }
+    }
+
+    func read() {
+        let submitter = draft.submitter
+        if !script.lines[0].hasPrefix("#!") {
+            draft.refuse(DocumentPlace(line: 1, column: 1), "", "the first line names no interpreter; add #!/bin/bash")
+        }
+        let name = options["job-name"]?.value ?? (submitter.isStandardInput ? "sbatch" : submitter.fileName)
+        draft.name = options["job-name"]?.value ?? submitter.fileName.cut(at: ".").head
+        if let folder = options["chdir"] { script.folder = absolute(folder.value, from: submitter.folder) }
+        script.see(script.folder)
+        let exports = options["export"]?.value.parts(between: ",") ?? ["ALL"]
+        script.export(exports.filter { !["ALL", "NONE", "NIL"].contains($0.uppercased()) }.joined(separator: ","))
+        if let export = options["export"] { script.set("SLURM_EXPORT_ENV", to: export.value) }
+        script.set("SLURM_JOB_NAME", to: name)
+        script.set("SLURM_JOB_USER", to: submitter.userName)
+        script.set("SLURM_SUBMIT_DIR", to: submitter.folder)
+        script.set("SLURM_SUBMIT_HOST", to: submitter.host)
+        script.set("SLURM_JOB_NUM_NODES SLURM_NNODES", to: 1)
+        script.set("SLURM_PROCID SLURM_LOCALID SLURM_NODEID SLURM_GTIDS", to: 0)
+        // Only the node knows as whom the script runs.
+        script.setLate("SLURM_JOB_UID", to: "\"$(id -u 2>/dev/null)\"")
+        script.setLate("SLURM_JOB_GID", to: "\"$(id -g 2>/dev/null)\"")
+        script.setLate("SLURMD_NODENAME SLURM_JOB_NODELIST SLURM_NODELIST", to: "\"$HOSTNAME\"")
+        readArray()
+        OneTaskRun(script: script, taskCount: readResources()).provide()
+        readEnds()
+        readMail()
+        readFiles(name: name)
+        script.launch(exportsAll: exports.contains { $0.uppercased() == "ALL" })
+    }
+
+    private func readArray() {
+        let number = draft.submitter.number
+        guard let array = options["array"], let indices = array.makeArray() else {
+            return script.set("SLURM_JOB_ID SLURM_JOBID", to: number)
+        }
+        script.set("SLURM_ARRAY_JOB_ID", to: number)
+        script.set("SLURM_ARRAY_TASK_COUNT", to: indices.count)
+        script.set("SLURM_ARRAY_TASK_MIN", to: indices[0])
+        script.set("SLURM_ARRAY_TASK_MAX", to: indices[indices.count - 1])
+        script.set("SLURM_ARRAY_TASK_STEP", to: array.value.cut(at: ":").tail?.prefix(while: \.isNumber) ?? "1")
+        script.setLate("SLURM_ARRAY_TASK_ID", to: "\"$GODWIT_TASK_INDEX\"")
+        script.setLate("SLURM_JOB_ID SLURM_JOBID", to: "$((SLURM_ARRAY_JOB_ID + GODWIT_TASK_INDEX))")
+    }
+
+    /// Returns the number of tasks, which all get their CPUs on the one node.
+    private func readResources() -> Int {
+        if let nodes = options["nodes"] {
+            let least = wholeNumber(nodes.value.cut(at: "-").head)
+            if least == nil { nodes.refuse("a number of nodes") }
+            if least ?? 1 > 1 { nodes.remark(.nodes, "a job runs on one node") }
+        }
+        let (all, perNode) = (
+            options["ntasks"]?.count, (options["ntasks-per-node"] ?? options["tasks-per-node"])?.count
+        )
+        let (tasks, perTask) = (all ?? perNode ?? 1, options["cpus-per-task"]?.count)
+        let gpus = readGPUs(tasks: tasks)
+        let cpus = max(options["cpus-per-gpu"]?.count.map { $0 * gpus } ?? 0, tasks * (perTask ?? 1))
+        let requests = "cpus-per-task ntasks ntasks-per-node tasks-per-node cpus-per-gpu".fields
+        if let request = requests.compactMap({ options[$0] }).first {
+            draft.requireCPUs(Double(cpus), at: request.place, because: tasks > 1 ? "of \(tasks) tasks" : nil)
+        } else {
+            draft.set("resources.cpus", .cpus(1, at: .nowhere))
+        }
+        script.set("SLURM_CPUS_ON_NODE SLURM_JOB_CPUS_PER_NODE", to: cpus)
+        script.set("SLURM_TASKS_PER_NODE", to: tasks)
+        if all ?? perNode != nil { script.set("SLURM_NTASKS SLURM_NPROCS", to: tasks) }
+        if let perNode { script.set("SLURM_NTASKS_PER_NODE", to: perNode) }
+        if let perTask { script.set("SLURM_CPUS_PER_TASK", to: perTask) }
+        for (key, unit, count) in [("mem-per-gpu", "GPU", gpus), ("mem-per-cpu", "CPU", cpus), ("mem", "NODE", 1)] {
+            // 0 asks for all that the node has.
+            guard let option = options[key], let bytes = option.bytes(unit: 0x1p20), bytes > 0 else { continue }
+            draft.set("resources.memory", .memory(bytes * Double(max(1, count)), at: option.place))
+            script.set("SLURM_MEM_PER_\(unit)", to: Int(min(bytes / 0x1p20, 1e15)))
+        }
+        if let disk = options["tmp"], let bytes = disk.bytes(unit: 0x1p20) {
+            draft.setDisk(bytes, at: disk.place)
+            disk.remark(nil, "there the node must only have so much; here it is set aside for each task")
+        }
+        return tasks
+    }
+
+    private func readGPUs(tasks: Int) -> Int {
+        var total = 0
+        for key in ["gres", "gpus-per-task", "gpus-per-node", "gpus"] {
+            guard let option = options[key] else { continue }
+            var count = 0
+            for request in option.value.parts(between: ",") {
+                var parts = request.parts(between: ":")
+                if key == "gres", parts.removeFirst() != "gpu" {
+                    option.remark(.limits, "of such resources only GPUs are known")
+                    continue
+                }
+                let number = parts.last.flatMap(wholeNumber)
+                count += number ?? 1
+                if parts.count > (number == nil ? 0 : 1) {
+                    option.remark(nil, "the job takes any model; convert the file and add resources.gpus.model")
+                }
+            }
+            guard count > 0 else { continue }
+            total = min(min(count, 1 << 20) * (key == "gpus-per-task" ? tasks : 1), 1 << 20)
+            draft.set("resources.gpus", .bare("\(total)", at: option.place))
+            script.set("SLURM_GPUS_ON_NODE" + (key == "gpus" ? " SLURM_GPUS" : ""), to: total)
+        }
+        return total
+    }
+
+    private func readEnds() {
+        if options["no-requeue"] != nil { draft.set("checkpoint.recovery", .bare("fail"), because: "--no-requeue") }
+        // The default of KillWait in slurm.conf.
+        script.stopAllProcesses(grace: 30)
+        var limit = 0
+        if let time = options["time"], !["-1", "unlimited", "infinite"].contains(time.value.lowercased()) {
+            if let minutes = Self.minutes(time.value) {
+                limit = minutes * 60
+            } else {
+                time.refuse("minutes, HOURS:MINUTES:SECONDS or DAYS-HOURS")
+            }
+            if limit > 0 { draft.set("longestRun.time", .seconds(limit, at: time.place)) }
+        }
+        guard let signal = options["signal"] else { return }
+        let (head, lead) = signal.value.cut(at: "@")
+        let word = String(head.parts(between: ":").last?.uppercased().trimmingPrefix("SIG") ?? "")
+        let name = ["1": "HUP", "2": "INT", "10": "USR1", "12": "USR2", "15": "TERM"][word] ?? word
+        guard let grace = wholeNumber(lead ?? "60") else {
+            return signal.refuse("a signal and seconds, as in B:USR1@60")
+        }
+        guard limit > 0 else { return signal.remark(nil, "without --time it is never sent") }
+        guard head.uppercased().hasPrefix("B:"), grace < limit, grace > 0,
+            "TERM USR1 USR2 INT HUP QUIT ALRM URG XCPU".fields.contains(name)
+        else { return signal.remark(.signal, "it is not sent; only the script can be told (B:), within its time") }
+        draft.set("longestRun.signal", .bare(name))
+        draft.set("longestRun.grace", .seconds(grace, at: signal.place))
+    }
+
+    private func readMail() {
+        guard let option = options["mail-type"] else { return }
+        let events = Set(option.value.uppercased().parts(between: ",")).subtracting(["NONE"])
+        if !events.isDisjoint(with: ["END", "FAIL", "ALL"]) {
+            let onlyOnFailure = events.isDisjoint(with: ["END", "ALL"])
+            if let reason = draft.setMail(to: options["mail-user"]?.value, onlyOnFailure: onlyOnFailure) {
+                option.remark(nil, reason)
+            }
+            guard draft.has("notify") else { return }
+        }
+        if !events.isSubset(of: ["END", "FAIL"]) { option.remark(nil, Reason.mail) }
+    }
+
+    /// Of `M`, `M:S`, `H:M:S`, `D-H`, `D-H:M` and `D-H:M:S`, rounded up.
+    private static func minutes(_ text: String) -> Int? {
+        let (head, tail) = text.cut(at: "-")
+        let parts = (tail ?? head).parts(between: ":")
+        let numbers = parts.compactMap(wholeNumber)
+        guard numbers.count == parts.count, parts.count <= 3, let days = tail == nil ? 0 : wholeNumber(head) else {
+            return nil
+        }
+        let units = tail != nil || parts.count == 3 ? [3600, 60, 1] : [60, 1]
+        return (zip(numbers, units).reduce(days * 86400) { $0 + $1.0 * $1.1 } + 59) / 60
+    }
+
+    private func readFiles(name: String) {
+        let pattern = options["output"]?.value ?? (options["array"] == nil ? "slurm-%j.out" : "slurm-%A_%a.out")
+        let output = file(pattern, name: name)
+        script.redirect(
+            output: output,
+            errors: options["error"].map { file($0.value, name: name) } ?? output,
+            input: options["input"].map { file($0.value, name: name) },
+            appends: options["open-mode"]?.value.lowercased().hasPrefix("a") == true
+        )
+    }
+
+    /// A file's name with its patterns filled in.
+    private func file(_ pattern: String, name: String) -> BatchScript.StreamFile {
+        let (number, isArray) = ("\(draft.submitter.number)", options["array"] != nil)
+        var known: [Character: String] = [
+            "A": number, "x": name, "u": draft.submitter.userName, "n": "0", "t": "0", "s": "batch", "%": "%",
+        ]
+        if !isArray { known.merge(["j": number, "J": number, "a": "4294967294"]) { $1 } }
+        let late: [Character: String] = [
+            "j": "SLURM_JOB_ID", "J": "SLURM_JOB_ID", "a": "SLURM_ARRAY_TASK_ID", "N": "HOSTNAME",
+        ]
+        // A backslash turns patterns off.
+        var (text, rest) = pattern.contains("\\") ? (pattern.filter { $0 != "\\" }, "") : ("", pattern[...])
+        var (word, shown, isFixed) = ("", "", true)
+        while let character = rest.popFirst() {
+            let digits = rest.prefix(while: \.isNumber)
+            guard character == "%", let letter = rest.dropFirst(digits.count).first,
+                known[letter] ?? late[letter] != nil
+            else {
+                text.append(character)
+                continue
+            }
+            rest = rest.dropFirst(digits.count + 1)
+            let width = "AjJant".contains(letter) ? min(10, Int(digits) ?? 0) : 0
+            if let value = known[letter] {
+                text += String(repeating: "0", count: max(0, width - value.count)) + value
+            } else if let variable = late[letter] {
+                if word.isEmpty { script.see(folderOf: text) }
+                word +=
+                    shellWord(text) + (width > 0 ? "\"$(printf %0\(width)d \"$\(variable)\")\"" : "\"$\(variable)\"")
+                let placeholder = letter != "a" ? "*" : (width > 0 ? "*" : "") + "$GODWIT_TASK_INDEX"
+                (shown, text) = (shown + text + placeholder, "")
+                isFixed = isFixed && letter == "N"
+            }
+        }
+        if word.isEmpty { script.see(folderOf: text) }
+        return .init(word: word + shellWord(text), shown: absolute(shown + text, from: script.folder), isFixed: isFixed)
+    }
+}

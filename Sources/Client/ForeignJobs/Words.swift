@@ -1,0 +1,107 @@
+import JobModel
+
+/// A text as one word of a POSIX shell, which takes nothing in it for anything but text.
+func shellWord(_ text: String) -> String {
+    // By scalars: a quote with a combining mark is one character, and still a quote to the shell.
+    "'" + text.parts(between: "'").joined(separator: "'\\''") + "'"
+}
+
+/// Splits a line as a shell does, without expanding anything; nil when a quote is not closed.
+///
+/// In a directive, as sbatch reads it, `#` begins a comment even inside a word, and a backslash protects any character
+/// but a space, also inside quotes.
+func splitWords(_ line: String, isDirective: Bool) -> [String]? {
+    var words: [String] = []
+    var word: String?
+    var quote: Character?
+    var rest = line[...]
+    while let character = rest.popFirst() {
+        if character == "\\", isDirective {
+            if quote != nil || rest.first?.isWhitespace == false {
+                word = (word ?? "") + (rest.popFirst().map(String.init) ?? "")
+            }
+        } else if character == "\\", quote == nil || quote == "\"" && "\"\\".contains(rest.first ?? " ") {
+            word = (word ?? "") + (rest.popFirst().map(String.init) ?? "")
+        } else if character == quote {
+            quote = nil
+        } else if quote != nil {
+            word?.append(character)
+        } else if character == "\"" || character == "'" {
+            (quote, word) = (character, word ?? "")
+        } else if character == "#", isDirective {
+            break
+        } else if character.isWhitespace {
+            if let word { words.append(word) }
+            word = nil
+        } else if word?.append(character) == nil {
+            word = String(character)
+        }
+    }
+    return quote == nil ? words + (word.map { [$0] } ?? []) : nil
+}
+
+func isVariableName(_ text: String) -> Bool {
+    text.first?.isNumber == false && text.allSatisfy(\.isOfName)
+}
+
+/// The names behind `$` and `${`.
+func variableNames(in text: String) -> [String] {
+    text.parts(between: "$").dropFirst().map { String($0.trimmingPrefix("{").prefix(while: \.isOfName)) }
+        .filter(isVariableName)
+}
+
+/// The closest text that can be the name of a job.
+func label(from text: String) -> String {
+    let words = text.lowercased().split { !$0.isOfName || $0 == "_" }
+    let label = words.joined(separator: "-").prefix(63)
+    return label.isEmpty ? "job" : isLabel(text) ? text : String(label.hasSuffix("-") ? label.dropLast() : label)
+}
+
+/// A whole number that can be multiplied with another such without overflow.
+func wholeNumber(_ text: String) -> Int? { Int32(text).flatMap { $0 < 0 ? nil : Int($0) } }
+
+/// Bytes of `4G`, `4gb` or `4GiB`, all in powers of 1024 as Slurm, PBS and Docker mean them; `unit` is that of `4`.
+func binaryBytes(_ text: String, unit: Double) -> Double? {
+    let digits = text.prefix { $0.isNumber || $0 == "." }
+    let suffix = text.dropFirst(digits.count).lowercased()
+    guard let number = decimalNumber(String(digits)) else { return nil }
+    if suffix.isEmpty || suffix == "b" { return suffix.isEmpty ? number * unit : number }
+    let power = ["k", "m", "g", "t"].firstIndex { [$0, $0 + "b", $0 + "ib"].contains(suffix) }
+    return power.map { number * Double(1024 << (10 * $0)) }
+}
+
+/// The words of a line of shell that could be paths.
+func pathWords(in text: String) -> [String] {
+    let words = text.filter { !"\"'".contains($0) }.split { $0.isWhitespace || "=<>();|&,`".contains($0) }
+    // As in ${DATA:-/scratch}.
+    return words.flatMap { $0.contains("://") ? [] : $0.split(separator: ":") }.map { String($0.trimmingPrefix("-")) }
+}
+
+/// Whether a mode of YAML, which is octal only behind a zero, lets anyone run the file.
+func isExecutable(mode: String?) -> Bool {
+    guard let mode else { return false }
+    return (Int(mode.trimmingPrefix("0o"), radix: mode.hasPrefix("0") ? 8 : 10) ?? 0) & 0o111 != 0
+}
+
+extension Character {
+    var isOfName: Bool { isASCII && (isLetter || isNumber || self == "_") }
+}
+
+extension String {
+    /// What stands between spaces.
+    var fields: [String] { split(whereSeparator: \.isWhitespace).map(String.init) }
+
+    /// Whether an absolute path is a folder or below it.
+    func lies(in folder: String) -> Bool { self == folder || hasPrefix(folder == "/" ? folder : folder + "/") }
+
+    /// At least one, empty ones too.
+    func parts(between separator: Unicode.Scalar) -> [String] {
+        unicodeScalars.split(separator: separator, omittingEmptySubsequences: false).map { String($0) }
+    }
+
+    /// What stands before the first separator, and what behind it if there is one.
+    func cut(at separator: Character) -> (head: String, tail: String?) {
+        guard let position = firstIndex(of: separator) else { return (self, nil) }
+        return (String(self[..<position]), String(self[index(after: position)...]))
+    }
+}

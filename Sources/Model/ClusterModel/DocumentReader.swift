@@ -1,0 +1,299 @@
+/// Reads values out of a document and gathers every problem on the way, so that a user sees all of them at once.
+///
+/// It knows all keys of the schema: one that stands elsewhere than it belongs is told its place, any other the closest
+/// known one.
+package struct DocumentReader {
+    /// What was found wrong so far, in the order of the document's schema.
+    package private(set) var problems: [DocumentProblem] = []
+    /// So many problems get a search for what was meant, which is slow.
+    package static let adviceLimit = 100
+    private let keys: [String]
+    private let otherWords: [String: String]
+    private let companion: @Sendable (_ key: String, _ value: String) -> String?
+
+    /// Has found nothing yet.
+    ///
+    /// `keys` are the dotted paths of all keys that the document may have, in the order in which people are told of
+    /// them; `[]` stands for any entry of a list: `mounts[].source`. `otherWords` are what other systems call them:
+    /// `["volumes": "mounts"]`.
+    ///
+    /// `companion` says what a key needs beside it, as an example that fits its value.
+    package init(
+        keys: [String] = [],
+        otherWords: [String: String] = [:],
+        companion: @escaping @Sendable (_ key: String, _ value: String) -> String? = { _, _ in nil }
+    ) {
+        (self.keys, self.otherWords, self.companion) = (keys, otherWords, companion)
+    }
+
+    /// Adds a problem.
+    package mutating func report(_ place: DocumentPlace, _ path: String, _ message: String) {
+        problems.append(DocumentProblem(place: place, path: path, message: message))
+    }
+
+    /// Opens a mapping that may have the keys which the schema has below `path`; any other is a problem, as is a key
+    /// that occurs twice.
+    ///
+    /// Returns nil, with a problem, when the node is no mapping.
+    package mutating func mapping(_ node: DocumentNode, path: String) -> DocumentMapping? {
+        let known = Self.children(of: Self.schemaPath(path), among: keys)
+        guard case .mapping(let pairs) = node.content else {
+            let examples = known.prefix(3).joined(separator: ", ")
+            report(node.place, path, "expected a mapping with keys such as \(examples), found \(node.kindText)")
+            return nil
+        }
+        var mapping = DocumentMapping(place: node.place, path: path, keys: known, values: [:])
+        for (key, value) in pairs {
+            let full = path.isEmpty ? key.text : "\(path).\(key.text)"
+            guard known.contains(key.text) else {
+                let message =
+                    problems.count < Self.adviceLimit
+                    ? refusal(of: key.text, value, under: path, known, pairs.map(\.key.text))
+                    : "unknown key '\(key.text)'"
+                report(key.place, full, message)
+                continue
+            }
+            guard mapping.values[key.text] == nil else {
+                report(key.place, full, "the key occurs twice; keep one of them")
+                continue
+            }
+            mapping.values[key.text] = value
+        }
+        return mapping
+    }
+
+    /// What to write instead of a key that is unknown where it stands.
+    private func refusal(
+        of key: String,
+        _ value: DocumentNode,
+        under path: String,
+        _ known: [String],
+        _ neighbours: [String]
+    ) -> String {
+        let same = known.first { $0.lowercased() == key.lowercased() }
+        // `time` is a key somewhere, and means more where it is another system's word.
+        if same == nil, otherWords[key] == nil, let home = keys.first(where: { Self.name(of: $0) == key }) {
+            guard let dot = home.lastIndex(of: ".") else {
+                return "'\(key)' belongs at the top level, not under '\(path)'; move it there"
+            }
+            let parent = home[..<dot]
+            // Others may belong there too, and its key can be written once only.
+            let isAlone = !neighbours.contains { $0 != key && !known.contains($0) && keys.contains("\(parent).\($0)") }
+            guard path.isEmpty, isAlone, !neighbours.contains(String(parent)), !parent.contains("["),
+                case .scalar(let text, let isQuoted) = value.content
+            else {
+                let place = parent.hasSuffix("[]") ? "to an entry of '\(parent.dropLast(2))'" : "under '\(parent)'"
+                return "'\(key)' belongs \(place); move it there"
+            }
+            let beside = companion(home, text).map { ", \($0)" } ?? ""
+            return "'\(key)' belongs under '\(parent)'; write \(parent): {\(key): "
+                + "\(yamlScalar(text, isQuoted: isQuoted))\(beside)}"
+        }
+        let here = Self.schemaPath(path)
+        // Where it belongs here, its place need not be told.
+        let word = otherWords[key.lowercased()].map { $0 == "\(here).\(Self.name(of: $0))" ? Self.name(of: $0) : $0 }
+        let meant = same ?? word ?? closestText(to: key, among: known) ?? distant(key)
+        let remedy = meant.map { "did you mean '\($0)'?" } ?? "known keys here: \(known.joined(separator: ", "))"
+        return "unknown key '\(key)'; \(remedy)"
+    }
+
+    /// The key of another level that a mistyped one most likely meant.
+    private func distant(_ key: String) -> String? {
+        let name = closestText(to: key, among: keys.map(Self.name(of:)))
+        return name.flatMap { name in keys.first { Self.name(of: $0) == name } }
+    }
+
+    /// `mounts[3]` as the schema writes it: `mounts[]`.
+    private static func schemaPath(_ path: String) -> String {
+        guard path.contains("[") else { return path }
+        var isIndex = false
+        return String(
+            path.filter { character in
+                if character == "]" { isIndex = false }
+                defer { if character == "[" { isIndex = true } }
+                return !isIndex
+            }
+        )
+    }
+
+    private static func children(of path: String, among keys: [String]) -> [String] {
+        var children: [String] = []
+        for key in keys {
+            guard path.isEmpty || key.hasPrefix("\(path).") else { continue }
+            let rest = path.isEmpty ? key[...] : key.dropFirst(path.count + 1)
+            let child = String(rest.prefix { $0 != "." && $0 != "[" })
+            if !children.contains(child) { children.append(child) }
+        }
+        return children
+    }
+
+    private static func name(of key: String) -> String {
+        key.lastIndex(of: ".").map { String(key[key.index(after: $0)...]) } ?? key
+    }
+
+    /// The text of a scalar; nil with a problem when it is a list or mapping.
+    package mutating func text(_ node: DocumentNode, path: String, expected: String = "a text") -> String? {
+        guard case .scalar(let text, _) = node.content else {
+            report(node.place, path, "expected \(expected), found \(node.kindText)")
+            return nil
+        }
+        return text
+    }
+
+    /// Reads `true` or `false`.
+    package mutating func flag(_ node: DocumentNode, path: String) -> Bool? {
+        guard case .scalar(let text, let isQuoted) = node.content else {
+            report(node.place, path, "expected true or false, found \(node.kindText)")
+            return nil
+        }
+        switch (text, isQuoted) {
+        // The spellings of YAML's core schema (1.2.2, section 10.3.2); spreadsheets write the last ones.
+        case ("true", false), ("True", false), ("TRUE", false): return true
+        case ("false", false), ("False", false), ("FALSE", false): return false
+        default:
+            report(node.place, path, "expected true or false, found '\(text)'\(isQuoted ? "; remove the quotes" : "")")
+            return nil
+        }
+    }
+
+    /// Reads a whole number of a range.
+    package mutating func integer(_ node: DocumentNode, path: String, in range: ClosedRange<Int>) -> Int? {
+        guard let text = text(node, path: path, expected: "a whole number") else { return nil }
+        guard let number = decimalNumber(text) else {
+            report(node.place, path, "expected a whole number, found '\(text)'")
+            return nil
+        }
+        guard number == number.rounded() else {
+            report(node.place, path, "expected a whole number, found '\(text)'; write \(number.rounded().documentText)")
+            return nil
+        }
+        guard number >= Double(range.lowerBound), number <= Double(range.upperBound) else {
+            report(node.place, path, "\(text) is not between \(range.lowerBound) and \(range.upperBound)")
+            return nil
+        }
+        return Int(number)
+    }
+
+    /// Reads a number of a range.
+    package mutating func number(_ node: DocumentNode, path: String, in range: ClosedRange<Double>) -> Double? {
+        guard let text = text(node, path: path, expected: "a number") else { return nil }
+        guard let number = decimalNumber(text) else {
+            let remedy = text.hasSuffix("%") ? "; write a fraction: 20% is 0.2" : ""
+            report(node.place, path, "expected a number, found '\(text)'\(remedy)")
+            return nil
+        }
+        guard range.contains(number) else {
+            let bounds = "\(range.lowerBound.documentText) and \(range.upperBound.documentText)"
+            report(node.place, path, "\(text) is not between \(bounds)")
+            return nil
+        }
+        return number
+    }
+
+    /// Reads a length of time of a range.
+    package mutating func duration(_ node: DocumentNode, path: String, in range: ClosedRange<Duration>) -> Duration? {
+        quantity(node, path, "a length of time such as 90s or 1h30m", range, \.documentText) {
+            text throws(QuantityTextError) in
+            try Duration(text: text)
+        }
+    }
+
+    /// Reads an amount of memory or storage of a range.
+    package mutating func bytes(_ node: DocumentNode, path: String, in range: ClosedRange<ByteCount>) -> ByteCount? {
+        quantity(node, path, "an amount such as 512MiB", range, \.documentText) { text throws(QuantityTextError) in
+            try ByteCount(text: text)
+        }
+    }
+
+    /// Reads an amount of processor of a range.
+    package mutating func vcpus(_ node: DocumentNode, path: String, in range: ClosedRange<VCPUCount>) -> VCPUCount? {
+        quantity(node, path, "a number of vCPUs", range, \.rawValue.documentText) { text throws(QuantityTextError) in
+            try VCPUCount(text: text)
+        }
+    }
+
+    private mutating func quantity<Value: Comparable>(
+        _ node: DocumentNode,
+        _ path: String,
+        _ expected: String,
+        _ range: ClosedRange<Value>,
+        _ show: (Value) -> String,
+        _ read: (String) throws(QuantityTextError) -> Value
+    ) -> Value? {
+        guard let text = text(node, path: path, expected: expected) else { return nil }
+        do throws(QuantityTextError) {
+            let value = try read(text)
+            guard range.contains(value) else {
+                let bounds = "\(show(range.lowerBound)) and \(show(range.upperBound))"
+                report(node.place, path, "\(text) is not between \(bounds)")
+                return nil
+            }
+            return value
+        } catch {
+            report(node.place, path, error.description)
+            return nil
+        }
+    }
+
+    /// Reads one of some words.
+    package mutating func choice<Value: RawRepresentable<String> & CaseIterable>(
+        _ node: DocumentNode,
+        path: String,
+        of type: Value.Type = Value.self
+    ) -> Value? {
+        let words = Value.allCases.map(\.rawValue)
+        let list = words.joined(separator: ", ")
+        guard let text = text(node, path: path, expected: "one of \(list)") else { return nil }
+        if let value = Value(rawValue: text) { return value }
+        let remedy = closestText(to: text, among: words).map { "did you mean '\($0)'?" } ?? "write one of \(list)"
+        report(node.place, path, "'\(text)' is not known here; \(remedy)")
+        return nil
+    }
+
+    /// Reads a list.
+    package mutating func list(_ node: DocumentNode, path: String, expected: String) -> [DocumentNode]? {
+        guard case .sequence(let elements) = node.content else {
+            report(node.place, path, "expected \(expected), found \(node.kindText)")
+            return nil
+        }
+        return elements
+    }
+}
+
+/// A mapping whose keys are known to be right.
+package struct DocumentMapping {
+    package var place: DocumentPlace
+    /// Dotted path of the mapping.
+    package var path: String
+    fileprivate let keys: [String]
+    fileprivate(set) var values: [String: DocumentNode]
+
+    /// The value of a key, unless it is missing or empty (`key:` without a value, `null`, `~`).
+    ///
+    /// The schema must have the key: nobody could write one that it does not have.
+    package subscript(key: String) -> DocumentNode? {
+        assert(keys.contains(key), "the schema has no key \(key) below '\(path)'")
+        guard let node = values[key] else { return nil }
+        return node.isNull ? nil : node
+    }
+
+    /// The dotted path of a key.
+    package func path(_ key: String) -> String { path.isEmpty ? key : "\(path).\(key)" }
+}
+
+extension DocumentNode {
+    /// Whether nothing is written here.
+    package var isNull: Bool {
+        guard case .scalar(let text, false) = content else { return false }
+        return ["", "~", "null", "Null", "NULL"].contains(text)
+    }
+
+    /// What stands here, for messages.
+    package var kindText: String {
+        switch content {
+        case .scalar(let text, _): text.isEmpty ? "nothing" : "'\(text)'"
+        case .sequence: "a list"
+        case .mapping: "a mapping"
+        }
+    }
+}

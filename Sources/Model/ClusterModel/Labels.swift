@@ -1,0 +1,32 @@
+/// A key and a text attached to a job, a node or a machine class.
+package struct Label: Sendable, Codable, Hashable {
+    /// Unique among the labels of one owner.
+    package var key: String
+    /// Any text, also empty.
+    package var value: String
+    package init(key: String, value: String) { (self.key, self.value) = (key, value) }
+}
+
+/// A key that was to be taken away is not there.
+package struct MissingKey: Error, Sendable, CustomStringConvertible {
+    /// One line for people.
+    package let description: String
+}
+
+extension [Label] {
+    /// The first text of each key.
+    package var byKey: [String: String] { Dictionary(map { ($0.key, $0.value) }) { first, _ in first } }
+
+    /// With more pairs and without some keys, sorted by key; `noun` is what people call a pair.
+    package func setting(
+        _ new: [String: String],
+        removing keys: [String],
+        called noun: String
+    ) throws(MissingKey) -> Self {
+        var all = byKey
+        for key in Set(keys).sorted() where all.removeValue(forKey: key) == nil {
+            throw MissingKey(description: "there is no \(noun) '\(key.prefix(70))' to remove")
+        }
+        return all.merging(new) { $1 }.sorted { $0.key < $1.key }.map { .init(key: $0, value: $1) }
+    }
+}

@@ -1,0 +1,57 @@
+/// The capabilities of capabilities(7), by their names without `CAP_`.
+package enum LinuxCapability {
+    /// In the order of their numbers.
+    package static let all = """
+        CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KILL SETGID SETUID SETPCAP LINUX_IMMUTABLE NET_BIND_SERVICE \
+        NET_BROADCAST NET_ADMIN NET_RAW IPC_LOCK IPC_OWNER SYS_MODULE SYS_RAWIO SYS_CHROOT SYS_PTRACE SYS_PACCT \
+        SYS_ADMIN SYS_BOOT SYS_NICE SYS_RESOURCE SYS_TIME SYS_TTY_CONFIG MKNOD LEASE AUDIT_WRITE AUDIT_CONTROL SETFCAP \
+        MAC_OVERRIDE MAC_ADMIN SYSLOG WAKE_ALARM BLOCK_SUSPEND AUDIT_READ PERFMON BPF CHECKPOINT_RESTORE
+        """.split(separator: " ").map(String.init)
+
+    /// What other engines grant by default, without raw sockets: on the node's network those could listen to
+    /// everything.
+    package static let standard = [
+        "AUDIT_WRITE", "CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "KILL", "MKNOD", "NET_BIND_SERVICE", "SETFCAP",
+        "SETGID", "SETPCAP", "SETUID", "SYS_CHROOT",
+    ]
+
+    /// Of the label by which a node says what it allows.
+    package static let labelKey = "godwit-capabilities"
+
+    /// That label; none when the node allows nothing.
+    package static func labels(allowing names: [String]) -> [Label] {
+        names.isEmpty ? [] : [.init(key: labelKey, value: names.joined(separator: ","))]
+    }
+
+    /// `IPC_LOCK` of `cap_ipc_lock`; nil for what is none.
+    package static func name(_ text: String) -> String? {
+        let name = String(text.uppercased().trimmingPrefix("CAP_"))
+        return all.contains(name) ? name : nil
+    }
+
+    /// Those of some names that not every container may have.
+    package static func beyondStandard(_ names: [String]) -> [String] { names.filter { !standard.contains($0) } }
+}
+
+extension DocumentReader {
+    /// Reads a list of capabilities, or one text with commas, as sorted names; `ALL` only where it is taken.
+    package mutating func capabilities(_ node: DocumentNode, path: String, takesAll: Bool = false) -> [String] {
+        var elements = [node]
+        if case .sequence(let nodes) = node.content { elements = nodes }
+        var names: Set<String> = []
+        for element in elements {
+            let text = text(element, path: path, expected: "capabilities such as [IPC_LOCK]") ?? ""
+            // The brackets of a list that a flag or a variable holds.
+            for word in text.split(whereSeparator: ", []".contains).map({ $0.uppercased() }) {
+                guard let name = takesAll && word == "ALL" ? word : LinuxCapability.name(word) else {
+                    let closest = closestText(to: String(word.trimmingPrefix("CAP_")), among: LinuxCapability.all)
+                    let remedy = closest.map { "did you mean '\($0)'?" } ?? "name each as capabilities(7) does"
+                    report(element.place, path, "'\(word.prefix(40))' is no capability; \(remedy)")
+                    return []
+                }
+                names.insert(name)
+            }
+        }
+        return names.sorted()
+    }
+}

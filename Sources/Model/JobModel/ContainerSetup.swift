@@ -1,0 +1,133 @@
+/// What a job changes of the container that every job gets; nil leaves a thing as it is.
+package struct ContainerSetup: Sendable, Codable, Equatable {
+    /// Between the signal and the kill, for a job that names no grace.
+    package static let standardGrace = Duration.seconds(10)
+    /// Bounded, because a drain waits for it.
+    package static let graces = Duration.zero ... .seconds(3600)
+    /// The longest grace after a time limit; bounded, because that limit may be an administrator's.
+    package static let longestOvertime = Duration.seconds(300)
+
+    /// Letters, digits and `-_.`, at most 63.
+    package var hostname: String?
+    /// The size of `/dev/shm`.
+    package var sharedMemory: ByteCount?
+    /// What it writes on the node's disk; set aside, not enforced.
+    package var disk: ByteCount?
+    /// Whether its program waits for a user's input and terminal; nil rather than false.
+    package var isAttended: Bool?
+    /// Sorted by name; nil rather than empty, as are the other lists.
+    package var ulimits: [Ulimit]?
+    /// The number of the signal that asks the program to end.
+    package var stopSignal: Int32?
+    /// How long after that signal it is killed.
+    package var stopGrace: Duration?
+    /// Whether every process gets the stop signal and the grace; nil rather than false, as are the next two.
+    package var stopsAllProcesses: Bool?
+    /// Whether the time limit stops the job with signal and grace instead of killing it.
+    package var stopsAtTimeLimit: Bool?
+    /// Whether it runs only where `resources.cpus` are free for it.
+    package var requiresCPUs: Bool?
+    /// Where the program writes its messages, if not to the job's log.
+    package var logFile: String?
+    /// Sorted names of ``LinuxCapability/all``; they win over the dropped ones.
+    package var addedCapabilities: [String]?
+    /// Likewise, or `ALL`.
+    package var droppedCapabilities: [String]?
+
+    /// That of a job that says nothing.
+    package init() {}
+
+    /// Those that root has in the container, sorted.
+    package var capabilities: [String] {
+        let dropped = droppedCapabilities ?? []
+        let kept = dropped.contains("ALL") ? [] : LinuxCapability.standard.filter { !dropped.contains($0) }
+        return Set(kept + (addedCapabilities ?? [])).sorted()
+    }
+
+    /// Those of them that a node must allow.
+    package var furtherCapabilities: [String] { LinuxCapability.beyondStandard(addedCapabilities ?? []) }
+
+    /// The first of those that a node with these labels does not allow.
+    package func capability(refusedBy labels: [Label]) -> String? {
+        guard addedCapabilities != nil else { return nil }
+        let allowed = labels.first { $0.key == LinuxCapability.labelKey }?.value.split(separator: ",") ?? []
+        return furtherCapabilities.first { !allowed.contains($0[...]) }
+    }
+
+    /// Whether a text can be a host name, and a word of `/etc/hosts`.
+    package static func isHostname(_ text: String) -> Bool {
+        text.utf8.count <= 63 && text.allSatisfy(\.isASCII)
+            && text.split(separator: ".", omittingEmptySubsequences: false).allSatisfy {
+                isLabel(String($0.lowercased().map { $0 == "_" ? "-" : $0 }))
+            }
+    }
+}
+
+/// A limit of setrlimit(2) for each process of a container.
+package struct Ulimit: Sendable, Codable, Equatable {
+    /// Those that Docker knows, with Linux's numbers for x86-64 and arm64.
+    package enum Name: String, Sendable, Codable, CaseIterable {
+        case cpu, fsize, data, stack, core, rss, nproc, nofile, memlock, locks, sigpending, msgqueue, nice, rtprio
+        case rttime
+
+        /// The kernel's, which has one for the address space after `memlock`.
+        package var number: Int {
+            let position = Self.allCases.prefix { $0 != self }.count
+            return position < 9 ? position : position + 1
+        }
+
+        var countsBytes: Bool { [.fsize, .data, .stack, .core, .rss, .memlock, .msgqueue].contains(self) }
+    }
+
+    /// Stands for no limit.
+    package static let unlimited = Int64.max
+
+    package var name: Name
+    /// What holds; in the kernel's unit.
+    package var soft: Int64
+    /// How far a program may raise that; no less than `soft`.
+    package var hard: Int64
+
+    package init(_ name: Name, soft: Int64, hard: Int64) { (self.name, self.soft, self.hard) = (name, soft, hard) }
+
+    /// One value as a document has it.
+    package static func text(_ value: Int64) -> String { value == unlimited ? "unlimited" : "\(value)" }
+
+    var text: String { soft == hard ? Self.text(soft) : "\(Self.text(soft)):\(Self.text(hard))" }
+}
+
+extension JobSpecification {
+    /// What it changes of its container.
+    package var container: ContainerSetup {
+        get { givenContainer ?? ContainerSetup() }
+        set { givenContainer = newValue == ContainerSetup() ? nil : newValue }
+    }
+
+    /// Whether it changes anything there, which agents before version 9 would overlook.
+    package var hasContainerSetup: Bool { givenContainer != nil }
+
+    /// Whether it has a key of the container that agents before version 10 would overlook.
+    package var hasBatchKeys: Bool {
+        guard let setup = givenContainer else { return false }
+        return (setup.stopsAllProcesses ?? setup.stopsAtTimeLimit ?? setup.requiresCPUs) != nil || setup.logFile != nil
+    }
+
+    /// The vCPUs that its node must have; nil when any node will do.
+    package var requiredCPUs: VCPUCount? { givenContainer?.requiresCPUs == true ? resources.cpus : nil }
+
+    /// How long it may take to end after its time limit; nil when the limit kills it.
+    package var overtime: Duration? {
+        container.stopsAtTimeLimit == true ? min(stopGrace, ContainerSetup.longestOvertime) : nil
+    }
+
+    /// The file with the messages of the job, or of the task with this index.
+    package func logFile(ofTask index: Int?) -> String? {
+        container.logFile?.replacing("$GODWIT_TASK_INDEX", with: index.map { "\($0)" } ?? "*")
+    }
+
+    /// What its container calls itself.
+    package var hostname: String { container.hostname ?? nameAsLabel }
+
+    /// How long it has to end when it is asked to.
+    package var stopGrace: Duration { container.stopGrace ?? ContainerSetup.standardGrace }
+}

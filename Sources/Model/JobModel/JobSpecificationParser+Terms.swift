@@ -1,0 +1,78 @@
+// A job's place in the queue, its longest run, and its GPUs.
+extension JobSpecificationParser {
+    mutating func terms(_ root: DocumentMapping) -> SchedulingOptions {
+        var terms = SchedulingOptions()
+        terms.account = identifier(root, "account")
+        terms.queue = identifier(root, "queue")
+        terms.reservation = identifier(root, "reservation")
+        terms.priority =
+            root["priority"].flatMap { reader.integer($0, path: "priority", in: SchedulingOptions.priorities) } ?? 0
+        if let node = root["longestRun"] { longestRun(node, into: &terms) }
+        return terms
+    }
+
+    private mutating func identifier<Name: Identifier>(_ root: DocumentMapping, _ key: String) -> Name? {
+        guard let node = root[key], let text = reader.text(node, path: key, expected: "a name") else { return nil }
+        if !isLabel(text) {
+            reader.report(node.place, key, "'\(text)' cannot be a name: use 1 to 63 of a-z, 0-9 and -")
+        }
+        return Name(rawValue: text)
+    }
+
+    private mutating func longestRun(_ node: DocumentNode, into terms: inout SchedulingOptions) {
+        guard case .mapping = node.content, let mapping = reader.mapping(node, path: "longestRun") else {
+            terms.longestRun = reader.duration(node, path: "longestRun", in: SchedulingOptions.runs)
+            return
+        }
+        guard let given = mapping["time"] else {
+            return reader.report(node.place, "longestRun.time", "say how long the job may run; add time: 2h")
+        }
+        terms.longestRun = reader.duration(given, path: "longestRun.time", in: SchedulingOptions.runs)
+        guard let time = terms.longestRun, (mapping["signal"] ?? mapping["grace"]) != nil else { return }
+        var warning = SchedulingOptions.Warning(
+            signal: 15,
+            grace: min(.seconds(30), .nanoseconds(time.nanoseconds / 2))
+        )
+        if let node = mapping["signal"] {
+            warning.signal =
+                signal(node, "longestRun.signal", among: SchedulingOptions.Warning.signals) ?? warning.signal
+        }
+        if let node = mapping["grace"],
+            let grace = reader.duration(node, path: "longestRun.grace", in: .milliseconds(100) ... .seconds(86400))
+        {
+            warning.grace = grace
+            if grace >= time {
+                let remedy = "write less than \(time.documentText)"
+                reader.report(node.place, "longestRun.grace", "the grace is the last part of the time; \(remedy)")
+            }
+        }
+        terms.warning = warning
+    }
+
+    /// `names` are the only ones that are taken; nil takes all.
+    mutating func signal(_ node: DocumentNode, _ path: String, among names: [String]? = nil) -> Int32? {
+        guard let text = reader.text(node, path: path) else { return nil }
+        if let number = SignalName.number(text), names?.contains(SignalName.text(number)) ?? true { return number }
+        let remedy = names.map { "one of " + $0.joined(separator: ", ") } ?? "a name such as INT, or 1 to 64"
+        reader.report(node.place, path, "'\(text)' is not known here; write \(remedy)")
+        return nil
+    }
+
+    mutating func gpus(_ node: DocumentNode) -> (count: Int, kind: GPUKind?) {
+        let path = "resources.gpus"
+        guard case .mapping = node.content, let mapping = reader.mapping(node, path: path) else {
+            return (reader.integer(node, path: path, in: 0...64) ?? 0, nil)
+        }
+        let count = mapping["count"].flatMap { reader.integer($0, path: "\(path).count", in: 1...64) } ?? 1
+        var kind = GPUKind()
+        if let node = mapping["model"], let model = reader.text(node, path: "\(path).model") {
+            kind.model = model
+            if kind.words.isEmpty || model.utf8.count > 100 {
+                reader.report(node.place, "\(path).model", "write a part of the name that `godwit node show` lists")
+            }
+        }
+        let sizes = ByteCount.mebibytes(1)...ByteCount.bytes(1 << 50)
+        kind.memory = mapping["memory"].flatMap { reader.bytes($0, path: "\(path).memory", in: sizes) }
+        return (count, kind == GPUKind() ? nil : kind)
+    }
+}

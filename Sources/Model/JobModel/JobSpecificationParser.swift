@@ -1,0 +1,516 @@
+/// Turns a job document into a valid specification, or tells everything that is wrong with it.
+///
+/// The keys are those of `JobKey.all`.
+package struct JobSpecificationParser {
+    var reader = DocumentReader(
+        keys: JobKey.all.map(\.path),
+        otherWords: JobKey.otherWords,
+        companion: companion
+    )
+    private let folder: String
+    let now: Timestamp
+
+    init(folder: String, now: Timestamp) {
+        self.folder = folder
+        self.now = now
+    }
+
+    /// Reads a document.
+    ///
+    /// Relative image and mount paths start at `folder`, which is absolute; a deadline that is a moment counts from
+    /// `now`, the time of the submission. Throws all problems at once.
+    package static func parse(
+        _ document: DocumentNode,
+        folder: String,
+        now: Timestamp
+    ) throws(DocumentProblems) -> JobSpecification {
+        var parser = JobSpecificationParser(folder: folder, now: now)
+        let specification = parser.specification(document)
+        guard parser.reader.problems.isEmpty, let specification else { throw DocumentProblems(parser.reader.problems) }
+        return specification
+    }
+
+    private mutating func specification(_ document: DocumentNode) -> JobSpecification? {
+        guard let root = reader.mapping(document, path: "") else { return nil }
+        let name = name(root)
+        let image = image(root).flatMap { readable($0, at: root["image"]?.place ?? root.place) }
+        var result = JobSpecification(name: name ?? "", kind: .batch, image: image ?? .rootFolder(path: "/"))
+        if let node = root["command"] { result.command = command(node) ?? [] }
+        if let node = root["arguments"] {
+            result.arguments = words(node, "arguments", after: result.command.last, expected: "[--size, 4000]") ?? []
+        }
+        if let node = root["env"] { result.environment = environment(node) }
+        if let node = root["workingDirectory"] { result.workingDirectory = containerPath(node, "workingDirectory") }
+        if let node = root["user"] { result.user = user(node) }
+        if let node = root["mounts"] { result.mounts = mounts(node) }
+        result.files = files(root, of: result)
+        var container = container(root)
+        let problemsBefore = reader.problems.count
+        if let node = root["resources"] { result.resources = resources(node, &container) }
+        result.container = container
+        let resourcesAreRight = reader.problems.count == problemsBefore
+        if let node = root["network"] { result.network = network(node) }
+        if let node = root["objective"] {
+            result.objective = objective(node, resourcesAreRight ? result.resources : nil)
+        }
+        result.kind = kind(root, objective: result.objective)
+        if let node = root["policy"] { result.policy = reader.choice(node, path: "policy") ?? .deadline }
+        if let node = root["maxOverprogress"] {
+            result.maxOverprogress = reader.number(node, path: "maxOverprogress", in: 0...10) ?? 0
+        }
+        if let node = root["weight"] { result.weight = reader.number(node, path: "weight", in: 0.01...100) ?? 1 }
+        result.terms = terms(root)
+        if let node = root["retries"] { result.retries = retries(node) }
+        flow(root, into: &result)
+        if let node = root["notify"] { result.notify = notify(node) }
+        if let node = root["checkpoint"] { result.checkpoint = checkpoint(node) }
+        if let node = root["labels"] { result.labels = labels(node, "labels", example: "labels: {project: climate}") }
+        if let node = root["constraints"] { result.constraints = constraints(node) }
+        if let node = root["spread"] { result.spread = reader.choice(node, path: "spread") ?? .nodes }
+        if let node = root["onPartition"] { result.onPartition = reader.choice(node, path: "onPartition") ?? .stop }
+        return name == nil || image == nil ? nil : result
+    }
+}
+
+// MARK: What runs
+
+extension JobSpecificationParser {
+    private mutating func name(_ root: DocumentMapping) -> String? {
+        guard let node = root["name"] else {
+            reader.report(root.place, "name", "the job has no name; add name: my-job")
+            return nil
+        }
+        guard let text = reader.text(node, path: "name") else { return nil }
+        guard !isLabel(text) else { return text }
+        let repaired = String(text.lowercased().map { isLabel(String($0)) ? $0 : "-" }.prefix(63))
+        let trimmed = String(repaired.drop { $0 == "-" }.reversed().drop { $0 == "-" }.reversed())
+        let remedy = isLabel(trimmed) ? "; for example \(trimmed)" : ""
+        reader.report(
+            node.place,
+            "name",
+            "'\(text)' cannot be a name: use 1 to 63 of a-z, 0-9 and -, not - at either end\(remedy)"
+        )
+        return nil
+    }
+
+    private mutating func kind(_ root: DocumentMapping, objective: JobSpecification.Objective?) -> JobSpecification.Kind
+    {
+        var implied = JobSpecification.Kind.batch
+        if case .iterations = objective { implied = .iterative }
+        guard let node = root["kind"] else { return implied }
+        guard let kind: JobSpecification.Kind = reader.choice(node, path: "kind") else { return implied }
+        switch (kind, implied) {
+        case (.iterative, .batch) where objective != nil || root["objective"] == nil:
+            reader.report(
+                node.place,
+                "kind",
+                "an iterative job needs objective.iterations, objective.iterationTime and objective.deadline"
+            )
+        case (.batch, .iterative):
+            reader.report(
+                node.place,
+                "kind",
+                "objective.iterations is for kind: iterative; write that, or leave kind out"
+            )
+        default: break
+        }
+        return kind
+    }
+
+    private static let imageKinds = ["ociLayout", "ociArchive", "rootfs", "rootfsArchive", "registry"]
+
+    private mutating func image(_ root: DocumentMapping) -> JobSpecification.ImageSource? {
+        guard let node = root["image"] else {
+            reader.report(
+                root.place,
+                "image",
+                "the job has no image; add for example image: python:3.12-slim, or image: ./folder-of-an-oci-layout"
+            )
+            return nil
+        }
+        if case .scalar(let text, _) = node.content { return shorthand(text, at: node.place) }
+        guard let mapping = reader.mapping(node, path: "image") else { return nil }
+        let given = Self.imageKinds.filter { mapping[$0] != nil }
+        guard let kind = given.first, given.count == 1, let value = mapping[kind] else {
+            let found = given.isEmpty ? "none is there" : "found \(given.joined(separator: " and "))"
+            reader.report(
+                node.place,
+                "image",
+                "write exactly one of \(Self.imageKinds.joined(separator: ", ")); \(found)"
+            )
+            return nil
+        }
+        let reference = mapping["reference"].flatMap { reader.text($0, path: "image.reference") }
+        if let node = mapping["reference"], kind != "ociLayout", kind != "ociArchive" {
+            reader.report(node.place, "image.reference", "only ociLayout and ociArchive have a reference; remove it")
+        }
+        if kind == "registry" {
+            guard let text = reader.text(value, path: "image.registry") else { return nil }
+            return .registry(reference: RegistryReference.complete(text) ?? "docker://\(text)")
+        }
+        guard let path = nodePath(value, "image.\(kind)") else { return nil }
+        switch kind {
+        case "ociLayout": return .ociFolder(path: path, reference: reference)
+        case "ociArchive": return .ociArchive(path: path, reference: reference)
+        case "rootfs": return .rootFolder(path: path)
+        default: return .rootArchive(path: path)
+        }
+    }
+
+    private static let archiveEndings = [".tar", ".tar.gz", ".tgz"]
+
+    /// Reads the name of an image in a registry, or a path of an OCI layout: a tar when it ends so, else a folder.
+    private mutating func shorthand(_ text: String, at place: DocumentPlace) -> JobSpecification.ImageSource? {
+        // An image of Apptainer is refused as such, however its path is written.
+        let isPath =
+            text.hasPrefix("/") || text.hasPrefix("./") || text.hasPrefix("../") || text.hasPrefix("~/") || text == "."
+            || (!text.contains("://") && Self.apptainerEndings.contains { text.lowercased().hasSuffix($0) })
+        guard isPath else {
+            if let reference = RegistryReference.complete(text) { return .registry(reference: reference) }
+            let name = text.lowercased()
+            let remedy = RegistryReference.complete(name) == nil ? "" : "\(name) for a registry or "
+            reader.report(
+                place,
+                "image",
+                "'\(text)' is neither a path nor the name of an image; write \(remedy)./\(text) for a file or folder"
+            )
+            return nil
+        }
+        var path = text
+        var reference: String?
+        let base = text.split(separator: "/", omittingEmptySubsequences: false).last ?? ""
+        // A name as `docker save` writes it has slashes and a colon of its own.
+        if let end = Self.archiveEndings.compactMap({ text.firstRange(of: "\($0):") }).first {
+            path = String(text[..<text.index(before: end.upperBound)])
+            reference = String(text[end.upperBound...])
+        } else if let colon = base.lastIndex(of: ":") {
+            reference = String(base[base.index(after: colon)...])
+            path = String(text.dropLast(base.count)) + base[..<colon]
+        }
+        guard let resolved = resolve(path, at: place, "image") else { return nil }
+        let isArchive = Self.archiveEndings.contains { path.hasSuffix($0) }
+        return isArchive
+            ? .ociArchive(path: resolved, reference: reference) : .ociFolder(path: resolved, reference: reference)
+    }
+
+    private static let apptainerEndings = [".sif", ".simg"]
+
+    /// Refuses images that only another system reads, and says how to bring them over.
+    private mutating func readable(
+        _ image: JobSpecification.ImageSource,
+        at place: DocumentPlace
+    ) -> JobSpecification.ImageSource? {
+        let path: String
+        switch image {
+        case .ociFolder(let given, _), .ociArchive(let given, _), .rootArchive(let given): path = given
+        // A folder that Apptainer has unpacked may be called so, too.
+        case .rootFolder, .registry: return image
+        }
+        guard let end = Self.apptainerEndings.first(where: { path.lowercased().hasSuffix($0) }) else { return image }
+        let folder = path.dropLast(end.count)
+        reader.report(
+            place,
+            "image",
+            "this is an image of Apptainer (Singularity); unpack it with `apptainer build --sandbox \(folder) \(path)`, and write "
+                + "image: {rootfs: \(folder)}"
+        )
+        return nil
+    }
+
+    private mutating func command(_ node: DocumentNode) -> [String]? {
+        if case .scalar(let text, _) = node.content {
+            let escaped =
+                "\"\(text.flatMap { $0 == "\"" || $0 == "\\" ? ["\\", $0] : [$0] }.map(String.init).joined())\""
+            reader.report(
+                node.place,
+                "command",
+                "the command must be a list of program and arguments; write [sh, -c, \(escaped)] to let a shell split it"
+            )
+            return nil
+        }
+        guard let words = words(node, "command", expected: "[echo, hello]") else { return nil }
+        if words.first?.isEmpty == true { reader.report(node.place, "command", "the program's name is empty") }
+        return words
+    }
+
+    /// `before` is the word that the program gets before these.
+    private mutating func words(
+        _ node: DocumentNode,
+        _ path: String,
+        after before: String? = nil,
+        expected example: String
+    ) -> [String]? {
+        guard let elements = reader.list(node, path: path, expected: "a list such as \(example)") else { return nil }
+        var words: [String] = []
+        for (index, element) in elements.enumerated() {
+            let path = "\(path)[\(index)]"
+            if let word = reader.text(element, path: path), isPlain(word, at: element.place, path) {
+                // A shell takes the first half of a Windows line end for a part of the command. Programs that write
+                // JSON keep it.
+                let isScript = (words.last ?? before).map(Self.isScriptOption) ?? false
+                words.append(isScript ? word.replacing("\r\n", with: "\n") : word)
+            }
+        }
+        return words
+    }
+
+    /// Whether a shell takes the next word for a script: `-c`, alone or among other options of one letter, as in
+    /// `-exc`.
+    private static func isScriptOption(_ word: String) -> Bool {
+        word.hasPrefix("-") && word.contains("c") && word.dropFirst().allSatisfy { "abcefhilmnuvx".contains($0) }
+    }
+
+    private mutating func environment(_ node: DocumentNode) -> [JobSpecification.EnvironmentVariable] {
+        var result: [JobSpecification.EnvironmentVariable] = []
+        for (key, value) in pairs(node, "env", example: "env: {THREADS: 4}") {
+            let path = "env.\(key.text)"
+            guard !key.text.isEmpty, !key.text.contains("="), isPlain(key.text, at: key.place, path) else {
+                reader.report(key.place, path, "a variable's name is not empty and has no =")
+                continue
+            }
+            guard let text = reader.text(value, path: path), isPlain(text, at: value.place, path) else { continue }
+            result.append(JobSpecification.EnvironmentVariable(name: key.text, value: value.isNull ? "" : text))
+        }
+        return result.sorted { $0.name < $1.name }
+    }
+
+    mutating func labels(_ node: DocumentNode, _ path: String, example: String) -> [Label] {
+        var result: [Label] = []
+        for (key, value) in pairs(node, path, example: example) {
+            let path = "\(path).\(key.text)"
+            guard (1...63).contains(key.text.utf8.count) else {
+                reader.report(key.place, path, "a label's key has 1 to 63 characters")
+                continue
+            }
+            guard let text = reader.text(value, path: path) else { continue }
+            guard text.utf8.count <= 1024 else {
+                reader.report(value.place, path, "a label's text has at most 1024 characters")
+                continue
+            }
+            result.append(Label(key: key.text, value: value.isNull ? "" : text))
+        }
+        return result.sorted { $0.key < $1.key }
+    }
+
+    /// The pairs of a mapping whose keys are the user's own; each key once.
+    mutating func pairs(
+        _ node: DocumentNode,
+        _ path: String,
+        example: String
+    ) -> [(key: DocumentKey, value: DocumentNode)] {
+        guard case .mapping(let pairs) = node.content else {
+            reader.report(node.place, path, "expected a mapping, found \(node.kindText); write it like \(example)")
+            return []
+        }
+        var seen: Set<String> = []
+        return pairs.filter { key, _ in
+            if seen.insert(key.text).inserted { return true }
+            reader.report(key.place, "\(path).\(key.text)", "'\(key.text)' occurs twice; keep one of them")
+            return false
+        }
+    }
+
+    private mutating func user(_ node: DocumentNode) -> String? {
+        guard let text = reader.text(node, path: "user", expected: "a user such as 1000:1000") else { return nil }
+        let parts = text.split(separator: ":", omittingEmptySubsequences: false)
+        let allowed = text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "._-:".contains($0)) }
+        guard allowed, (1...2).contains(parts.count), parts.allSatisfy({ !$0.isEmpty && $0.utf8.count <= 32 }) else {
+            reader.report(
+                node.place,
+                "user",
+                "'\(text)' is not a user; write a uid, uid:gid, or a name that the image knows"
+            )
+            return nil
+        }
+        for part in parts where part.allSatisfy(\.isNumber) && UInt32(part) == nil {
+            reader.report(node.place, "user", "\(part) is too large for a uid or gid; the largest is \(UInt32.max - 1)")
+            return nil
+        }
+        return text
+    }
+}
+
+// MARK: Paths
+
+extension JobSpecificationParser {
+    private mutating func mounts(_ node: DocumentNode) -> [JobSpecification.Mount] {
+        let example = "a list such as [{source: ./data, target: /data, readOnly: true}]"
+        guard let elements = reader.list(node, path: "mounts", expected: example) else { return [] }
+        var result: [JobSpecification.Mount] = []
+        for (index, element) in elements.enumerated() {
+            let path = "mounts[\(index)]"
+            guard let mapping = reader.mapping(element, path: path) else { continue }
+            for key in ["source", "target"] where mapping[key] == nil {
+                reader.report(element.place, "\(path).\(key)", "the mount has no \(key); \(example)")
+            }
+            let source = mapping["source"].flatMap { nodePath($0, "\(path).source") }
+            let target = mapping["target"].flatMap { containerPath($0, "\(path).target") }
+            let isReadOnly = mapping["readOnly"].map { reader.flag($0, path: "\(path).readOnly") ?? false } ?? false
+            guard let source, let target else { continue }
+            if target == "/" {
+                reader.report(
+                    element.place,
+                    "\(path).target",
+                    "a mount cannot cover the whole container; use `image: {rootfs: FOLDER}` for that"
+                )
+            } else if result.contains(where: { $0.target == target }) {
+                reader.report(element.place, "\(path).target", "\(target) is mounted twice; keep one of them")
+            } else {
+                result.append(JobSpecification.Mount(source: source, target: target, isReadOnly: isReadOnly))
+            }
+        }
+        return result
+    }
+
+    /// An absolute path inside the container, without `.` and `..`.
+    mutating func containerPath(_ node: DocumentNode, _ path: String) -> String? {
+        guard let text = reader.text(node, path: path, expected: "a path"), isPlain(text, at: node.place, path) else {
+            return nil
+        }
+        guard text.hasPrefix("/") else {
+            reader.report(node.place, path, "'\(text)' must be absolute inside the container; write /\(text)")
+            return nil
+        }
+        guard !text.split(separator: "/").contains("..") else {
+            reader.report(node.place, path, "'\(text)' has a .. in it; write the path without")
+            return nil
+        }
+        return absolute(text, from: "/")
+    }
+
+    mutating func nodePath(_ node: DocumentNode, _ path: String) -> String? {
+        guard let text = reader.text(node, path: path, expected: "a path") else { return nil }
+        return resolve(text, at: node.place, path)
+    }
+
+    private mutating func resolve(_ text: String, at place: DocumentPlace, _ path: String) -> String? {
+        guard !text.isEmpty else {
+            reader.report(place, path, "the path is empty")
+            return nil
+        }
+        guard isPlain(text, at: place, path) else { return nil }
+        guard !text.hasPrefix("~") else {
+            reader.report(place, path, "'\(text)': the agent does not know your home folder; write the whole path")
+            return nil
+        }
+        guard text.hasPrefix("/") || folder.hasPrefix("/") else {
+            reader.report(
+                place,
+                path,
+                "'\(text)' is relative and no folder is known that it could start from; write the whole path"
+            )
+            return nil
+        }
+        return absolute(text, from: folder)
+    }
+
+    /// Refuses what no kernel interface can carry.
+    private mutating func isPlain(_ text: String, at place: DocumentPlace, _ path: String) -> Bool {
+        guard text.utf8.contains(0) else { return true }
+        reader.report(place, path, "the text contains a zero byte, which no program can receive; remove it")
+        return false
+    }
+}
+
+// MARK: What it may use, and what is kept
+
+extension JobSpecificationParser {
+    private mutating func resources(
+        _ node: DocumentNode,
+        _ container: inout ContainerSetup
+    ) -> JobSpecification.Resources {
+        var result = JobSpecification.Resources()
+        guard let mapping = reader.mapping(node, path: "resources") else { return result }
+        let vcpus = VCPUCount(0.01)...VCPUCount(4096)
+        if let node = mapping["cpus"] { result.cpus = reader.vcpus(node, path: "resources.cpus", in: vcpus) ?? 1 }
+        container.requiresCPUs = trueOrNil(mapping["requireCpus"], "resources.requireCpus")
+        if let node = mapping["cpuLimit"] {
+            result.cpuLimit = reader.vcpus(node, path: "resources.cpuLimit", in: vcpus)
+        }
+        if let node = mapping["memory"] { result.memory = memory(node, "resources.memory") }
+        if let node = mapping["sharedMemory"] { container.sharedMemory = memory(node, "resources.sharedMemory") }
+        if let node = mapping["disk"] { container.disk = memory(node, "resources.disk") }
+        if let node = mapping["gpus"] { (result.gpus, result.gpuKind) = gpus(node) }
+        if let node = mapping["processes"] {
+            result.processLimit = reader.integer(node, path: "resources.processes", in: 1...4_194_304) ?? 1
+        }
+        return result
+    }
+
+    private mutating func memory(_ node: DocumentNode, _ path: String) -> ByteCount? {
+        if case .scalar(let text, _) = node.content, let number = decimalNumber(text), (1..<1_048_576).contains(number)
+        {
+            reader.report(
+                node.place,
+                path,
+                "\(text) without a unit means bytes, too few for any program; write \(text)MiB or \(text)GiB"
+            )
+            return nil
+        }
+        return reader.bytes(node, path: path, in: .mebibytes(1)...ByteCount.bytes(1 << 60))
+    }
+
+    private mutating func retries(_ node: DocumentNode) -> JobSpecification.Retries {
+        var result = JobSpecification.Retries()
+        guard let mapping = reader.mapping(node, path: "retries") else { return result }
+        if let node = mapping["limit"] { result.limit = reader.integer(node, path: "retries.limit", in: 0...100) ?? 0 }
+        if let node = mapping["finalExitCodes"] { result.finalExitCodes = finalExitCodes(node) }
+        if let node = mapping["backoff"] {
+            result.backoff = reader.duration(node, path: "retries.backoff", in: .zero ... .seconds(86400)) ?? .zero
+            result.maximumBackoff = max(result.maximumBackoff, result.backoff)
+        }
+        if let node = mapping["maximumBackoff"],
+            let maximum = reader.duration(node, path: "retries.maximumBackoff", in: .zero ... .seconds(86400))
+        {
+            if maximum < result.backoff {
+                reader.report(
+                    node.place,
+                    "retries.maximumBackoff",
+                    "\(maximum.documentText) is shorter than retries.backoff (\(result.backoff.documentText)); raise it"
+                )
+            }
+            result.maximumBackoff = maximum
+        }
+        return result
+    }
+
+    private mutating func checkpoint(_ node: DocumentNode) -> JobSpecification.CheckpointRules {
+        var result = JobSpecification.CheckpointRules()
+        guard let mapping = reader.mapping(node, path: "checkpoint") else { return result }
+        if let node = mapping["interval"] {
+            result.interval = reader.duration(
+                node,
+                path: "checkpoint.interval",
+                in: .seconds(1) ... .seconds(365 * 86400)
+            )
+        }
+        if let node = mapping["generations"] {
+            result.generations = reader.integer(node, path: "checkpoint.generations", in: 1...16) ?? 1
+        }
+        if let node = mapping["recovery"] {
+            result.recovery = reader.choice(node, path: "checkpoint.recovery") ?? .restore
+        }
+        if let node = mapping["tcpEstablished"] {
+            result.tcpEstablished = reader.flag(node, path: "checkpoint.tcpEstablished") ?? false
+        }
+        if let node = mapping["replicas"] {
+            let range = 0...JobSpecification.CheckpointRules.replicaLimit
+            result.replicas = reader.integer(node, path: "checkpoint.replicas", in: range) ?? 1
+        }
+        if let node = mapping["spaceLimit"] {
+            let range = ByteCount.mebibytes(1)...ByteCount.bytes(1 << 60)
+            result.spaceLimit = reader.bytes(node, path: "checkpoint.spaceLimit", in: range)
+        }
+        if let node = mapping["otherSite"] {
+            result.otherSite = reader.flag(node, path: "checkpoint.otherSite")
+            if result.otherSite == true, result.replicas == 0 {
+                reader.report(
+                    node.place,
+                    "checkpoint.otherSite",
+                    "a copy at another site needs `checkpoint.replicas` of at least 1; raise it"
+                )
+            }
+        }
+        return result
+    }
+}

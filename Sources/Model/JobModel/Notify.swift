@@ -1,0 +1,77 @@
+extension JobSpecification {
+    /// Who is told of the job's end.
+    package struct Notify: Sendable, Codable, Equatable {
+        /// How a notification travels.
+        package enum Way: String, Sendable, Codable, CaseIterable {
+            case url, mail
+        }
+
+        /// Gets a POST; see `NotifyRules.isURL`.
+        package var url: String?
+        /// Gets a mail; see `NotifyRules.isAddress`.
+        package var mail: String?
+        /// Which ends are told.
+        package var on = Dependency.Condition.end
+
+        package init(url: String? = nil, mail: String? = nil) { (self.url, self.mail) = (url, mail) }
+
+        /// Those that it names.
+        package var ways: [Way] { (url == nil ? [] : [.url]) + (mail == nil ? [] : [.mail]) }
+    }
+}
+
+extension NotifyRules {
+    /// Why a notification may not go this way, with the remedy; nil when it may.
+    package func refusal(of notify: JobSpecification.Notify, by way: JobSpecification.Notify.Way) -> String? {
+        let remedy = "take it out, or ask an administrator to add it to the agents'"
+        if way == .url, let url = notify.url {
+            func isBelow(_ base: String) -> Bool {
+                url.hasPrefix(base)
+                    && (base.hasSuffix("/") || [nil, "/", "?"].contains(url.dropFirst(base.count).first))
+            }
+            return urls.contains(where: isBelow) ? nil : "`notify.url` is not allowed here; \(remedy) `notify.urls`"
+        }
+        guard let domain = notify.mail?.split(separator: "@").last?.lowercased(), way == .mail else { return nil }
+        return mailDomains.contains { $0 == "*" || $0 == domain }
+            ? nil : "`notify.mail` to \(domain) is not allowed here; \(remedy) `notify.mailDomains`"
+    }
+}
+
+extension JobSpecificationParser {
+    mutating func notify(_ node: DocumentNode) -> JobSpecification.Notify? {
+        guard let mapping = reader.mapping(node, path: "notify") else { return nil }
+        var notify = JobSpecification.Notify()
+        if let node = mapping["url"], let text = reader.text(node, path: "notify.url") {
+            notify.url = text
+            if !NotifyRules.isURL(text) {
+                // Not quoted: it may hold a token.
+                reader.report(node.place, "notify.url", "write https://HOST/PATH, without a user, spaces, # or ..")
+            }
+        }
+        if let node = mapping["mail"], let text = reader.text(node, path: "notify.mail") {
+            notify.mail = text
+            if !NotifyRules.isAddress(text) {
+                reader.report(node.place, "notify.mail", "write one address such as ada@example.org")
+            }
+        }
+        if let node = mapping["on"] { notify.on = reader.choice(node, path: "notify.on") ?? .end }
+        if mapping["url"] == nil, mapping["mail"] == nil {
+            reader.report(node.place, "notify", "say whom to tell with `url` or `mail`")
+        }
+        return notify
+    }
+}
+
+extension JobKey {
+    static let notify: [JobKey] = [
+        JobKey(.notify, "notify.url", "an http or https URL", "none", "gets a POST with JSON about the job"),
+        JobKey(.notify, "notify.mail", "one address", "none", "gets a mail"),
+        JobKey(
+            .notify,
+            "notify.on",
+            "`end`, `success` or `failure`",
+            "`end`",
+            "which ends are told; a job that was cancelled did not succeed"
+        ),
+    ]
+}

@@ -1,0 +1,156 @@
+import JobModel
+import ClusterState
+import Elasticity
+import Queueing
+
+/// The stored machines as a `Fleet`, for the time of one look.
+///
+/// A machine that is drained for being idle or too dear is shown to the fleet as on: each look decides anew that it
+/// goes, so its going ends the moment that a job wants it.
+struct MachineInventory {
+    @Boxed private(set) var state: ClusterState
+    let now: Timestamp
+    /// By the fleet's numbers of classes.
+    let classes: [ClassSettings]
+    var fleet: Fleet
+    /// By the fleet's numbers of machines.
+    var records: [MachineRecord]
+
+    init(
+        _ state: ClusterState,
+        observation: MachineObservation = MachineObservation(),
+        lastUsed: [NodeID: Timestamp] = [:],
+        now: Timestamp
+    ) {
+        let table = state.machines
+        (self.state, self.now, classes) = (state, now, table.classes)
+        fleet = Fleet(
+            classes.map { MachineClass($0, in: state, mayFreeze: !observation.ignoresPauses) },
+            now: now.seconds
+        )
+        records = fleet.machines.map { table.record(NodeID(rawValue: $0.name), of: table.classes[$0.kind], at: now) }
+        for kind in classes.indices { fleet.restore(table.histories[classes[kind].name] ?? ClassHistory(), of: kind) }
+        for (number, record) in records.enumerated() {
+            let (node, mustGo) = (state.node(record.name), controller(toStop: number) != nil)
+            var shown = record
+            if record.power == .on || record.power == .draining { shown.power = mustGo ? .draining : .on }
+            let isRenewing =
+                node?.renewal.map { $0 <= now && now < record.since + settings(of: number).effectiveBootLimit } ?? false
+            let isTaken = record.power == .off && settings(of: number).nodes.isEmpty && node?.state.isLive == true
+            fleet.restore(
+                shown,
+                as: number,
+                lastUsed: (lastUsed[record.name] ?? now).seconds,
+                isKept: mustGo || record.hand == .started || isCordonedByHand(number) || isRenewing
+                    || observation.voters.contains(record.name),
+                isBarred: record.hand == .stopped || isSurplus(number) || isTaken
+            )
+            // A node may have jobs before a look finds that its machine is on.
+            guard node?.state.isLive == true else { continue }
+            for job in state.jobsLeft(on: record.name) { fleet.hold(Room(job.demand), on: number, now: now.seconds) }
+        }
+        fleet.charge(until: now.seconds)
+    }
+
+    func settings(of number: Int) -> ClassSettings { classes[fleet.machines[number].kind] }
+
+    /// Why a machine has to go whatever the jobs want; nil when it need not.
+    func controller(toStop number: Int) -> Order.Reason? {
+        if records[number].reclaimed != nil { return .reclaimed }
+        // The maximum first: what is only stopped may keep its disk, and with it its class.
+        return isSurplus(number) ? .maximum : records[number].hand == .stopped ? .asked : nil
+    }
+
+    /// Whether a machine is beyond a maximum that was lowered.
+    func isSurplus(_ number: Int) -> Bool {
+        let kind = fleet.machines[number].kind
+        let (numbers, maximum) = (fleet.machines(of: kind), classes[kind].maximum)
+        guard !classes[kind].nodes.isEmpty else { return number - numbers.lowerBound >= maximum }
+        // Any of its own nodes may be on: those that were started by hand stay, and then the first.
+        func runs(_ one: Int) -> Bool {
+            [.on, .draining].contains(records[one].power) && records[one].hand != .stopped
+        }
+        guard numbers.count > maximum, runs(number), records[number].hand == nil else { return false }
+        return numbers.count { runs($0) && ($0 < number || records[$0].hand == .started) } >= maximum
+    }
+
+    /// Who cordons a machine wants to look at it, unless they remove its node.
+    func isCordonedByHand(_ number: Int) -> Bool {
+        guard let node = state.node(records[number].name), node.state != .left else { return false }
+        return records[number].power == .on && node.isCordoned
+    }
+
+    /// Whether the state has no node that stands for a machine as it would be if jobs wanted it.
+    func isSupposed(_ number: Int) -> Bool {
+        guard let node = state.node(records[number].name), node.state != .left else { return true }
+        // As it is stored: the node of a machine that has woken in this look is still drained.
+        let isOn = state.machines[node.node]?.power == .on && node.machineRank != nil
+        return fleet.machines[number].power != .draining && !isOn
+    }
+
+    /// The state in which every machine that could come is there.
+    func supposedState() -> ClusterState {
+        let networks = classes.map { settings in
+            state.nodes.first { $0.state == .active && $0.site == settings.site && $0.network != nil }?.network
+        }
+        let samples = classes.indices.map(lastNode)
+        let supposed = records.indices.filter(isSupposed).map { number in
+            let kind = fleet.machines[number].kind
+            let (settings, room) = (classes[kind], fleet.classes[kind].room)
+            // One that was there before has told what it has.
+            let known = state.node(records[number].name).flatMap { $0.state == .left ? nil : $0 }
+            let like = known ?? samples[kind]
+            var node = NodeRegistration(
+                node: records[number].name,
+                member: .max,
+                site: known?.site ?? settings.site,
+                address: "",
+                vcpus: VCPUCount(Double(room.millis) / 1000),
+                memory: ByteCount(rawValue: min(room.bytes, known?.memory.rawValue ?? .max)),
+                deviceCount: min(Int(room.gpus), known?.deviceCount ?? .max),
+                takesJobs: like?.takesJobs ?? true,
+                network: known?.network ?? networks[kind],
+                platform: like?.platform,
+                labels: known?.labels ?? like?.labels.filter { $0.key == LinuxCapability.labelKey } ?? [],
+                time: .epoch
+            )
+            node.gpus = like?.gpus ?? (room.gpus > 0 ? Array(repeating: settings.gpuKind, count: Int(room.gpus)) : nil)
+            return (node, settings)
+        }
+        return state.supposing(supposed)
+    }
+
+    /// The node that joined last since a class was set, as which the next will be.
+    ///
+    /// A job that does not fit there would otherwise start one machine after the other.
+    private func lastNode(of kind: Int) -> NodeRecord? {
+        guard classes[kind].nodes.isEmpty, state.machines.histories[classes[kind].name]?.vcpus != nil else {
+            return nil
+        }
+        return fleet.machines(of: kind).compactMap { state.node(records[$0].name) }.max { $0.member < $1.member }
+    }
+}
+
+extension MachineClass {
+    /// A machine counts with no more than the last one had: a job that fits only on paper would start them for ever.
+    fileprivate init(_ settings: ClassSettings, in state: ClusterState, mayFreeze: Bool) {
+        let history = state.machines.histories[settings.name]
+        let amounts = Amounts(
+            vcpus: max(0.1, min(settings.vcpus, history?.vcpus ?? settings.vcpus).rawValue),
+            memory: Double(min(settings.memory, history?.memory ?? settings.memory).rawValue),
+            gpus: Double(min(settings.gpus, history?.gpus ?? .max))
+        )
+        self.init(name: settings.name, room: Room(amounts), maximum: settings.maximum, boot: settings.boot.inSeconds)
+        names = state.machines.places(of: settings).map(\.rawValue)
+        (isAvailable, isFrozen) = (state.obstacle(to: settings) == nil, settings.isPaused && mayFreeze)
+        (minimum, spare, spareMillis) = (settings.minimum, settings.spare, Int64(settings.spareVCPUs.rawValue * 1000))
+        (idle, wake) = (settings.idle?.inSeconds, settings.suspends ? boot : nil)
+        (bootLimit, shutdownLimit) = (settings.effectiveBootLimit.inSeconds, settings.shutdownLimit.inSeconds)
+        (pause, price) = (settings.pause.inSeconds, settings.price)
+        currency = settings.currency.isEmpty ? "" : " \(settings.currency)"
+        budgets = [
+            Budget(amount: settings.dayBudget ?? .infinity, period: 86400),
+            Budget(amount: settings.monthBudget ?? .infinity, period: nil),
+        ]
+    }
+}

@@ -1,0 +1,245 @@
+import JobModel
+import ClusterState
+import Elasticity
+
+/// Turns what happens to a fleet in one look into records and sentences.
+struct MachineLook {
+    /// A node that has asked for its right to run within this time is there; it asks once a second.
+    private static let silenceLimit = Duration.seconds(4)
+    /// What is spent is stored so often while nothing else changes; a new price counts from the last time on.
+    private static let chargePeriod = 300.0
+
+    var inventory: MachineInventory
+    let observation: MachineObservation
+    /// Why machines have failed in this look.
+    private(set) var failures: [NodeID: String] = [:]
+    /// Machines that are to go and cannot yet.
+    private(set) var hindrances: [String] = []
+    private(set) var sentences: [String] = []
+    private var histories: [ClassHistory]
+    private var keepers: [OutputKeeper] = []
+    /// Machines that this look has found to be going.
+    private var going: Set<Int> = []
+
+    private var state: ClusterState { inventory.state }
+    private var now: Timestamp { inventory.now }
+
+    init(_ inventory: MachineInventory, observation: MachineObservation) {
+        (self.inventory, self.observation) = (inventory, observation)
+        histories = inventory.classes.map { inventory.state.machines.histories[$0.name] ?? ClassHistory() }
+    }
+
+    // MARK: What has happened
+
+    /// Takes in what providers and nodes have shown of a machine.
+    mutating func hear(of number: Int) {
+        let (record, node) = (inventory.records[number], state.node(inventory.records[number].name))
+        let silence = node?.state == .active ? observation.silences[record.name] : nil
+        let isThere = silence.map { $0 < Self.silenceLimit } ?? false
+        switch (record.power, observation.reports[MachineStep(record)]) {
+        case (.booting, _) where isThere && silence ?? .zero < now - record.since:
+            let kind = inventory.fleet.machines[number].kind
+            (histories[kind].vcpus, histories[kind].memory) = (node?.vcpus, node?.memory)
+            (histories[kind].gpus, histories[kind].complaint) = (node?.deviceCount, nil)
+            receive(.joined, of: number, "Machine \(record.name) has joined after \((now - record.since).text).")
+        case (.booting, .refused(let why)): fail(.refused, number, "The provider refuses \(record.name): \(why)")
+        case (.booting, .failed(let why)): fail(.failed, number, "Machine \(record.name) has failed: \(why)")
+        // It must not go on costing money for the sake of its disk.
+        case (.stopping, .failed(let why)) where record.suspends:
+            sentences.append("Machine \(record.name) cannot be suspended: \(why)")
+            carryOut(inventory.fleet.destroy(number, because: .failed, now: now.seconds))
+        case (.stopping, .gone), (.stopping, .suspended):
+            receive(.stopped, of: number, "Machine \(record.name) \(record.suspends ? "is suspended" : "has gone").")
+        case (.on, .suspended) where !isThere, (.draining, .suspended) where !isThere:
+            inventory.records[number].hand = .stopped
+            settle(number, as: .suspended, "Machine \(record.name) was stopped at its provider, and stays so.")
+        case (.on, let report), (.draining, let report):
+            // Jobs may run on in a site that is cut off.
+            let isExcused =
+                report != .gone
+                && (inventory.isCordonedByHand(number)
+                    || state.sites[inventory.settings(of: number).site].cutOffSince != nil)
+            guard node?.state.isLive != true, !isExcused else { return }
+            failures[record.name] = "Machine \(record.name) is lost."
+            keepers.append(OutputKeeper(machine: record.name, keeper: record.name, until: now))
+            if let order = inventory.fleet.receive(.lost, of: number, now: now.seconds) { carryOut(order) }
+        case (.suspended, .gone) where inventory.settings(of: number).nodes.isEmpty:
+            settle(number, as: .off, "Machine \(record.name) was removed at its provider.")
+        case (.suspended, _) where isThere, (.off, _) where isThere && !inventory.settings(of: number).nodes.isEmpty:
+            adopt(number, since: node?.since ?? now)
+        default: break
+        }
+    }
+
+    /// Takes a machine that is on although nobody here has asked for it.
+    private mutating func adopt(_ number: Int, since: Timestamp) {
+        let (record, isKnown) = (inventory.records[number], state.machines[inventory.records[number].name] != nil)
+        // One that is shutting down is still heard.
+        guard !isKnown || since > record.since || now - record.since > inventory.settings(of: number).shutdownLimit
+        else {
+            return
+        }
+        if isKnown { inventory.records[number].hand = .started }
+        inventory.fleet.adopt(number, now: now.seconds)
+        settle(number, as: .on, "Machine \(record.name) \(isKnown ? "was started by somebody, and stays" : "is") on.")
+    }
+
+    private mutating func fail(_ news: Machine.News, _ number: Int, _ words: String) {
+        let sentence = words.hasSuffix(".") ? words : words + "."
+        failures[inventory.records[number].name] = sentence
+        histories[inventory.fleet.machines[number].kind].complaint = sentence
+        receive(news, of: number, sentence)
+    }
+
+    private mutating func receive(_ news: Machine.News, of number: Int, _ sentence: String) {
+        let order = inventory.fleet.receive(news, of: number, now: now.seconds)
+        settle(number, as: inventory.fleet.machines[number].power, sentence)
+        if let order { carryOut(order) }
+    }
+
+    private mutating func settle(_ number: Int, as power: Power, _ sentence: String) {
+        inventory.fleet.change(number, to: power, now: now.seconds)
+        (inventory.records[number].power, inventory.records[number].since) = (power, now)
+        // This look may ask for the next machine of its name, which a provider must not take for the last one.
+        if power == .off { inventory.records[number].token = "" }
+        // The reason for which it was started or stopped says more.
+        if failures[inventory.records[number].name] != nil || inventory.records[number].hand != nil {
+            inventory.records[number].reason = sentence
+        }
+        sentences.append(sentence)
+    }
+
+    // MARK: What has to be done whatever the jobs want
+
+    /// Carries out what administrators, providers and certificates demand of a machine.
+    mutating func oblige(_ number: Int) {
+        let (record, machine, moment) = (inventory.records[number], inventory.fleet.machines[number], now.seconds)
+        guard let reason = inventory.controller(toStop: number) else {
+            let settings = inventory.fleet.classes[machine.kind]
+            guard !machine.power.isPaid, !machine.isBarred || record.hand == .started, settings.isAvailable,
+                !inventory.fleet.isPaused(machine.kind, now: moment), inventory.fleet.isBelowMaximum(machine.kind)
+            else { return }
+            if record.hand == .started {
+                carryOut(inventory.fleet.start(number, because: .asked, now: moment))
+            } else if machine.power == .suspended, !settings.isFrozen, isDueForRenewal(number) {
+                carryOut(inventory.fleet.start(number, because: .renewal, now: moment))
+            }
+            return
+        }
+        let settings = inventory.settings(of: number)
+        let keepsDisk = reason == .asked && settings.suspends || reason == .maximum && !settings.nodes.isEmpty
+        switch machine.power {
+        case .on, .draining: carryOut(Order(machine: number, action: keepsDisk ? .suspend : .destroy, reason: reason))
+        // One with a disk worth keeping is stopped when it has joined.
+        case .booting where !(keepsDisk && record.suspends), .suspended where reason == .maximum:
+            carryOut(inventory.fleet.destroy(number, because: reason, now: moment))
+        case .booting, .suspended, .off, .stopping: break
+        }
+    }
+
+    /// One that was awake after its moment has tried in vain; waking it again at once would keep it on for ever.
+    private func isDueForRenewal(_ number: Int) -> Bool {
+        let (record, settings) = (inventory.records[number], inventory.settings(of: number))
+        guard let due = state.node(record.name)?.renewal, due < now, !state.issuers(for: settings).isEmpty else {
+            return false
+        }
+        return record.since < due || state.machines[record.name] == nil
+            || now - record.since >= min(.seconds(6 * 3600), settings.certificateLife / 20)
+    }
+
+    // MARK: Orders
+
+    /// Writes an order into the machine's record; one to stop a machine that works is carried out by way of draining.
+    mutating func carryOut(_ order: Order) {
+        let number = order.machine
+        var (record, order) = (inventory.records[number], order)
+        switch order.action {
+        case .undrain: return
+        case .start, .wake: (record.power, record.since, record.suspends) = (.booting, now, order.action == .wake)
+        case .drain, .suspend, .destroy:
+            going.insert(number)
+            if record.power == .on, order.reason != .lost {
+                (record.power, record.drained, order.action) = (.draining, now, .drain)
+                break
+            }
+            if record.power == .draining, order.reason != .lost, order.action == .drain || !mayGo(record) { return }
+            (record.power, record.since, record.suspends) = (.stopping, now, order.action == .suspend)
+        }
+        if case .jobs(let first, let count, let ready) = order.reason {
+            let id = JobID(rawValue: String(first.prefix { $0 != "+" }))
+            let name = (state.job(id) ?? state.unborn(id))?.specification.name ?? id.rawValue
+            order.reason = .jobs(first: name, count: count, ready: ready)
+        }
+        record.reason = inventory.fleet.sentence(for: order)
+        if case .notJoined(let limit) = order.reason {
+            let complaint = "Machine \(record.name) has not joined within \(Duration.seconds(limit).text)."
+            (failures[record.name], histories[inventory.fleet.machines[number].kind].complaint) = (complaint, complaint)
+        }
+        sentences.append(record.reason)
+        inventory.records[number] = record
+    }
+
+    /// Whether nothing is lost with a machine that is draining.
+    private mutating func mayGo(_ record: MachineRecord) -> Bool {
+        func hinder(_ what: String) -> Bool {
+            hindrances.append("Machine \(record.name) goes when \(what).")
+            return false
+        }
+        if let job = state.jobsLeft(on: record.name).first {
+            return hinder("its jobs have moved or ended, such as '\(job.specification.name)'")
+        }
+        if observation.voters.contains(record.name) { return hinder("it does not vote any more") }
+        if let job = state.jobs(in: .checkpointOn(record.name)).first(where: { needsCheckpoint($0, on: record.name) }) {
+            return hinder("a node that stays has a copy of the checkpoint of '\(job.specification.name)'")
+        }
+        let keepsOutput = state.node(record.name)?.labels.contains(NodeRecord.keptOutputLabel) == true
+        if keepsOutput, state.version < NodeRecord.keptOutputMovesSince {
+            return hinder("the output that it could not store is taken from its folder kept-output")
+        }
+        guard case .emptied(let keeper) = observation.reports[MachineStep(record)] else {
+            return hinder("the output of its jobs is fetched")
+        }
+        keepers.append(OutputKeeper(machine: record.name, keeper: keeper ?? record.name, until: now))
+        if keeper == nil { sentences.append("The output of the jobs on \(record.name) could not be fetched.") }
+        if keeper == nil, keepsOutput { sentences.append("That includes results which could not be stored.") }
+        return true
+    }
+
+    /// Other machines that are draining do not count: they may go in the same look.
+    private func needsCheckpoint(_ job: JobRecord, on node: NodeID) -> Bool {
+        guard !job.state.isFinal, job.state == .suspended || job.resumption != nil,
+            let newest = job.newestGoodCheckpoint
+        else {
+            return false
+        }
+        return newest.holders.contains(node)
+            && !newest.holders.contains { state.node($0).map { $0.state == .active && !$0.isDraining } ?? false }
+    }
+
+    /// All that has changed, or nil when nothing is worth a write; `token` draws one for a new machine.
+    mutating func decision(warnings: [String], token: () throws -> String) rethrows -> MachineDecision? {
+        var decision = MachineDecision(revision: state.machines.revision, time: now)
+        for (number, var record) in inventory.records.enumerated() {
+            if record.power == .draining, !going.contains(number) {
+                record.power = .on
+                record.reason = "Keep \(record.name): it is wanted again."
+                sentences.append(record.reason)
+            }
+            if record.power.isPaid, record.token.isEmpty { record.token = try token() }
+            if record != state.machines.record(record.name, of: inventory.settings(of: number), at: now) {
+                decision.machines.append(record)
+            }
+        }
+        (decision.sentences, decision.keepers) = (sentences + warnings.map { "Class \($0)" }, keepers)
+        for (kind, settings) in inventory.classes.enumerated() {
+            let isPaid =
+                settings.price > 0 && inventory.fleet.machines(of: kind).contains { inventory.records[$0].power.isPaid }
+            let isDue = isPaid && now.seconds - (histories[kind].chargedUntil ?? 0) >= Self.chargePeriod
+            guard isDue || !warnings.isEmpty || decision.machines.contains(where: { $0.className == settings.name })
+            else { continue }
+            inventory.fleet.write(kind, into: &histories[kind], now: now.seconds)
+            decision.histories[settings.name] = histories[kind]
+        }
+        return decision.histories.isEmpty ? nil : decision
+    }
+}

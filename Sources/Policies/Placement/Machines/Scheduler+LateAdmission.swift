@@ -1,0 +1,74 @@
+import JobModel
+import ClusterState
+import Queueing
+
+// The deadline of a turn, or of a job that ran after others, is judged when it is ready: only then is known what runs
+// beside it.
+extension Scheduler {
+    /// Jobs that one plan judges; each looks at all machines, and rehearses the arrays that have promises.
+    var judgedLimit: Int { promisedArrays.isEmpty ? 16 : 1 }
+
+    /// Whether a job would be admitted now with a machine, should no node keep its deadline.
+    func awaitsAdmission(_ record: JobRecord) -> Bool {
+        record.awaitsAdmission && !state.machines.classes.isEmpty
+            && record.deadline ?? record.deadlineOfTasks ?? now > now
+    }
+
+    /// Judges one array that has become ready, before any of its tasks starts: a promise changes what they hold.
+    mutating func admissionOfArray() -> (command: Command, isPromise: Bool)? {
+        unjudgedArrays = unjudgedArrays.filter { state.job($0).map(awaitsAdmission) == true }
+        guard let id = unjudgedArrays.compactMap(state.job).min(by: { $0.mark < $1.mark })?.id else { return nil }
+        unjudgedArrays.remove(id)
+        unsettled.append(id)
+        let now = now
+        let plan = Placement.admission(ofArray: id, mayPromise: true, in: state, suspects: roster.suspects, now: now) {
+            .machine(.admitDeadline(job: id, sentence: "", end: $0.isPromise ? now : nil, time: now))
+        }
+        if let plan, plan.verdict.isPromise {
+            return (.machine(.admitDeadline(job: id, sentence: plan.reason, end: plan.predictedEnd, time: now)), true)
+        }
+        let sentence = (plan.map { $0.reason + " " } ?? "") + "Its deadline is aimed at, not promised."
+        return (.machine(.admitDeadline(job: id, sentence: sentence, end: nil, time: now)), false)
+    }
+
+    /// Admits with machines, or lets go as they are, the deadlines that no node keeps; `starts` are of the same plan.
+    mutating func admissions(after starts: [Command]) -> [Command] {
+        let waiting = unkept.sorted().compactMap(state.job).filter(awaitsAdmission)
+        unkept = []
+        guard !waiting.isEmpty else { return [] }
+        unsettled += waiting.map(\.id)
+        var after = state
+        for command in starts { _ = after.apply(command) }
+        return waiting.prefix(judgedLimit).map { record in
+            let (job, suspects, before) = (PlacementCandidate(record, now: now), roster.suspects, after)
+            if let plan = Placement.admission(
+                withMachineFor: job,
+                without: nil,
+                in: before,
+                suspects: suspects,
+                now: now
+            ) {
+                let command = Command.machine(
+                    .admitDeadline(job: job.id, sentence: plan.reason, end: plan.predictedEnd, time: now)
+                )
+                _ = after.apply(command)
+                if Placement.array(lateIn: after, since: before, suspects: suspects, now: now) == nil { return command }
+                after = before
+            }
+            let sentence = "No machine is started for its deadline, which is in danger and not promised."
+            return .machine(.admitDeadline(job: job.id, sentence: sentence, end: nil, time: now))
+        }
+    }
+
+    /// Takes note of a job that has just become ready, if no node can ever take it.
+    mutating func noteIfHomeless(_ record: JobRecord) {
+        guard awaitsAdmission(record), unkept.count < 1000, RescuePlan.lacksOnlyRoom(record, state, now: now) else {
+            return
+        }
+        let job = PlacementCandidate(record, now: now)
+        let hasHome = roster.present.contains {
+            UnschedulableReason.first(to: job, on: roster.views[$0])?.isPassing ?? true
+        }
+        if !hasHome { unkept.insert(record.id) }
+    }
+}

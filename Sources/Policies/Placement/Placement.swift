@@ -1,0 +1,235 @@
+package import JobModel
+import ClusterState
+
+/// Chooses nodes for jobs: what must hold first, then deadlines, then what is best, and always the reason.
+package enum Placement {
+    /// Nodes for which one choice asks the exact question about deadlines, when none keeps it surely.
+    static let exactLimit = 8
+}
+
+/// Which node a job should run on, and why; or why it can run nowhere now.
+package struct PlacementChoice: Sendable, Equatable {
+    /// What is said about one node that cannot take the job.
+    package struct Refusal: Sendable, Equatable, CustomStringConvertible {
+        package var node: NodeID
+        package var obstacle: UnschedulableReason
+        /// One line: the node and why not.
+        package var description: String { "\(node) \(obstacle.text)" }
+    }
+
+    /// nil when no node can take the job now.
+    package var node: NodeID?
+    /// Whether the deadline is expected to hold there; nil without one, and without a node.
+    package var keepsDeadline: Bool?
+    /// One sentence: why this node, or why none.
+    package var reason: String
+    /// The nodes that cannot take it, by name.
+    package var refusals: [Refusal]
+    /// Whether some node may be able to take it later without anybody's help.
+    package var mayPass: Bool { refusals.contains(where: \.obstacle.isPassing) }
+}
+
+extension Placement {
+    /// Chooses the node for one job.
+    ///
+    /// - Parameters:
+    ///   - job: what is to be placed.
+    ///   - nodes: every node, with what it has promised; see `NodeView.all(of:suspects:now:)`.
+    /// - Returns: the same for the same arguments, in whatever order the nodes are.
+    package static func choose(_ job: PlacementCandidate, among nodes: [NodeView]) -> PlacementChoice {
+        var budget = exactLimit
+        let selection = select(job, among: nodes, exactBudget: &budget)
+        let refusals = nodes.compactMap { node in
+            UnschedulableReason.first(to: job, on: node).map {
+                PlacementChoice.Refusal(node: node.record.node, obstacle: $0)
+            }
+        }
+        return PlacementChoice(
+            node: selection.map { nodes[$0.index].record.node },
+            keepsDeadline: job.deadline == nil ? nil : selection?.keepsDeadline,
+            reason: selection.map { sentence(job, $0, among: nodes) } ?? obstacles(to: job, among: nodes),
+            refusals: refusals.sorted { $0.node < $1.node }
+        )
+    }
+
+    /// A node, and what was found on the way to it.
+    struct Selection {
+        var index: Int
+        /// Whether the deadline is expected to hold there; true without one.
+        var keepsDeadline: Bool
+        /// Nodes that could take the job.
+        var possibleCount: Int
+        /// Of them, those that keep its deadline as far as was asked.
+        var keepingCount: Int
+    }
+
+    static func select(
+        _ job: PlacementCandidate,
+        among nodes: [NodeView],
+        only allowed: [Int]? = nil,
+        exactBudget: inout Int
+    ) -> Selection? {
+        var best: Ranked?
+        var possible: [Int] = []
+        var keepingCount = 0
+        let sites = job.spread == .sites ? counts(like: job, among: nodes) : [:]
+        let isLate = job.deadline != nil && job.pinned == nil && job.demand == nil
+        let asked = allowed ?? Array(nodes.indices)
+        let packs = job.spread != .sites && asked.contains { nodes[$0].means.machineRank != nil }
+        let size = preferredSize(for: job, among: asked.lazy.map { nodes[$0].means })
+        for index in asked where canTake(job, index, of: nodes) {
+            possible.append(index)
+            guard !isLate, nodes[index].means.keepsDeadlineSurely(of: job) else { continue }
+            keepingCount += 1
+            let ranked = Ranked(job, index, of: nodes, sites: sites, packs: packs, size: size)
+            if best.map({ ranked.isBetter(than: $0) }) ?? true { best = ranked }
+        }
+        guard !possible.isEmpty else { return nil }
+        if let best {
+            return Selection(
+                index: best.index,
+                keepsDeadline: true,
+                possibleCount: possible.count,
+                keepingCount: keepingCount
+            )
+        }
+        // No node keeps it surely. Where the schedule can be tight it is asked exactly, in the order of preference.
+        let ranked = possible.map { Ranked(job, $0, of: nodes, sites: sites, packs: packs, size: size) }.sorted {
+            $0.isBetter(than: $1)
+        }
+        if !isLate {
+            for candidate in ranked.prefix(exactLimit) where exactBudget > 0 {
+                exactBudget -= 1
+                if nodes[candidate.index].keepsDeadline(of: job) {
+                    return Selection(
+                        index: candidate.index,
+                        keepsDeadline: true,
+                        possibleCount: possible.count,
+                        keepingCount: 1
+                    )
+                }
+            }
+        }
+        // It will be late wherever it is: where it disturbs least it is least late.
+        let least = ranked.min { ($0.load, $0.tie) < ($1.load, $1.tie) } ?? ranked[0]
+        return Selection(index: least.index, keepsDeadline: false, possibleCount: possible.count, keepingCount: 0)
+    }
+
+    /// The vCPUs that a job asks for, or those of the largest node; nil when no node is smaller than that.
+    private static func preferredSize(for job: PlacementCandidate, among nodes: some Sequence<NodeMeans>) -> Double? {
+        var (least, most) = (job.width, 0.0)
+        for node in nodes where node.isOpen && node.takesJobs {
+            (least, most) = (min(least, node.vcpus), max(most, node.vcpus))
+        }
+        return least < min(job.width, most) ? min(job.width, most) : nil
+    }
+
+    /// The same as having no obstacle, but quick where there is one of the node's own or the job asks for nothing
+    /// particular.
+    private static func canTake(_ job: PlacementCandidate, _ index: Int, of nodes: [NodeView]) -> Bool {
+        let means = nodes[index].means
+        guard means.hasRoom(for: job) else { return false }
+        return job.isUnconstrained && nodes[index].reservations.isEmpty
+            ? means.takesJobs : UnschedulableReason.first(to: job, on: nodes[index]) == nil
+    }
+
+    private static func counts(like job: PlacementCandidate, among nodes: [NodeView]) -> [SiteID: Int] {
+        guard !job.likeness.isEmpty else { return [:] }
+        var counts: [SiteID: Int] = [:]
+        for index in nodes.indices {
+            if let count = nodes[index].likenesses[job.likeness] {
+                counts[nodes[index].record.site, default: 0] += count
+            }
+        }
+        return counts
+    }
+}
+
+/// How good a node is for a job.
+private struct Ranked {
+    let index: Int
+    let load: Double
+    let tie: UInt64
+    /// How far the job's checkpoint is; comes before everything else.
+    private let distance: Double
+    /// Where machines come and go: nodes that stay, then machines in their order, as long as they have room.
+    private let turn: Int
+    /// Where nodes differ in what they can give the job: whether this one gives the most, and has room.
+    private let isLargeEnough: Bool
+    /// Smaller is better; compared from the first.
+    private let keys: (Double, Double, Double)
+
+    init(
+        _ job: PlacementCandidate,
+        _ index: Int,
+        of nodes: [NodeView],
+        sites: [SiteID: Int],
+        packs: Bool,
+        size: Double?
+    ) {
+        self.index = index
+        let means = nodes[index].means
+        load = means.load(for: job)
+        // The first of equals, as a rehearsal chooses.
+        tie = job.holdsCPU ? 0 : TieBreak.mix(job.seed, means.seed)
+        distance = job.checkpoint?.distance(to: nodes[index].record) ?? 0
+        let alike = job.likeness.isEmpty ? 0 : Double(nodes[index].likenesses[job.likeness] ?? 0)
+        let (wanted, capacity) = (job.isBestEffort ? job.width : job.rate, max(0.01, means.vcpus))
+        let hasRoom = load + min(wanted, capacity) / capacity <= 1 + 1e-9
+        turn = !packs ? 0 : hasRoom || job.holdsCPU ? means.machineRank ?? -1 : .max
+        isLargeEnough = means.vcpus >= size ?? .infinity && hasRoom
+        switch job.spread {
+        case .nodes: keys = (alike, load, 0)
+        case .sites: keys = (sites.isEmpty ? 0 : Double(sites[nodes[index].record.site] ?? 0), alike, load)
+        case .pack:
+            // The fullest that has room; of those that have none, the emptiest.
+            keys = hasRoom ? (0, -load, 0) : (1, load, 0)
+        }
+    }
+
+    func isBetter(than other: Ranked) -> Bool {
+        if distance != other.distance { return distance < other.distance }
+        if turn != other.turn { return turn < other.turn }
+        if isLargeEnough != other.isLargeEnough { return isLargeEnough }
+        if keys != other.keys { return keys < other.keys }
+        return (tie, UInt64(index)) < (other.tie, UInt64(other.index))
+    }
+}
+
+// MARK: Words
+
+extension Placement {
+    static func sentence(_ job: PlacementCandidate, _ selection: Selection, among nodes: [NodeView]) -> String {
+        let node = nodes[selection.index]
+        let record = node.record
+        var promise = "\(node.promised) of \(record.vcpus) vCPUs"
+        if job.memory > .zero { promise += " and \(node.memory) of \(record.memory) of memory" }
+        let (count, keeping) = (selection.possibleCount, selection.keepingCount)
+        let why: String
+        if let checkpoint = job.checkpoint, checkpoint.holders == [record.node] {
+            why = "the only node that has its checkpoint"
+        } else if let checkpoint = job.checkpoint, selection.keepsDeadline {
+            why =
+                checkpoint.holders.contains(record.node)
+                ? "which has its checkpoint"
+                : "which fetches its checkpoint, since no node that has it can take the job"
+        } else if count == 1 {
+            why = "the only node that can run it now"
+        } else if !selection.keepsDeadline {
+            why = "where it will be least late: none of \(count) nodes can keep its deadline"
+        } else if record.machineRank != nil, job.spread != .sites {
+            why = "since nodes that stay are filled first, and then one machine after the other"
+        } else if let size = preferredSize(for: job, among: nodes.lazy.map(\.means)), node.means.vcpus >= size {
+            why = "which has more of the vCPUs that it asks for than some other nodes"
+        } else {
+            let what = job.deadline == nil || job.pinned != nil ? "can run it" : "keep its deadline"
+            switch job.spread {
+            case .nodes: why = "the least busy of \(keeping) nodes that \(what)"
+            case .sites: why = "the least busy of \(keeping) nodes that \(what), at the site with the fewest such jobs"
+            case .pack: why = "the fullest of \(keeping) nodes that \(what)"
+            }
+        }
+        let late = count == 1 && !selection.keepsDeadline ? " It will probably miss its deadline." : ""
+        return "Goes to \(record.node), \(why) (\(promise) promised).\(late)"
+    }
+}

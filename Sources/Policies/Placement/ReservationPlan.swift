@@ -1,0 +1,103 @@
+package import JobModel
+package import ClusterState
+import Queueing
+
+/// Clears reserved room of the jobs that are in its way, by what loses least.
+///
+/// A job that ends in time stays. Another one moves while it runs, or else ends with a checkpoint and waits. What is
+/// still there when the reservation begins is stopped, and goes on from its last checkpoint.
+package enum ReservationPlan {
+    /// So long before a reservation no job comes any more that would have to make way.
+    static let horizon = Duration.seconds(3600)
+
+    /// What to propose now; the state must have the record of an agent that is alone.
+    package static func commands(_ state: ClusterState, suspects: Set<NodeID> = [], now: Timestamp) -> [Command] {
+        var commands: [Command] = []
+        var views: [NodeView]?
+        var asked: Set<JobID> = []
+        for reservation in state.shares.reservations where reservation.end > now && reservation.start - now <= horizon {
+            for node in reservation.nodes.compactMap(state.node) where node.state.isLive {
+                let jobs = jobs(inTheWayOf: reservation, on: node, state, now: now)
+                // Time for all their memory at 50 MiB/s, and for a second try.
+                let bytes = jobs.reduce(0) {
+                    $0 + Double(($1.newestGoodCheckpoint?.raw ?? $1.memoryLimit ?? .gibibytes(1)).rawValue)
+                }
+                let left = (reservation.start - now).inSeconds
+                guard left <= 30 + bytes / Double(50 << 20) else { continue }
+                let why =
+                    "Reservation '\(reservation.name)' needs its room on node \(node.node) from \(reservation.start.secondsText) on."
+                for job in jobs where asked.insert(job.id).inserted {
+                    if job.state == .queued { commands.append(.job(.unassign(job: job.id, reason: why, time: now))) }
+                    guard job.state == .running, job.request == nil, job.migration == nil else { continue }
+                    var others = views ?? NodeView.all(of: state, suspects: suspects, now: now)
+                    commands += [way(of: job, why: why, isDue: left <= 0, &others, state, now: now)].compactMap(\.self)
+                    views = others
+                }
+            }
+        }
+        return commands
+    }
+
+    private static func way(
+        of job: JobRecord,
+        why: String,
+        isDue: Bool,
+        _ views: inout [NodeView],
+        _ state: ClusterState,
+        now: Timestamp
+    ) -> Command? {
+        let plan = MigrationPlan()
+        let free = views.filter { view in
+            view.record.node == job.node || !job.holdsCPU
+                || view.unpromised + min(job.specification.resources.cpus, view.record.vcpus) <= view.record.vcpus
+        }
+        if job.failedMigrations == nil, job.mayMigrate(at: now), let to = plan.choose(job, among: free, now: now).to,
+            !plan.isBusy(to, state), let target = views.firstIndex(where: { $0.record.node == to })
+        {
+            views[target].add(PlacementCandidate(job, now: now))
+            let reason = "\(why) It moves to node \(to), and so need not wait."
+            return .migration(.beginMigration(MigrationOrder(job: job.id, to: to, by: nil, reason: reason, time: now)))
+        }
+        if job.mayMoveAway(at: now), job.specification.resources.gpus == 0, !isDue || job.failedCheckpoints ?? 0 == 0 {
+            let reason = "\(why) It ends with a checkpoint and goes on from that when there is room again."
+            return .migration(.makeWay(job: job.id, checkpoints: true, reason: reason, time: now))
+        }
+        guard isDue, job.specification.checkpoint.recovery != .fail else { return nil }
+        let reason = "\(why) No checkpoint can be taken of it, so it is stopped."
+        return .migration(.makeWay(job: job.id, checkpoints: false, reason: reason, time: now))
+    }
+
+    /// Of a part of a node, those that do not fit beside it: deadlines stay first, then priorities, then the old.
+    private static func jobs(
+        inTheWayOf reservation: Reservation,
+        on node: NodeRecord,
+        _ state: ClusterState,
+        now: Timestamp
+    ) -> [JobRecord] {
+        let moment = max(now, reservation.start)
+        let together = state.shares.reservations.filter {
+            $0.nodes.contains(node.node) && ($0.start..<$0.end).contains(moment)
+        }
+        func rank(_ job: JobRecord) -> (Int, JobMark) {
+            (job.deadline == nil ? -state.shares.priority(of: job.specification) : .min, job.mark)
+        }
+        let jobs = state.activeJobs(on: node.node).filter { job in
+            // Its clock starts a moment after it was placed.
+            let end = job.isPaused ? nil : job.runTimeLeft(at: now).map { now + $0 - .seconds(1) }
+            let isDone =
+                end.map { $0 <= reservation.start } == true
+                || job.deadline.map { $0 > now && $0 <= reservation.start } == true
+            return (job.state.mayHaveContainer ? job.node : job.assignedNode) == node.node && !isDone
+                && !together.contains { $0.name == job.specification.terms.reservation }
+        }.sorted { rank($0) < rank($1) }
+        guard reservation.each != nil else { return jobs }
+        var left = Room(together.reduce(node.amounts) { $0 - ($1.each ?? node.amounts) })
+        return jobs.filter { job in
+            var need = Room(job.demand)
+            (need.millis, need.jobs) = (job.holdsCPU ? need.millis : 0, 0)
+            guard need.fits(left) else { return true }
+            left -= need
+            return false
+        }
+    }
+}

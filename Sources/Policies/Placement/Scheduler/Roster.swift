@@ -1,0 +1,211 @@
+import JobModel
+import ClusterState
+import Queueing
+
+/// The nodes of a ``Scheduler``: their numbers in the line, their views, and which jobs may run on which.
+struct Roster: Sendable {
+    /// What the line takes for a node: a node, or the part of one that a reservation has.
+    struct Part: Hashable {
+        var view: Int
+        var reservation: ReservationID?
+    }
+
+    /// All that decides where a job may run, beside room.
+    private struct Wish: Hashable {
+        var constraints: JobSpecification.Constraints
+        var queue: QueueID?
+        var reservation: ReservationID?
+        var gpuKind: GPUKind?
+        var gpus: Int
+        var capabilities: [String]?
+        var disk: ByteCount?
+        var requiredCPUs: VCPUCount?
+        var pinned: VCPUCount?
+        var network: [String?]?
+        /// Where a checkpoint can go is a matter of its own for each.
+        var checkpoint: [String]?
+    }
+
+    /// Jobs that a node is given at once: the default of `limits.containers`.
+    private static let containerLimit = 1000
+
+    private(set) var records: [NodeRecord] = []
+    private(set) var suspects: Set<NodeID> = []
+    private(set) var mostVCPUs = 1.0
+    /// By the line's numbers.
+    private(set) var parts: [Part] = []
+    /// Every node that was ever seen; true only after `refresh`.
+    private(set) var views: [NodeView] = []
+    /// The views of those that have not left, by name.
+    private(set) var present: [Int] = []
+    private var freshUntil: [Timestamp] = []
+    private var jobs: [[Guest]] = []
+    private var places: [JobID: [Int]] = [:]
+    private var viewNumbers: [NodeID: Int] = [:]
+    private var partNumbers: [Part: Int] = [:]
+    private var pools: [Wish: (number: Int, job: PlacementCandidate)] = [:]
+    private var shares = ShareTable()
+    private var isLone = false
+
+    /// Behind a reference, because a candidate is large.
+    private final class Guest: Sendable {
+        let job: PlacementCandidate
+        init(_ job: PlacementCandidate) { self.job = job }
+    }
+
+    mutating func update(
+        _ nodes: [NodeRecord],
+        suspects: Set<NodeID>,
+        shares: ShareTable,
+        lone: Scheduler.Lone?,
+        line: inout Line,
+        now: Timestamp
+    ) {
+        (records, self.suspects, self.shares, isLone) = (nodes, suspects, shares, lone != nil)
+        self.shares.prune(at: now)
+        (present, line.capacity) = ([], Room())
+        mostVCPUs = max(0.01, nodes.map(\.vcpus.rawValue).max() ?? 1)
+        // A line that packs fills its nodes in the order of their numbers.
+        let machines = nodes.filter { $0.machineRank != nil }.sorted { $0.machineRank ?? 0 < $1.machineRank ?? 0 }
+        for record in nodes.filter({ $0.machineRank == nil }) + machines where record.state != .left {
+            let number = viewNumbers[record.node] ?? views.count
+            let view = NodeView(record, isSuspect: suspects.contains(record.node))
+            if number == views.count {
+                viewNumbers[record.node] = number
+                views.append(view)
+                jobs.append([])
+            }
+            views[number] = view
+            present.append(number)
+            var all = Room(record.amounts)
+            all.jobs = Int64(lone?.containerLimit ?? Self.containerLimit)
+            if record.state.isLive { line.capacity += all }
+            setParts(of: number, all, line: &line, now: now)
+        }
+        if !machines.isEmpty { present.sort { [views] in views[$0].record.node < views[$1].record.node } }
+        freshUntil = views.map { _ in .epoch }
+        for (wish, pool) in pools { line.setPool(pool.number, nodes: members(wish, pool.job)) }
+    }
+
+    private mutating func setParts(of view: Int, _ all: Room, line: inout Line, now: Timestamp) {
+        let reservations = shares.reservations.filter { $0.nodes.contains(views[view].record.node) }
+        for own in [nil] + reservations {
+            let part = Part(view: view, reservation: own?.name)
+            if partNumbers[part] == nil {
+                partNumbers[part] = parts.count
+                parts.append(part)
+            }
+            var capacity = own?.each.map(Room.init) ?? all
+            // What a reservation does not name, its jobs take as far as the node has it.
+            if capacity.millis == 0 { capacity.millis = all.millis }
+            if capacity.bytes == 0 { capacity.bytes = all.bytes }
+            capacity.jobs = all.jobs
+            let bookings = reservations.filter { $0.start >= own?.end ?? .epoch }.map {
+                Booking(
+                    $0.each.map(Room.init) ?? all,
+                    from: $0.start.seconds,
+                    until: $0.end.seconds,
+                    isFar: $0.start - now > ReservationPlan.horizon
+                )
+            }
+            line.setNode(partNumbers[part] ?? 0, capacity: capacity, reserved: bookings)
+        }
+    }
+
+    // MARK: Pools
+
+    mutating func pool(of record: JobRecord, line: inout Line, now: Timestamp) -> Int {
+        let (terms, resources) = (record.specification.terms, record.specification.resources)
+        // For a job that runs it tells only whom it competes with.
+        let waits = record.state == .queued
+        let entry = waits ? record.resumption.flatMap { record.checkpoint($0.generation) } : nil
+        let wish = Wish(
+            constraints: record.specification.constraints,
+            queue: terms.queue,
+            reservation: terms.reservation.flatMap { shares.reservation($0)?.name },
+            gpuKind: resources.gpuKind,
+            gpus: resources.gpuKind == nil ? min(1, resources.gpus) : resources.gpus,
+            capabilities: record.specification.container.addedCapabilities,
+            disk: record.specification.container.disk,
+            requiredCPUs: record.specification.requiredCPUs,
+            pinned: waits ? record.heldAllocation : nil,
+            network: waits ? record.specification.network.map { [$0.text, record.address?.description] } : nil,
+            checkpoint: entry.map { ["\(record.id) \($0.generation)"] + $0.holders.map(\.rawValue) }
+        )
+        if let index = pools.index(forKey: wish) { return pools.values[index].number }
+        var specification = record.specification
+        specification.network = nil
+        let job =
+            waits
+            ? PlacementCandidate(record, now: now)
+            : PlacementCandidate(id: record.id, specification: specification, now: now)
+        let number = pools.count
+        pools[wish] = (number, job)
+        line.setPool(number, nodes: members(wish, job))
+        return number
+    }
+
+    private func members(_ wish: Wish, _ job: PlacementCandidate) -> [Int] {
+        guard wish.queue.flatMap(shares.queue)?.isStopped != true else { return [] }
+        return present.filter { view in
+            guard views[view].record.deviceCount >= wish.gpus else { return false }
+            // An agent alone has what its checkpoints and addresses need, or says itself what is missing.
+            if isLone { return UnschedulableReason.constraint(of: job.specification, on: views[view].record) == nil }
+            switch UnschedulableReason.first(to: job, on: views[view]) {
+            case nil, .memory, .devices, .addresses: return views[view].means.isOpen
+            case .disk(_, let total, let wanted): return wanted <= total && views[view].means.isOpen
+            default: return false
+            }
+        }.compactMap { partNumbers[Part(view: $0, reservation: wish.reservation)] }
+    }
+
+    // MARK: Jobs
+
+    /// Counts a job to nodes, and gives their numbers in the line.
+    mutating func add(_ record: JobRecord, to nodes: [NodeID], now: Timestamp) -> [Int] {
+        let (numbers, guest) = (nodes.compactMap { viewNumbers[$0] }, Guest(PlacementCandidate(record, now: now)))
+        places[record.id] = numbers
+        return numbers.compactMap { view in
+            jobs[view].append(guest)
+            views[view].add(guest.job)
+            if guest.job.deadline != nil { freshUntil[view] = min(freshUntil[view], now + .seconds(1)) }
+            let reservation = record.specification.terms.reservation
+            return partNumbers[Part(view: view, reservation: reservation)] ?? partNumbers[Part(view: view)]
+        }
+    }
+
+    mutating func remove(_ id: JobID) {
+        for view in places.removeValue(forKey: id) ?? [] {
+            jobs[view].removeAll { $0.job.id == id }
+            freshUntil[view] = .epoch
+        }
+    }
+
+    /// Makes these views true for a job: work until a deadline changes with time, and addresses with any node.
+    mutating func refresh(_ numbers: [Int], for job: PlacementCandidate, _ state: ClusterState, now: Timestamp) {
+        let used = job.specification.network == nil ? nil : state.usedAddresses
+        for number in numbers where freshUntil[number] <= now || used != nil {
+            var view = NodeView(views[number].record, isSuspect: views[number].isSuspect)
+            if let used { view.countAddresses(except: used) }
+            freshUntil[number] = Timestamp(rawValue: .max)
+            for guest in jobs[number] {
+                guard guest.job.deadline != nil, let record = state.job(guest.job.id) else {
+                    view.add(guest.job)
+                    continue
+                }
+                view.add(PlacementCandidate(record, now: now))
+                freshUntil[number] = now + .seconds(1)
+            }
+            views[number] = view
+        }
+    }
+
+    /// The line's number of a node, without its reservations.
+    func part(of node: NodeID) -> Int? { viewNumbers[node].flatMap { partNumbers[Part(view: $0)] } }
+
+    func node(_ part: Int) -> NodeID { views[parts[part].view].record.node }
+}
+
+extension NodeRecord {
+    var amounts: Amounts { Amounts(vcpus: vcpus.rawValue, memory: Double(memory.rawValue), gpus: Double(deviceCount)) }
+}

@@ -1,0 +1,234 @@
+package import JobModel
+package import ClusterState
+import Queueing
+
+extension Placement {
+    /// The plan of a ``Scheduler`` that has seen nothing before this state.
+    package static func plan(
+        _ state: ClusterState,
+        suspects: Set<NodeID> = [],
+        now: Timestamp,
+        limit: Int = 512
+    ) -> [Command] {
+        var scheduler = Scheduler()
+        scheduler.look(at: state, suspects: suspects, now: now)
+        return scheduler.plan(limit: limit)
+    }
+}
+
+extension Scheduler {
+    /// A job and the node that it is to begin on.
+    package struct Start: Sendable {
+        package var job: JobID
+        package var node: NodeID
+        /// One sentence: why this node.
+        package var reason: String
+    }
+
+    /// Exact questions about deadlines that one pass asks at most.
+    private static let exactBudget = 500
+
+    /// What the leader proposes after a look, in order: `admitDeadline` of an array, `assign`, then `admitDeadline` of
+    /// jobs or else the reasons to wait.
+    ///
+    /// Nothing, when nothing has changed. What is beyond `limit` comes with the next look.
+    package mutating func plan(limit: Int = 512) -> [Command] {
+        guard !roster.present.isEmpty else { return [] }
+        let array = admissionOfArray()
+        // Its tasks go first from now on, which only the next look sees.
+        if let array, array.isPromise { return [array.command] }
+        let (starts, booked) = pass(limit: limit) { [unjudgedArrays] in $0.parent.map(unjudgedArrays.contains) != true }
+        var commands = array.map { [$0.command] } ?? []
+        commands += starts.map { Command.job(.assign(job: $0.job, node: $0.node, reason: $0.reason, time: now)) }
+        let judged = admissions(after: commands)
+        guard judged.isEmpty else { return commands + judged }
+        // Why the others wait is told when all is placed that can be: the next plan would say the same.
+        guard starts.count < limit else { return commands }
+        for (record, reason) in reasons(booked) {
+            guard let command = command(telling: record, reason) else { continue }
+            unsettled.append(record.id)
+            if commands.count < limit { commands.append(command) }
+        }
+        return commands
+    }
+
+    /// Lets an agent alone begin the jobs whose turn it is; `begin` says whether it could.
+    ///
+    /// - Returns: jobs that wait, where the reason may be news.
+    package mutating func planAlone(begin: (JobRecord) -> Bool) -> [(record: JobRecord, reason: String)] {
+        reasons(pass(limit: .max, accepts: begin).booked)
+    }
+
+    mutating func pass(
+        limit: Int,
+        accepts: (JobRecord) -> Bool = { _ in true }
+    ) -> (starts: [Start], booked: [Pass.Booked]) {
+        var (pass, starts, budget) = (line.beginPass(now: now.seconds), [Start](), Self.exactBudget)
+        var upcoming: [JobID: ArraySlice<JobID>] = [:]
+        var unjudged = 0
+        while starts.count < limit, unjudged < judgedLimit, let offer = line.next(in: &pass) {
+            guard let record = record(offer.ticket.id),
+                let start = choose(for: record, offer, beside: pass.booked, budget: &budget),
+                accepts(record)
+            else {
+                line.decline(in: &pass)
+                continue
+            }
+            run(record, on: [start.node])
+            unsettled.append(record.id)
+            // It keeps its place until its deadline is judged.
+            guard !unkept.contains(record.id) else {
+                unjudged += 1
+                continue
+            }
+            starts.append(start)
+            // The next task stands in line before it has a record, so that nothing overtakes it.
+            var ticket = offer.ticket
+            // A task that was updated by itself says nothing of the others.
+            guard let array = ticket.array, let whole = state.job(array),
+                whole.specification.terms == record.specification.terms, whole.demand == record.demand
+            else { continue }
+            if upcoming[array]?.isEmpty != false {
+                let taken = upcoming[array]?.endIndex ?? 0
+                upcoming[array] = state.upcomingTasks(of: array, limit: 2 * taken + 1).dropFirst(taken)
+            }
+            guard let next = upcoming[array]?.popFirst() else { continue }
+            (ticket.id, ticket.rank.index) = (next, .max)
+            line.add(ticket)
+            unsettled.append(next)
+        }
+        line.end(pass)
+        return (starts, pass.booked)
+    }
+
+    func record(_ id: JobID) -> JobRecord? { id == probe?.id ? probe : state.job(id) ?? state.unborn(id) }
+
+    private mutating func choose(
+        for record: JobRecord,
+        _ offer: Pass.Offer,
+        beside booked: [Pass.Booked],
+        budget: inout Int
+    ) -> Start? {
+        let alone = lone.map { Start(job: record.id, node: $0.registration.node, reason: "") }
+        if let alone, record.heldAllocation == nil { return alone }
+        let (job, offered) = (PlacementCandidate(record, now: now), offer.nodes.map { roster.parts[$0].view })
+        roster.refresh(job.spread == .sites ? roster.present : offered, for: job, state, now: now)
+        let views = job.pinned == nil ? offered : offered.filter { !isInTheWayOfPromises(job, on: $0, booked) }
+        if let alone { return views.isEmpty ? nil : alone }
+        let selection = Placement.select(job, among: roster.views, only: views, exactBudget: &budget)
+        if record.awaitsMachine, selection?.keepsDeadline == false { return nil }
+        if selection?.keepsDeadline == false, awaitsAdmission(record) { unkept.insert(record.id) }
+        return selection.map {
+            Start(
+                job: record.id,
+                node: roster.views[$0.index].record.node,
+                reason: Placement.sentence(job, $0, among: roster.views)
+            )
+        }
+    }
+
+    /// Whether admitted deadlines that a node has, or has room booked for, need the vCPUs that are held for a job.
+    private func isInTheWayOfPromises(_ job: PlacementCandidate, on number: Int, _ booked: [Pass.Booked]) -> Bool {
+        guard job.pinned != nil else { return false }
+        var before = roster.views[number]
+        for booking in booked where roster.parts[booking.node].view == number && booking.job != job.id {
+            guard let other = record(booking.job), other.hasPromise, !other.isTask else { continue }
+            let waiting = PlacementCandidate(other, now: now)
+            before.add(waiting.paused(for: .seconds(min(1e9, max(0, booking.start - now.seconds)))) ?? waiting)
+        }
+        var after = before
+        after.add(job)
+        return after.breaksPromises(since: before)
+    }
+
+    // MARK: Why a job waits
+
+    private mutating func reasons(_ booked: [Pass.Booked]) -> [(record: JobRecord, reason: String)] {
+        guard !untold.isEmpty else { return [] }
+        let records = untold.intersection(explained).filter { !line.isRunning($0) }.compactMap(state.job)
+        untold = []
+        // The pause before a next try is told by the rule that set it.
+        return records.filter { $0.notBefore ?? now <= now }.sorted { $0.mark < $1.mark }.map {
+            ($0, reason(for: $0, booked))
+        }
+    }
+
+    private func command(telling record: JobRecord, _ reason: String) -> Command? {
+        guard let node = record.assignedNode else {
+            return Placement.isSameReason(record.message, reason)
+                ? nil : .job(.waiting(job: record.id, reason: reason, time: now))
+        }
+        // A node that only hesitates may keep what nobody else can take, and one that knows more of what is in the way
+        // says it itself. It must not keep what the line has given to others meanwhile: vCPUs and quota.
+        if let place = state.node(node), place.acceptsAssignments, !isCounted(record),
+            !UnschedulableReason.isDiskFull(place) || record.restoreObstacle != nil
+        {
+            return nil
+        }
+        return .job(.unassign(job: record.id, reason: reason, time: now))
+    }
+
+    /// Whether a job takes something that only the line counts, and no node.
+    func isCounted(_ record: JobRecord) -> Bool {
+        record.holdsCPU || Room(state.shares.rules(of: record.shareAccount).quota) != .unlimited
+    }
+
+    mutating func reason(for record: JobRecord, _ booked: [Pass.Booked]) -> String {
+        let terms = record.specification.terms
+        let own = terms.reservation.flatMap(state.shares.reservation).flatMap { $0.end > now ? $0 : nil }
+        if let own, own.start > now {
+            return "Waits for its reservation: '\(own.name)' begins at \(own.start.secondsText)."
+        }
+        if let queue = terms.queue, state.shares.queue(queue)?.isStopped == true {
+            return "Waits for its queue: '\(queue)' is stopped."
+        }
+        if record.awaitsMachine {
+            return "Waits for a machine that keeps its deadline; `godwit scale status` shows it."
+        }
+        let (ticket, job) = (ticket(for: record), PlacementCandidate(record, now: now))
+        let hindrance = line.hindrance(to: ticket, now: now.seconds)
+        switch hindrance {
+        case .quota(let room):
+            let amounts = Amounts(
+                vcpus: Double(room.millis) / 1000,
+                memory: Double(room.bytes),
+                gpus: Double(room.gpus),
+                jobs: Double(room.jobs)
+            )
+            let limit = state.shares.rules(of: record.shareAccount).quota.exceeded(by: amounts) ?? "no more"
+            return "Waits for its quota: account '\(record.shareAccount)' may have \(limit) at once."
+        case .vcpus(let node, let free):
+            return
+                "Waits for vCPUs: it needs \(VCPUCount(record.demand.vcpus)); \(roster.node(node)) has the most free, \(VCPUCount(Double(free) / 1000))."
+        case .jobs(let node): return "Waits for a node: \(roster.node(node)) runs as many jobs as it may."
+        case .reservation(let part, let from):
+            let node = roster.node(part)
+            let others = state.shares.reservations.filter { $0.nodes.contains(node) && $0.end.seconds > from }
+            guard let other = others.min(by: { $0.start < $1.start }) else { break }
+            let remedy =
+                other.start > now
+                ? " If it can end before \(other.start.secondsText), say so with `longestRun`."
+                : ""
+            return "Waits for the end of reservation '\(other.name)' of \(node), at \(other.end.secondsText).\(remedy)"
+        case .nodes, .turn: break
+        }
+        roster.refresh(roster.present, for: job, state, now: now)
+        let views = roster.present.map { roster.views[$0] }.filter { own?.nodes.contains($0.record.node) ?? true }
+        guard views.contains(where: { UnschedulableReason.first(to: job, on: $0) == nil }) else {
+            if absentMachines == nil { absentMachines = AbsentMachines(in: state, now: now) }
+            return Placement.unfitNodes(for: job, of: record, among: views)
+                ?? (own == nil ? absentMachines?.reason(for: job, beside: views) : nil)
+                ?? Placement.obstacles(to: job, among: views)
+        }
+        let fit = roster.present.filter { UnschedulableReason.first(to: job, on: roster.views[$0]) == nil }
+        if fit.allSatisfy({ isInTheWayOfPromises(job, on: $0, booked) }) {
+            return "Waits for vCPUs: admitted deadlines need those that are to be held for it."
+        }
+        guard case .turn(let nodes) = hindrance else { return "Waits for room in its reservation." }
+        guard let first = booked.first(where: { nodes.contains($0.node) }), let other = self.record(first.job) else {
+            return "Waits for its turn: what is free is kept for a job before it."
+        }
+        return
+            "Waits for its turn: what is free on \(roster.node(first.node)) is kept for '\(other.specification.name)', which this job might delay."
+    }
+}

@@ -1,0 +1,283 @@
+package import JobModel
+package import ClusterState
+import QoS
+import Queueing
+
+/// Keeps a `Line` in step with the replicated state, and says which jobs start where.
+///
+/// It remembers only to be fast: a look costs what has changed since the last one.
+package struct Scheduler: Sendable {
+    /// An agent that is alone, of which the state has no record.
+    package struct Lone: Sendable {
+        package var registration: NodeRegistration
+        var containerLimit: Int
+        /// Jobs that have room there, whatever their records say so far or by now.
+        var claimed: Set<JobID>
+
+        package init(_ registration: NodeRegistration, containerLimit: Int, claimed: Set<JobID> = []) {
+            (self.registration, self.containerLimit, self.claimed) = (registration, containerLimit, claimed)
+        }
+    }
+
+    /// Waiting jobs whose stories say why, which costs a look at every node; others are told when somebody asks.
+    private var explainedLimit: Int { min(64, 1 + 4000 / max(1, roster.present.count)) }
+
+    @Boxed private(set) var state = ClusterState()
+    private(set) var now = Timestamp.epoch
+    @Rare private(set) var lone: Lone?
+    var line = Line()
+    var roster = Roster()
+    /// A job that is only tried.
+    @Rare var probe: JobRecord?
+    private(set) var accounts: [AccountID: Int] = [:]
+    /// Jobs that the line has otherwise than their records say; the next look reads them again.
+    var unsettled: [JobID] = []
+    /// Jobs that are read again at some moment: that of a next try, a reservation or a deadline.
+    private(set) var alarms: [JobID: Timestamp] = [:]
+    private var nextAlarm = Timestamp(rawValue: .max)
+    /// The live arrays, with the seconds that their tasks have taken.
+    private(set) var arrays: [JobID: Double?] = [:]
+    /// Those of them whose deadlines were admitted.
+    private(set) var promisedArrays: Set<JobID> = []
+    /// Those of them that have become ready, and whose deadlines are still to be judged.
+    var unjudgedArrays: Set<JobID> = []
+    private(set) var explained: Set<JobID> = []
+    /// Those of them whose reason may be news.
+    var untold: Set<JobID> = []
+    /// Jobs whose deadlines were never judged, and that no node keeps.
+    var unkept: Set<JobID> = []
+    /// Made when a job's reason to wait first needs it after a look.
+    var absentMachines: AbsentMachines?
+    private var lastTold = Timestamp.epoch
+    /// When the next reservation comes near, or ends.
+    private var validUntil = Timestamp.epoch
+
+    /// Knows nothing yet.
+    package init() {}
+
+    /// Jobs that could start if there were room.
+    package var waitingCount: Int { line.waitingCount }
+
+    /// Takes in what has changed.
+    ///
+    /// - Parameters:
+    ///   - new: any state; it should have what was proposed of the last plan.
+    ///   - suspects: nodes that gossip suspects or that the leader does not hear from.
+    ///   - lone: the agent, if the state has no nodes.
+    ///   - moment: the present.
+    package mutating func look(
+        at new: ClusterState,
+        suspects: Set<NodeID> = [],
+        lone: Lone? = nil,
+        now moment: Timestamp
+    ) {
+        let isAnew =
+            new.shares != state.shares || moment >= validUntil || line.isCluttered
+            || (lone == nil) != (self.lone == nil)
+        if isAnew {
+            self = Scheduler()
+            let moments = new.shares.reservations.flatMap { [$0.start - ReservationPlan.horizon, $0.end] }
+            validUntil = moments.filter { $0 > moment }.min() ?? Timestamp(rawValue: .max)
+        }
+        let old = state
+        (state, now, self.lone) = (new, moment, lone)
+        var changed = new.changedJobs(since: old) + unsettled
+        unsettled = []
+        let nodes = lone.map { new.including($0.registration).nodes } ?? new.nodes
+        if suspects != roster.suspects || nodes != roster.records {
+            roster.update(nodes, suspects: suspects, shares: new.shares, lone: lone, line: &line, now: now)
+            if !isAnew {
+                changed += new.jobs(in: .active).lazy.filter { $0.state == .queued }.map(\.id) + explained.sorted()
+            }
+        }
+        if nextAlarm <= now {
+            changed += alarms.filter { $0.value <= now }.keys.sorted()
+            nextAlarm = alarms.values.filter { $0 > now }.min() ?? Timestamp(rawValue: .max)
+        }
+        if !changed.isEmpty, now - lastTold > .seconds(10) { (untold, lastTold) = (explained, now) }
+        if new.machines.revision != old.machines.revision { untold = explained }
+        absentMachines = nil
+        let hadPromisedArray = !promisedArrays.isEmpty
+        var promises: [JobRecord] = []
+        for id in changed {
+            let record = new.job(id)
+            if let record, record.state == .completed, old.job(id)?.state != .completed { learn(from: record) }
+            if let record, record.deadline != nil { promises.append(record) } else { read(id, record) }
+        }
+        // Their order depends on who was there first.
+        for record in promises.sorted(by: { $0.mark < $1.mark }) { read(record.id, record) }
+        if hadPromisedArray == promisedArrays.isEmpty {
+            for record in new.activeJobs where line.isRunning(record.id) { read(record.id, record) }
+        }
+        line.halfLife = new.usage.halfLife.inSeconds
+        if accounts.count > 1 { for (account, number) in accounts { readUsage(of: account, number) } }
+    }
+
+    mutating func read(_ id: JobID, _ record: JobRecord?) {
+        var nodes = record.map(occupiedNodes) ?? []
+        if let lone, nodes.isEmpty, lone.claimed.contains(id) {
+            unsettled.append(id)
+            guard !line.isRunning(id) else { return }
+            nodes = [lone.registration.node]
+        }
+        let before = line.waiting(id)
+        line.remove(id)
+        roster.remove(id)
+        explained.remove(id)
+        promisedArrays.remove(id)
+        alarms[id] = nil
+        guard let record, !record.state.isFinal else {
+            arrays.removeValue(forKey: id)
+            return
+        }
+        if record.tasks != nil, arrays[id] == nil { arrays[id] = .some(nil) }
+        if record.tasks != nil, record.hasPromise { promisedArrays.insert(id) }
+        if record.tasks != nil, awaitsAdmission(record) { unjudgedArrays.insert(id) }
+        if let deadline = record.deadline, deadline > now { wake(id, at: deadline) }
+        guard nodes.isEmpty else { return run(record, on: nodes) }
+        guard isReady(record) else { return }
+        if record.assignment != nil || !record.isTask && explained.count < explainedLimit {
+            explained.insert(id)
+            untold.insert(id)
+        }
+        if let moment = earliestStart(of: record) { return wake(id, at: moment) }
+        line.add(ticket(for: record), like: before)
+        noteIfHomeless(record)
+    }
+
+    /// Gives a job room.
+    mutating func run(_ record: JobRecord, on nodes: [NodeID]) {
+        let ticket = besidePromisedArrays(ticket(for: record), of: record)
+        let since = ticket.length != Ticket.unknownLength ? now : record.incarnationStarted ?? now
+        line.run(ticket, on: roster.add(record, to: nodes, now: now), since: since.seconds)
+    }
+
+    /// Whether a job lacks nothing but its moment and room; one that waits for a lost node was told so then.
+    func isReady(_ record: JobRecord) -> Bool {
+        record.state == .queued && !record.isGated && !record.isOnHold && state.absentHolders(for: record).isEmpty
+    }
+
+    /// The moment of a job's next try or of its reservation, while that is to come.
+    func earliestStart(of record: JobRecord) -> Timestamp? {
+        let reservation = record.specification.terms.reservation.flatMap(state.shares.reservation)
+        let moment = max(record.notBefore ?? now, reservation?.start ?? now)
+        return moment > now ? moment : nil
+    }
+
+    private mutating func wake(_ id: JobID, at moment: Timestamp) {
+        alarms[id] = moment
+        nextAlarm = min(nextAlarm, moment)
+    }
+
+    /// What a job holds where it has not begun and cannot stay counts against nobody.
+    func occupiedNodes(_ job: JobRecord) -> [NodeID] {
+        if let lone { return job.state.mayHaveContainer ? [lone.registration.node] : [] }
+        guard job.state == .queued else { return job.state.mayHaveContainer ? job.occupiedNodes : [] }
+        guard let node = job.assignedNode, !roster.suspects.contains(node), let record = state.node(node),
+            record.acceptsAssignments, !UnschedulableReason.isRefused(job.specification, by: record),
+            !UnschedulableReason.isDiskFull(record),
+            job.resumption == nil || PlacementCandidate(job, now: now).platformObstacle(on: record) == nil
+        else { return [] }
+        return [node]
+    }
+
+    // MARK: Tickets
+
+    mutating func ticket(for record: JobRecord) -> Ticket {
+        var ticket = Ticket(id: record.id, size: Room(record.demand))
+        ticket.array = record.isTask ? record.parent : record.specification.array.map { _ in record.id }
+        ticket.account = number(of: record.shareAccount)
+        ticket.pool = roster.pool(of: record, line: &line, now: now)
+        ticket.priority = state.shares.priority(of: record.specification)
+        (ticket.rank.weight, ticket.rank.submitted) = (record.specification.weight, record.submitted.rawValue)
+        ticket.rank.index = record.index ?? 0
+        ticket.holdsCPU = record.holdsCPU
+        ticket.makesWay =
+            record.specification.terms.longestRun == nil && !ticket.holdsCPU && ticket.size.gpus == 0
+            && record.specification.checkpoint.recovery == .restore
+        if !record.isPaused, let left = record.runTimeLeft(at: now) {
+            ticket.length = max(0.001, left.inSeconds)
+            ticket.expected = ticket.length
+        }
+        if let array = ticket.array, case let usual?? = arrays[array] { ticket.expected = min(ticket.length, usual) }
+        guard let deadline = record.deadline ?? record.deadlineOfTasks else { return ticket }
+        ticket.deadline = deadline.seconds
+        guard !record.isPaused, let demand = PlacementCandidate(record, now: now).work else { return ticket }
+        let width = min(demand.limit, record.heldAllocation?.rawValue ?? .infinity, roster.mostVCPUs)
+        ticket.expected = min(ticket.length, demand.work / width)
+        ticket.isPromised = record.hasPromise
+        ticket.makesWay = ticket.makesWay && ticket.expected < ReservationPlan.horizon.inSeconds / 2
+        if ticket.expected <= demand.deadline { ticket.length = min(ticket.length, (deadline - now).inSeconds) }
+        return ticket
+    }
+
+    /// Lets a job hold the vCPUs that it must have while the deadline of an array counts on the rest.
+    func besidePromisedArrays(_ ticket: Ticket, of record: JobRecord) -> Ticket {
+        guard !promisedArrays.isEmpty, !ticket.holdsCPU, ticket.isPromised || record.pinnedAllocation != nil else {
+            return ticket
+        }
+        var held = ticket
+        let millis = Room(Amounts(vcpus: PlacementCandidate(record, now: now).rate)).millis
+        // A quota counts all that it asks for.
+        held.size.millis = isCounted(record) ? max(ticket.size.millis, millis) : millis
+        (held.holdsCPU, held.expected) = (true, ticket.length)
+        return held
+    }
+
+    private mutating func number(of account: AccountID) -> Int {
+        if let number = accounts[account] { return number }
+        let rules = state.shares.rules(of: account)
+        let number = line.addAccount(weight: rules.weight, quota: Room(rules.quota))
+        accounts[account] = number
+        // That of the only account was of no interest.
+        for (name, other) in accounts where other == 0 || other == number { readUsage(of: name, other) }
+        return number
+    }
+
+    private mutating func readUsage(of account: AccountID, _ number: Int) {
+        let used = state.usage.used(by: account, at: now)
+        line.setUsage(Usage(millis: used.vcpus * 1000, bytes: used.memory, gpus: used.gpus), of: number)
+    }
+
+    /// Takes note of how long a job had its room.
+    private mutating func learn(from record: JobRecord) {
+        guard let ended = record.ended, let started = record.firstStarted, record.incarnation.rawValue == 1 else {
+            return
+        }
+        // Making and removing its container takes about a tenth of a second.
+        let seconds = max(0, (ended - started).inSeconds) + 0.1
+        line.learn(seconds, of: number(of: record.shareAccount))
+        guard let array = record.parent, let usual = arrays[array] else { return }
+        arrays[array] = 0.8 * (usual ?? seconds) + 0.2 * seconds
+    }
+}
+
+extension JobRecord {
+    /// Whether it waits for vCPUs of its own: tasks do, and jobs without a deadline that have any terms or
+    /// require their CPUs.
+    var holdsCPU: Bool {
+        isTask || specification.array != nil
+            || specification.objective == nil
+                && (specification.terms != SchedulingOptions() || specification.requiredCPUs != nil)
+    }
+}
+
+extension Room {
+    init(_ amounts: Amounts) {
+        func whole(_ amount: Double) -> Int64 { Int64(min(amount.rounded(), 0x1p52)) }
+        self.init(
+            millis: whole(amounts.vcpus * 1000),
+            bytes: whole(amounts.memory),
+            gpus: whole(amounts.gpus),
+            jobs: whole(amounts.jobs)
+        )
+    }
+
+    init(_ quota: Quota) {
+        self = .unlimited
+        if let vcpus = quota.vcpus { millis = Room(Amounts(vcpus: vcpus.rawValue)).millis }
+        bytes = min(bytes, quota.memory?.rawValue ?? .max)
+        gpus = min(gpus, Int64(quota.gpus ?? .max))
+        jobs = min(jobs, Int64(quota.jobs ?? .max))
+    }
+}

@@ -1,0 +1,91 @@
+package import JobModel
+package import ClusterState
+package import QoS
+
+/// What can be said of a job before it is accepted.
+package struct SubmissionForecast: Sendable {
+    /// What keeps the job from running comes first in its reason, and what no waiting changes makes it infeasible.
+    package var admission: AdmissionSummary
+    package var prospect: DryRun
+    /// Whether time is what its deadline lacks.
+    package private(set) var isLate: Bool
+    /// The node where it would begin, as far as that is known.
+    package var node: NodeID?
+
+    /// Whether it would not begin at once.
+    package var isWaiting: Bool { prospect.start == nil }
+
+    /// `admission` is the answer of the node that the job gets, now or when others have ended.
+    package init(_ admission: AdmissionSummary, _ prospect: DryRun) {
+        (self.admission, self.prospect) = (admission, prospect)
+        (isLate, node) = (admission.verdict == .infeasible, prospect.start?.node)
+    }
+
+    /// Adds what a cluster knows beyond that node: the job's wait, machines that could come for it, and arrays that
+    /// count on what it would take.
+    package mutating func complete(
+        for job: JobSpecification,
+        by user: UserID,
+        in state: ClusterState,
+        suspects: Set<NodeID>,
+        now: Timestamp
+    ) {
+        if isWaiting { wait(because: prospect.reason, mayPass: prospect.later != nil) }
+        if admission.verdict == .infeasible { addMachine(for: job, in: state, suspects: suspects, now: now) }
+        guard admission.verdict.isPromise, !state.promisedArrays(at: now).isEmpty else { return }
+        var after = state
+        let id = JobID(rawValue: "candidate")
+        let submission = Submission(id: id, specification: job, submitter: user, time: now, admission: admission)
+        _ = after.apply(.job(.submit(submission)))
+        guard let array = Placement.array(lateIn: after, since: state, suspects: suspects, now: now) else { return }
+        (admission.verdict, admission.predictedEnd, isLate) = (.infeasible, nil, true)
+        admission.reason = "The admitted deadline of '\(array.specification.name)' needs the vCPUs that it would take."
+    }
+
+    private mutating func addMachine(
+        for job: JobSpecification,
+        in state: ClusterState,
+        suspects: Set<NodeID>,
+        now: Timestamp
+    ) {
+        guard prospect.start != nil || prospect.lacksOnlyNodes,
+            let better = Placement.admission(
+                withMachineFor: PlacementCandidate(id: JobID(rawValue: "candidate"), specification: job, now: now),
+                without: admission.predictedEnd,
+                in: state,
+                suspects: suspects,
+                now: now
+            )
+        else { return }
+        (admission, isLate, node) = (better, false, nil)
+        (prospect.start, prospect.estimate) = (nil, nil)
+    }
+
+    /// Lets the job wait; `mayPass` says whether the obstacle ends without anybody's help.
+    package mutating func wait(because obstacle: String, mayPass: Bool) {
+        prospect.start = nil
+        admission.reason = mayPass && isLate ? "\(obstacle) \(admission.reason)" : obstacle
+        admission.predictedEnd = nil
+        if !mayPass { admission.verdict = .infeasible }
+        guard !isLate, let deadline = admission.deadline, let end = prospect.end else { return }
+        // Other jobs may make way, and then nobody knows when it ends.
+        if end <= deadline || prospect.isBound { admission.predictedEnd = end }
+        guard end > deadline, prospect.isBound else { return }
+        (admission.verdict, isLate) = (.infeasible, true)
+        admission.reason += " It would be done \((end - deadline).text) after its deadline."
+    }
+}
+
+extension AdmissionSummary {
+    /// What is kept of the policy's answer.
+    package init(_ answer: Admission) {
+        self.init(
+            verdict: Verdict(rawValue: answer.verdict.rawValue) ?? .infeasible,
+            reason: answer.reason,
+            predictedEnd: answer.predictedEnd,
+            deadline: answer.deadline,
+            required: answer.required,
+            available: answer.available
+        )
+    }
+}

@@ -1,0 +1,117 @@
+package import JobModel
+package import ClusterState
+
+/// What a leader concludes about sites from the nodes' requests: which times are settled, and who is cut off.
+package struct SitePlan: Sendable {
+    /// The jobs that were told in this reign that their site is cut off; they may be elsewhere when it is back.
+    private var told: [SiteID: Set<JobID>] = [:]
+
+    /// Decisions in one command, far from the longest entry of the log.
+    private static let noteLimit = 500
+
+    /// Has told nothing.
+    package init() {}
+
+    /// A site is cut off when none of its nodes has asked for so long; each does once a second.
+    package static func silenceLimit(_ fencing: FencingConfiguration) -> Duration {
+        min(.seconds(5), fencing.partitionTimeout)
+    }
+
+    /// The nodes that a site's new `partitionTimeout` waits for.
+    package static func awaited(by site: SiteID, _ state: ClusterState, _ liveness: NodeLiveness) -> [NodeID] {
+        let time = state.sites[site].partitionTimeout
+        guard !time.isSettled else { return [] }
+        // A longer one must be in every log from which the cluster could be recovered.
+        return state.nodes.filter {
+            $0.state.isLive && ($0.site == site || time.wanted > time.settled)
+                && liveness.revision(of: $0.node) < time.revision
+        }.map(\.node)
+    }
+
+    /// What to propose now, as the leader whose `liveness` it is; `moment` is by its clock.
+    package mutating func commands(
+        _ state: ClusterState,
+        liveness: NodeLiveness,
+        voters: [UInt64],
+        at moment: ContinuousClock.Instant,
+        now: Timestamp
+    ) -> [Command] {
+        guard state.version >= 8, !state.isSettling else { return [] }
+        var commands = Self.settlements(state, liveness, voters).map(Command.site)
+        let first = state.nodes.first?.site
+        guard !state.sites.records.isEmpty || state.nodes.contains(where: { $0.site != first }) else { return commands }
+        let limit = Self.silenceLimit(liveness.configuration)
+        let sites = Dictionary(grouping: state.nodes.filter { $0.state != .left }, by: \.site)
+        for (site, nodes) in sites.sorted(by: { $0.key < $1.key }) {
+            let silence = nodes.map { moment - liveness.lastContact(with: $0.node) }.min() ?? .zero
+            if let since = state.sites[site].cutOffSince {
+                guard silence < limit, nodes.contains(where: { liveness.hasHeard($0.node) }) else { continue }
+                let jobs = Set(Self.jobs(at: site, state).map(\.id)).union(told.removeValue(forKey: site) ?? [])
+                let sentence = "Site \(site) is back after \(max(.zero, now - since).text)."
+                commands.append(.site(.setCutOff(site: site, since: nil, time: now)))
+                commands += Self.notes(jobs.sorted().compactMap(state.job), now) { _ in sentence }
+            } else if silence >= limit, nodes.contains(where: { $0.state != .joining }) {
+                let jobs = Self.jobs(at: site, state)
+                let cut = CutOff(site, since: now - silence, state, liveness.configuration)
+                told[site] = Set(jobs.map(\.id))
+                commands.append(.site(.setCutOff(site: site, since: now - silence, time: now)))
+                commands += Self.notes(jobs, now) { cut.sentence(for: $0) }
+            }
+        }
+        return commands
+    }
+
+    private static func settlements(
+        _ state: ClusterState,
+        _ liveness: NodeLiveness,
+        _ voters: [UInt64]
+    ) -> [SiteCommand] {
+        let settled: [SiteCommand] = state.sites.records
+            .filter { !$0.partitionTimeout.isSettled && awaited(by: $0.site, state, liveness).isEmpty }
+            .map { .settlePartitionTimeout(site: $0.site, revision: $0.partitionTimeout.revision) }
+        let election = state.sites.electionTimeout
+        guard !election.isSettled else { return settled }
+        let isKnown = voters.compactMap(state.node(withMember:)).allSatisfy {
+            !$0.state.isLive || liveness.revision(of: $0.node) >= election.revision
+        }
+        return isKnown ? settled + [.settleElectionTimeout(revision: election.revision)] : settled
+    }
+
+    private static func jobs(at site: SiteID, _ state: ClusterState) -> [JobRecord] {
+        state.activeJobs.filter { $0.state.mayHaveContainer && $0.node.flatMap(state.node)?.site == site }
+    }
+
+    private static func notes(_ jobs: [JobRecord], _ now: Timestamp, _ sentence: (JobRecord) -> String) -> [Command] {
+        let notes = jobs.filter { !$0.state.isFinal }.map {
+            Decision(time: now, job: $0.id, kind: .warned, sentence: sentence($0))
+        }
+        return stride(from: 0, to: notes.count, by: noteLimit).map {
+            .job(.note(Array(notes[$0...].prefix(noteLimit))))
+        }
+    }
+}
+
+/// A site without contact to the leader, and what that means for its jobs.
+package struct CutOff: Sendable {
+    private let site: SiteID
+    private let since: Timestamp
+    private let fencing: FencingConfiguration
+
+    /// `fencing` is that of the whole cluster.
+    package init(_ site: SiteID, since: Timestamp, _ state: ClusterState, _ fencing: FencingConfiguration) {
+        (self.site, self.since) = (site, since)
+        self.fencing = fencing.raised(to: state.sites[site].partitionTimeout.settled)
+    }
+
+    /// Since when, and what the job does meanwhile.
+    package func sentence(for job: JobRecord) -> String { "Site \(site) is cut off since \(since). \(fate(of: job))" }
+
+    private func fate(of job: JobRecord) -> String {
+        let there =
+            job.specification.onPartition == .continue
+            ? "The job goes on there, as its `onPartition` says."
+            : "The job goes on there for \(fencing.partitionTimeout.text) from then, and is ended unless contact is back."
+        let fate = job.specification.checkpoint.recovery == .fail ? "fails" : "may start elsewhere"
+        return "\(there) After \(fencing.lossDelay.text) without contact it \(fate)."
+    }
+}

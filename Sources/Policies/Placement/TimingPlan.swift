@@ -1,0 +1,42 @@
+package import JobModel
+package import ClusterState
+
+/// Fits Raft's election timeout to the lines between the voters' sites.
+///
+/// Five round trips: two voters may be twice as far from each other as from the leader, and an election takes two
+/// exchanges. It rises at once and falls late, since a timeout that is too short elects nobody.
+package struct TimingPlan: Sendable {
+    private let builtIn: Duration
+    private var tooLongSince: ContinuousClock.Instant?
+
+    /// `builtIn` is the election timeout within one site.
+    package init(builtIn: Duration) { self.builtIn = builtIn }
+
+    /// The members at other sites than the leader's that vote, or will after a step.
+    package static func distant(_ members: [VoterMember], from leader: UInt64, after step: VoterStep?) -> [UInt64] {
+        let home = members.first { $0.member == leader }?.site
+        let promoted: [UInt64] = if case .promote(let numbers) = step { numbers } else { [] }
+        return members.filter { $0.site != home && ($0.isVoter || promoted.contains($0.member)) }.map(\.member)
+    }
+
+    /// What to propose before the membership changes; nil when the timeout fits.
+    ///
+    /// `roundTrips` are the leader's to those at other sites who vote or are about to; nil where none was measured.
+    package mutating func command(
+        _ state: ClusterState,
+        roundTrips: [Duration?],
+        at moment: ContinuousClock.Instant,
+        now: Timestamp
+    ) -> Command? {
+        guard state.version >= 8 else { return nil }
+        let longest = roundTrips.compactMap(\.self).max() ?? .zero
+        let present = max(builtIn, state.sites.electionTimeout.wanted)
+        let steps = Int((longest * 5 / .milliseconds(50)).rounded(.up))
+        let fitting = max(builtIn, min(.milliseconds(50) * steps, SiteTable.electionTimeoutLimit))
+        let isTooLong = fitting < present && longest * 8 < present && !roundTrips.contains(nil)
+        tooLongSince = isTooLong ? tooLongSince ?? moment : nil
+        let isTooShort = fitting > present && longest * 4 > present
+        guard isTooShort || moment - (tooLongSince ?? moment) >= .seconds(60) else { return nil }
+        return .site(.setElectionTimeout(timeout: fitting > builtIn ? fitting : .zero, roundTrip: longest, time: now))
+    }
+}

@@ -1,0 +1,236 @@
+package import JobModel
+package import ClusterState
+
+/// Why a node cannot take a job.
+package enum UnschedulableReason: Sendable, Equatable {
+    /// The node is not active.
+    case absent(NodeRecord.State)
+    case suspect, cordoned, draining
+    /// A reservation is near or under way that leaves no room for the job.
+    case reserved
+    /// The job asks for other sites, roles, nodes or labels.
+    case site, role, name
+    case label(key: String, wanted: String, found: String?)
+    /// It lacks the labels of the job's queue.
+    case queue(QueueID)
+    /// It has too few devices of the kind that the job wants.
+    case gpuKind(GPUKind)
+    /// Its administrators do not allow a capability that the job adds.
+    case capability(String)
+    /// The node takes only jobs that name it or its role.
+    case takesNoJobs
+    /// Its disk has no room for another container.
+    case fullDisk
+    /// The checkpoint that the job goes on from is elsewhere.
+    case checkpoint([NodeID])
+    /// The job's memory cannot go on there.
+    case platform(PlatformObstacle)
+    case vcpus
+    /// The vCPUs that are held for the job are more than the node has.
+    case pinned(total: VCPUCount, wanted: VCPUCount)
+    /// The job requires more vCPUs than the node has.
+    case tooSmall(total: VCPUCount, wanted: VCPUCount)
+    case memory(free: ByteCount, total: ByteCount, wanted: ByteCount)
+    case disk(free: ByteCount, total: ByteCount, wanted: ByteCount)
+    case devices(free: Int, total: Int, wanted: Int)
+    /// The job has an address of its own, and the node no bridge for that.
+    case bridge
+    /// The address that the job has, or asks for, is not of the network of the node's bridge.
+    case subnet(IPv4Prefix, wanted: String)
+    /// Jobs have all addresses of the node's range.
+    case addresses(IPv4Range)
+
+    /// Whether it can pass by itself, when another job ends or the node comes back.
+    package var isPassing: Bool {
+        switch self {
+        case .absent, .suspect, .fullDisk, .addresses, .reserved: true
+        case .memory(_, let total, let wanted), .disk(_, let total, let wanted): wanted <= total
+        case .devices(_, let total, let wanted): wanted <= total
+        case .cordoned, .draining, .site, .role, .name, .label, .takesNoJobs, .checkpoint, .platform, .vcpus, .pinned,
+            .bridge, .subnet, .queue, .gpuKind, .capability, .tooSmall:
+            false
+        }
+    }
+
+    /// What is said about one node, after its name.
+    package var text: String {
+        switch self {
+        case .absent(.joining): "is joining"
+        case .absent(.lost): "is lost"
+        case .absent(let state): "is \(state.rawValue)"
+        case .suspect: "does not answer at the moment"
+        case .cordoned: "is cordoned"
+        case .reserved: "is reserved"
+        case .draining: "is being drained"
+        case .site: "is at a site that the job does not allow"
+        case .role: "has a role that the job does not allow"
+        case .name: "is not among the nodes that the job names"
+        case .label(let key, let wanted, let found):
+            "has \(found.map { "\(key): \($0)" } ?? "no label \(key)"), the job wants \(key): \(wanted)"
+        case .queue(let queue): "lacks the labels of queue \(queue)"
+        case .gpuKind(let kind): "has too few GPUs \(kind)"
+        case .capability(let name): "does not allow the capability \(name)"
+        case .takesNoJobs: "takes only jobs that name it or its role"
+        case .fullDisk: "has a full or missing disk"
+        case .checkpoint(let holders):
+            "does not have the job's checkpoint, which is on \(holders.map { "node \($0)" }.joined(separator: " and "))"
+        case .platform(let obstacle): obstacle.text
+        case .vcpus: "has no vCPUs for jobs"
+        case .pinned(let total, let wanted): "has \(total) vCPUs, \(wanted) are to be held for the job"
+        case .tooSmall(let total, let wanted): "has \(total) vCPUs, the job requires \(wanted)"
+        case .memory(let free, _, let wanted): "has \(free) of memory free, \(wanted) asked"
+        case .disk(let free, _, let wanted): "has \(free) of its disk free, \(wanted) asked"
+        case .devices(let free, _, let wanted): "has \(free) GPUs free, \(wanted) asked"
+        case .bridge: "has no bridge for containers with an address of their own (network.bridge)"
+        case .subnet(let subnet, let wanted): "has its bridge in \(subnet), which does not include \(wanted)"
+        case .addresses(let range): "has given away all addresses of its range \(range)"
+        }
+    }
+
+    /// What is said about several nodes: the same for all obstacles of a kind.
+    var summary: String {
+        switch self {
+        case .absent: "not active"
+        case .suspect: "not answering"
+        case .cordoned: "cordoned"
+        case .reserved: "reserved"
+        case .draining: "being drained"
+        case .site: "at other sites"
+        case .role: "of another role"
+        case .name: "not named by the job"
+        case .label(let key, let wanted, _): "without label \(key): \(wanted)"
+        case .queue(let queue): "without the labels of queue \(queue)"
+        case .gpuKind(let kind): "with too few GPUs \(kind)"
+        case .capability(let name): "not allowing the capability \(name)"
+        case .takesNoJobs: "taking only jobs that name them"
+        case .fullDisk: "with a full or missing disk"
+        case .checkpoint: "without its checkpoint"
+        case .platform(let obstacle): obstacle.summary
+        case .vcpus: "without vCPUs for jobs"
+        case .pinned(_, let wanted), .tooSmall(_, let wanted): "without \(wanted) vCPUs"
+        case .memory(_, _, let wanted): "without \(wanted) of free memory"
+        case .disk(_, _, let wanted): "without \(wanted) free on their disk"
+        case .devices(_, _, let wanted): "without \(wanted) free GPUs"
+        case .bridge: "without a bridge for containers (network.bridge)"
+        case .subnet(_, let wanted): "with a bridge whose network does not include \(wanted)"
+        case .addresses: "without a free address"
+        }
+    }
+
+    /// Whether two obstacles to one job have the same summary.
+    func isLike(_ other: UnschedulableReason) -> Bool {
+        switch (self, other) {
+        case (.absent, .absent), (.memory, .memory), (.disk, .disk), (.devices, .devices), (.pinned, .pinned),
+            (.checkpoint, .checkpoint), (.subnet, .subnet), (.addresses, .addresses), (.tooSmall, .tooSmall):
+            true
+        case (.platform(let one), .platform(let other)): one.isLike(other)
+        case (.label(let key, _, _), .label(let otherKey, _, _)): key == otherKey
+        default: self == other
+        }
+    }
+
+    /// By which a node says that it takes no jobs because its disk is full, or the one with its checkpoints is not
+    /// there.
+    package static let fullDiskLabel = Label(key: "godwit-disk", value: "full")
+
+    static func isDiskFull(_ record: NodeRecord) -> Bool { record.label(fullDiskLabel.key) == fullDiskLabel.value }
+
+    /// Whether a node that takes no jobs of its own accord refuses one, because it names neither the node nor its role.
+    package static func isRefused(_ specification: JobSpecification, by record: NodeRecord) -> Bool {
+        let constraints = specification.constraints
+        return !record.takesJobs && constraints.roles.isEmpty && constraints.nodes.isEmpty
+    }
+
+    /// What the job's constraints say against a node; nil when they allow it.
+    package static func constraint(
+        of constraints: JobSpecification.Constraints,
+        on node: NodeID,
+        site: SiteID,
+        role: NodeRole,
+        labels: [Label]
+    ) -> UnschedulableReason? {
+        if !constraints.sites.isEmpty, !constraints.sites.contains(site) { return .site }
+        if !constraints.roles.isEmpty, !constraints.roles.contains(role) { return .role }
+        if !constraints.nodes.isEmpty, !constraints.nodes.contains(node) { return .name }
+        for label in constraints.labels {
+            let found = labels.first { $0.key == label.key }?.value
+            if found != label.value { return .label(key: label.key, wanted: label.value, found: found) }
+        }
+        return nil
+    }
+
+    /// What the job's constraints say against a node of the cluster; nil when they allow it.
+    package static func constraint(of specification: JobSpecification, on record: NodeRecord) -> UnschedulableReason? {
+        if let queue = specification.terms.queue, !record.serves(queue) { return .queue(queue) }
+        if let kind = specification.resources.gpuKind, record.gpuCount(of: kind) < specification.resources.gpus {
+            return .gpuKind(kind)
+        }
+        if let name = specification.container.capability(refusedBy: record.labels) { return .capability(name) }
+        if let wanted = specification.container.disk, let total = record.disk, wanted > total {
+            return .disk(free: total, total: total, wanted: wanted)
+        }
+        return constraint(
+            of: specification.constraints,
+            on: record.node,
+            site: record.site,
+            role: record.role,
+            labels: record.allLabels
+        ) ?? size(of: specification, among: record.vcpus)
+    }
+
+    /// Says so when a node with these vCPUs is smaller than the job requires.
+    package static func size(of specification: JobSpecification, among vcpus: VCPUCount) -> UnschedulableReason? {
+        specification.requiredCPUs.flatMap { $0 > vcpus ? .tooSmall(total: vcpus, wanted: $0) : nil }
+    }
+
+    /// What keeps a job that has an address of its own from a node.
+    private static func network(to job: PlacementCandidate, on node: NodeView) -> UnschedulableReason? {
+        guard let wanted = job.specification.network else { return nil }
+        guard let network = node.record.network else { return .bridge }
+        if let address = job.address {
+            return network.keeps(address) ? nil : .subnet(network.subnet, wanted: "\(address)")
+        }
+        if let text = wanted.text { return wanted.fits(network) ? nil : .subnet(network.subnet, wanted: text) }
+        return node.freeAddresses > 0 ? nil : .addresses(network.range)
+    }
+
+    /// The first reason why the node cannot take the job: what the administrator and the job say comes before what is
+    /// free.
+    static func first(to job: PlacementCandidate, on node: NodeView) -> UnschedulableReason? {
+        let record = node.record
+        guard record.state == .active || record.state == .lost else { return .absent(record.state) }
+        if let obstacle = constraint(of: job.specification, on: record) { return obstacle }
+        // Also for a job that names the node.
+        if isDiskFull(record) { return .fullDisk }
+        if isRefused(job.specification, by: record) { return .takesNoJobs }
+        if let checkpoint = job.checkpoint, !checkpoint.travels, !checkpoint.holders.contains(record.node) {
+            return .checkpoint(checkpoint.holders)
+        }
+        if let obstacle = job.platformObstacle(on: record) { return .platform(obstacle) }
+        if let obstacle = network(to: job, on: node) { return obstacle }
+        if record.isDraining { return .draining }
+        if record.isCordoned { return .cordoned }
+        if record.vcpus <= .zero { return .vcpus }
+        if let pinned = job.pinned, pinned > record.vcpus { return .pinned(total: record.vcpus, wanted: pinned) }
+        let others = node.reservations.filter { $0.name != job.specification.terms.reservation }
+        if others.contains(where: { $0.each == nil }) { return .reserved }
+        let free = record.memory - node.memory
+        if job.memory > free, job.memory > .zero {
+            return .memory(free: max(.zero, free), total: record.memory, wanted: job.memory)
+        }
+        if let wanted = job.specification.container.disk, let total = record.disk, wanted > total - node.disk {
+            return .disk(free: max(.zero, total - node.disk), total: total, wanted: wanted)
+        }
+        let devices = record.deviceCount - node.deviceCount
+        let wanted = job.specification.resources.gpus
+        if wanted > devices, wanted > 0 {
+            return .devices(free: max(0, devices), total: record.deviceCount, wanted: wanted)
+        }
+        let kept = others.reduce(Amounts.zero) { $0 + ($1.each ?? .zero) }
+        if job.memory > .zero, Double((free - job.memory).rawValue) < kept.memory { return .reserved }
+        if wanted > 0, Double(devices - wanted) < kept.gpus { return .reserved }
+        // Last: nodes come back, and what one lacks it lacks whether or not it is there.
+        if record.state == .lost { return .absent(.lost) }
+        return node.isSuspect ? .suspect : nil
+    }
+}

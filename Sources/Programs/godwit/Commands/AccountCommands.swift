@@ -1,0 +1,155 @@
+import ArgumentParser
+import JobModel
+import ControlMessages
+import Methods
+import SwiftProtobuf
+
+/// `godwit account`.
+struct AccountGroup: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "account",
+        abstract: "Share the cluster among users: weights, quotas and usage.",
+        subcommands: [AccountList.self, AccountShow.self, AccountSet.self, AccountRemove.self, AccountHalfLife.self]
+    )
+}
+
+/// `godwit account list`.
+struct AccountList: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "list",
+        abstract: "List accounts with their shares, usage and quotas.",
+        discussion: """
+            SHARE is an account's part of all weights, USAGE its part of all recent usage, by the resource that it \
+            takes most of. JSON: SharesReply.
+            """
+    )
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.ask(.sharesShow, WireSharesShowRequest(), in: context) { $0.accountTable($1) }
+    }
+}
+
+/// `godwit account show`.
+struct AccountShow: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "show",
+        abstract: "Show one account.",
+        discussion: """
+            JSON: SharesReply.
+            """
+    )
+
+    @Argument(help: "The account.")
+    var name: String
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.ask(.sharesShow, .with { $0.account = name }, in: context) { $0.account(name, $1) }
+    }
+}
+
+/// `godwit account set`.
+struct AccountSet: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "set",
+        abstract: "Make or change an account.",
+        discussion: """
+            A user who is a member of none has an account of their own name. Those, and new ones, have the settings \
+            of the account 'default'. Quotas count what running jobs have asked for; 'none' takes one away. Needs \
+            the right admin. JSON: SharesReply.
+            """
+    )
+
+    @Argument(help: "The account.")
+    var name: String
+
+    @Option(help: ArgumentHelp("Its share against the others: 0.01 to 10000. At first 1.", valueName: "number"))
+    var weight: Double?
+
+    @Option(help: ArgumentHelp("The most vCPUs at once.", valueName: "vcpus"), transform: Limit.number)
+    var cpus: Double?
+
+    @Option(help: ArgumentHelp("The most memory at once.", valueName: "amount"), transform: Limit.bytes)
+    var memory: Double?
+
+    @Option(help: ArgumentHelp("The most GPUs at once.", valueName: "count"), transform: Limit.count)
+    var gpus: Double?
+
+    @Option(help: ArgumentHelp("The most jobs that run at once.", valueName: "count"), transform: Limit.count)
+    var jobs: Double?
+
+    @Option(help: ArgumentHelp("The longest run of each new job.", valueName: "duration"), transform: Limit.seconds)
+    var longestRun: Double?
+
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp("The highest priority that members may give. At first 0.", valueName: "number")
+    )
+    var highestPriority: Int32?
+
+    @Option(help: ArgumentHelp("Let a user use it; may be repeated.", valueName: "user"))
+    var addMember: [String] = []
+
+    @Option(help: ArgumentHelp("Take that back; may be repeated.", valueName: "user"))
+    var removeMember: [String] = []
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        var request = WireAccountSetRequest()
+        (request.account.name, request.account.members, request.removeMembers) = (name, addMember, removeMember)
+        if let weight { request.account.weight = weight }
+        if let cpus { request.account.quota.vcpus = cpus }
+        if let memory { request.account.quota.memoryBytes = memory }
+        if let gpus { request.account.quota.gpus = gpus }
+        if let jobs { request.account.quota.jobs = jobs }
+        if let longestRun { request.account.longestRunSeconds = longestRun }
+        if let highestPriority { request.account.highestPriority = highestPriority }
+        return try await options.ask(.accountSet, request, in: context) { $0.account(name, $1) }
+    }
+}
+
+/// `godwit account remove`.
+struct AccountRemove: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "remove",
+        abstract: "Remove an account that no job uses.",
+        discussion: """
+            Its usage is listed until it has faded. Needs the right admin. JSON: SharesReply.
+            """
+    )
+
+    @Argument(help: "The account.")
+    var name: String
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let request = WireAccountSetRequest.with { ($0.account.name, $0.remove) = (name, true) }
+        return try await options.ask(.accountSet, request, in: context) { _, _ in ["account \(name) is removed"] }
+    }
+}
+
+/// `godwit account half-life`.
+struct AccountHalfLife: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "half-life",
+        abstract: "Say how fast past usage fades.",
+        discussion: """
+            Needs the right admin. JSON: SharesReply.
+            """
+    )
+
+    @Argument(help: "After this time usage counts half. At first 7d.", transform: parseDuration)
+    var duration: Duration
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let request = WireAccountSetRequest.with { $0.halfLifeSeconds = duration.inSeconds }
+        return try await options.ask(.accountSet, request, in: context) { $0.accountTable($1) }
+    }
+}

@@ -1,0 +1,190 @@
+import ArgumentParser
+import JobModel
+import ControlMessages
+import Methods
+import NIO
+import SwiftProtobuf
+import Synchronization
+import Transport
+
+/// `godwit forward`.
+struct ForwardCommand: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "forward",
+        abstract: "Carry TCP connections from this machine to a port of a job, until it is stopped.",
+        discussion: """
+            Reaches your own jobs in any site, on ports where they listen themselves. When a job moves, its \
+            connections end and new ones follow it. An IPv4 address in place of the job needs the right admin, or \
+            'godwit access addresses add'. Whoever can connect to the local port acts as you. JSON: the address \
+            that it listens on, as a string.
+            """
+    )
+
+    @Argument(
+        help: ArgumentHelp(
+            "Where to listen. A port alone is on 127.0.0.1; 0 takes a free one.",
+            valueName: "local:port"
+        ),
+        transform: { try NamedPort($0.contains(":") ? $0 : "127.0.0.1:" + $0) }
+    )
+    var local: NamedPort
+
+    @Argument(
+        help: ArgumentHelp("A job's name or id, or an IPv4 address, and the port.", valueName: "job:port"),
+        transform: { try NamedPort($0) }
+    )
+    var target: NamedPort
+
+    @Option(
+        help: ArgumentHelp("The node that connects to the address. Default: the one that is asked.", valueName: "name")
+    )
+    var node: String?
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    /// As many as a node carries for one user; further ones wait.
+    private static let connectionLimit = 64
+
+    private var isForJob: Bool { IPv4Address(target.name) == nil }
+
+    func validate() throws {
+        if target.port == 0 { throw ValidationError("nothing listens on port 0") }
+        if node != nil, isForJob {
+            throw ValidationError("--node is for an IPv4 address; a job is found wherever it runs")
+        }
+    }
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        var request = WirePortOpenRequest.with { ($0.port, $0.node) = (UInt32(target.port), node ?? "") }
+        if isForJob { request.job = target.name } else { request.address = target.name }
+        let pass = try await options.withConnection(in: context) { try await $0.call(.portOpen, request) }
+        // Later the name may be another job's, and the agent that answers one in another network.
+        (request.job, request.node) = (pass.jobID, pass.node)
+        let agents = ConnectionRequest(agents: options.agents, identity: options.identity, timeout: options.timeout)
+        let forwarder = Forwarder(request, pass) { try await context.connect(agents) }
+        let listener = try await listen(on: forwarder.loop)
+        try await listener.executeThenClose { sockets in
+            var bound = local
+            bound.port = UInt16(listener.channel.localAddress?.port ?? 0)
+            try context.output.send(
+                options.outputOptions.output == .json
+                    ? "\"\(bound)\"\n"
+                    : oneLine("Forwarding \(bound) to \(target) through node \(pass.node). Ctrl-C ends it.") + "\n"
+            )
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                var count = 0
+                for try await socket in sockets {
+                    if count < Self.connectionLimit { count += 1 } else { try await group.next() }
+                    group.addTask(name: "forward") {
+                        guard let failure = await forwarder.carry(socket) else { return }
+                        context.diagnostics.write("godwit: \(oneLine(failure.message))\n")
+                    }
+                }
+            }
+        }
+        return .success
+    }
+
+    private func listen(on loop: any EventLoop) async throws -> NIOAsyncChannel<CarriedSocket, Never> {
+        do {
+            return try await ServerBootstrap(group: loop).serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+                .bind(host: local.name, port: Int(local.port), childChannelInitializer: CarriedSocket.wrap)
+        } catch {
+            throw CommandFailure(
+                .failure,
+                "cannot listen on \(local): \(error); take an address of this machine and a free port, or 0"
+            )
+        }
+    }
+}
+
+/// `NAME:PORT`, with an IPv6 address in brackets.
+struct NamedPort: Sendable, CustomStringConvertible {
+    let name: String
+    var port: UInt16
+
+    init(_ text: String) throws {
+        let colon = text.lastIndex(of: ":") ?? text.startIndex
+        name = text[..<colon].filter { !"[]".contains($0) }
+        guard !name.isEmpty, let port = UInt16(text[colon...].dropFirst()) else {
+            throw ArgumentProblem(description: "write a name or an address, a colon, and a port up to 65535")
+        }
+        self.port = port
+    }
+
+    var description: String { name.contains(":") ? "[\(name)]:\(port)" : "\(name):\(port)" }
+}
+
+/// Carries each local connection over a connection to an agent of its own, so that it outlives agents and passes.
+private final class Forwarder: Sendable {
+    private typealias Call = RPCExchange<WirePortConnectRequest, WirePortConnectReply>
+
+    let loop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
+    private let request: WirePortOpenRequest
+    private let connect: @Sendable () async throws -> any AgentConnection
+    private let state: Mutex<(pass: WirePortOpenReply, number: UInt32)>
+
+    init(
+        _ request: WirePortOpenRequest,
+        _ pass: WirePortOpenReply,
+        connect: @escaping @Sendable () async throws -> any AgentConnection
+    ) {
+        (self.request, self.connect) = (request, connect)
+        state = Mutex((pass, 0))
+    }
+
+    /// Gives what went wrong; that the local program hung up is nothing to tell.
+    func carry(_ socket: CarriedSocket) async -> CommandFailure? {
+        let standing = loop.makePromise(of: Call?.self)
+        do {
+            try await socket.carry { bytes in
+                guard let call = try await standing.futureResult.get() else { return }
+                guard let bytes else { return call.finish() }
+                // A failure is told by the replies, behind the bytes that came before it.
+                _ = try? await call.send(.with { $0.data = bytes })
+            } receive: {
+                defer { standing.succeed(nil) }
+                let agent = try await self.connect()
+                do { try await self.receive(from: agent, into: socket, standing) } catch {
+                    await agent.close()
+                    throw error
+                }
+                await agent.close()
+            }
+            return nil
+        } catch {
+            return (error as? RPCFailure).map { CommandFailure($0.wire) } ?? error as? CommandFailure
+        }
+    }
+
+    private func receive(
+        from agent: any AgentConnection,
+        into socket: CarriedSocket,
+        _ standing: EventLoopPromise<Call?>
+    ) async throws {
+        var call = try agent.exchange(.portConnect, nextConnection())
+        var replies = call.replies.makeAsyncIterator()
+        do { _ = try await replies.next() } catch let failure as RPCFailure
+            where [.notFound, .unavailable].contains(failure.code)
+        {
+            // The pass has run out, or the job has moved. No byte was sent yet.
+            let pass = try await agent.call(.portOpen, request)
+            state.withLock { $0 = (pass, 0) }
+            call = try agent.exchange(.portConnect, nextConnection())
+            replies = call.replies.makeAsyncIterator()
+            _ = try await replies.next()
+        }
+        standing.succeed(call)
+        while let reply = try await replies.next() {
+            if reply.isLast { await socket.finish() } else { try await socket.write(reply.data) }
+        }
+    }
+
+    private func nextConnection() -> WirePortConnectRequest {
+        let (pass, number) = state.withLock { state in
+            defer { state.number &+= 1 }
+            return state
+        }
+        return .with { ($0.node, $0.pass, $0.number) = (pass.node, pass.pass, number) }
+    }
+}

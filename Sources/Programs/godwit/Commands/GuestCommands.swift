@@ -1,0 +1,215 @@
+import ArgumentParser
+import JobModel
+import ControlMessages
+import FoundationEssentials
+import LinuxSystem
+import Methods
+import SwiftProtobuf
+import TLS
+
+/// `godwit site guest`.
+struct GuestGroup: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "guest",
+        abstract: "Let laptops and other machines without an agent into the cluster's network.",
+        subcommands: [GuestAdd.self, GuestList.self, GuestRemove.self]
+    )
+}
+
+/// `godwit site guest add`.
+struct GuestAdd: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "add",
+        abstract: "Print a configuration for any WireGuard client.",
+        discussion: """
+            Its private key is made here and sent nowhere, so it cannot be shown again. The guest reaches what \
+            `godwit site rule add --from guest:NAME` allows. JSON: GuestAddReply.
+            """
+    )
+
+    @Argument(help: "The guest's name, such as ada-laptop.")
+    var name: String
+    @Option(help: ArgumentHelp("When it ends: 12h, 2027-03-31, 2027-03-31T18:00 or never.", valueName: "when"))
+    var until = "90d"
+    @Option(help: ArgumentHelp("The gateway that it dials (default: one with a public address).", valueName: "node"))
+    var gateway: String?
+    @Option(help: ArgumentHelp("Where it reaches the gateway that --gateway names.", valueName: "host:port"))
+    var endpoint: String?
+    @Flag(help: "Have it ask the gateway for all names, so that JOB.godwit resolves.")
+    var names = false
+    @Flag(help: "Also show a QR code, on standard error; needs qrencode.")
+    var qr = false
+    @Option(help: ArgumentHelp("Write it to a new file that only you can read.", valueName: "file"))
+    var out: String?
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func validate() throws {
+        guard until == "never" || (try? PastMoment(until)) != nil else {
+            throw ValidationError(
+                "--until is a length (12h, 30d), a day (2027-03-31), a time (2027-03-31T18:00) or 'never'"
+            )
+        }
+        guard let endpoint else { return }
+        let parts = endpoint.split(separator: ":")
+        guard gateway != nil, Self.isPlain(endpoint), parts.count > 1, UInt16(parts[parts.count - 1]) ?? 0 > 0 else {
+            throw ValidationError("--endpoint is HOST:PORT, such as gw.example.org:7421, together with --gateway")
+        }
+    }
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        // What can fail does so before there is a guest whose key nobody has.
+        let secret = try SecureRandom.bytes(SealingKey.byteCount)
+        var request = WireGuest.with {
+            ($0.name, $0.gateway, $0.untilUnixSeconds) = (name, gateway ?? "", end(in: context))
+        }
+        request.publicKey = Data(try SealingKey(secret: secret).publicKey)
+        if qr { _ = try Self.code(of: "trial") }
+        if let out { try SecretStore.reserve(out) }
+        var reply: WireGuestAddReply
+        do {
+            reply = try await options.withConnection(in: context) { [request] in
+                try await $0.call(.guestAdd, request)
+            }
+            reply.endpoint = endpoint ?? reply.endpoint
+            // The way to the gateway cannot lead through the tunnel.
+            let port = reply.endpoint.lastIndex(of: ":") ?? reply.endpoint.endIndex
+            if let host = IPAddress(String(reply.endpoint[..<port].filter { !"[]".contains($0) })) {
+                reply.networks.removeAll { IPPrefix($0)?.contains(host) == true }
+            }
+            reply.configuration = try text(reply, secret: secret)
+        } catch {
+            if let out { try? FileSystem.removeAll(out) }
+            throw error
+        }
+        let text = reply.configuration
+        if let out { try SecretStore.replace(out, with: Array(exchange(&reply.configuration, with: "").utf8)) }
+        try options.print(reply, in: context) { _ in [out.map { "wrote \($0)" } ?? String(text.dropLast())] }
+        if qr { context.diagnostics.write(try Self.code(of: text)) }
+        advise(reply, in: context)
+        return .success
+    }
+
+    private func end(in context: CommandContext) -> Double {
+        guard let moment = try? PastMoment(until) else { return 0 }
+        if case .ago(let length) = moment { return context.now() + length.inSeconds }
+        return max(1, moment.seconds(in: context))
+    }
+
+    private static func isPlain(_ word: String) -> Bool {
+        word.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "[]:./-".contains($0)) }
+    }
+
+    private func text(_ reply: WireGuestAddReply, secret: [UInt8]) throws -> String {
+        // wg-quick(8) runs some lines of this file as root, so no agent may add one.
+        guard (reply.guest.addresses + reply.networks + [reply.endpoint, reply.nameServer]).allSatisfy(Self.isPlain)
+        else {
+            throw CommandFailure(
+                .failure,
+                "the agent's answer holds more than addresses; remove the guest, and ask a voter"
+            )
+        }
+        return """
+            [Interface]
+            PrivateKey = \(Data(secret).base64EncodedString())
+            Address = \(reply.guest.addresses.joined(separator: ", "))
+            MTU = \(reply.mtu)
+            \(names ? "DNS = \(reply.nameServer)\n" : "")
+            [Peer]
+            PublicKey = \(reply.gatewayKey.base64EncodedString())
+            Endpoint = \(reply.endpoint)
+            AllowedIPs = \(reply.networks.joined(separator: ", "))
+            PersistentKeepalive = 25
+
+            """
+    }
+
+    private func advise(_ reply: WireGuestAddReply, in context: CommandContext) {
+        let style = options.outputOptions.presentation(on: context.diagnostics, in: context)
+        var lines = [
+            "guest \(name) dials gateway \(oneLine(reply.guest.gateway)); it ends: \(style.end(of: reply.guest))",
+            "it needs a rule, such as: godwit site rule add --from guest:\(name) --to containers",
+        ]
+        if reply.endpointIsPrivate, endpoint == nil {
+            lines.append(
+                "\(reply.endpoint) is a private address: from outside, put the public one into the line Endpoint"
+            )
+        }
+        context.diagnostics.write(lines.joined(separator: "\n") + "\n")
+    }
+
+    /// Through a pipe, since everybody can read a program's arguments.
+    private static func code(of text: String) throws -> Drawing {
+        guard let program = ProcessRunner.find("qrencode") else {
+            throw CommandFailure(.failure, "--qr needs qrencode; install it: apt-get install qrencode")
+        }
+        let result = try ProcessRunner.runBlocking(
+            ProgramCommand(program, ["--type=UTF8", "--margin=2"]),
+            input: Array(text.utf8),
+            timeout: .seconds(20)
+        )
+        guard result.isSuccess else {
+            throw CommandFailure(.failure, "qrencode failed (\(oneLine(result.errorText))); use the text instead")
+        }
+        var drawing = Drawing()
+        // White on black, whatever the terminal's colours are.
+        for line in result.outputText.split(separator: "\n") {
+            drawing.add("\u{1B}[40;97m", String(line), "\u{1B}[0m\n")
+        }
+        return drawing
+    }
+}
+
+/// `godwit site guest list`.
+struct GuestList: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "list",
+        abstract: "List the guests with their addresses and dates.",
+        discussion: "JSON: GuestListReply."
+    )
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let reply = try await options.withConnection(in: context) { try await $0.call(.guestList) }
+        try options.print(reply, in: context) { style in
+            var table = Table(
+                columns: ["GUEST", "ADDRESS", "GATEWAY", "ENDS", "PROBLEM"].map { .init(title: $0, isOptional: true) }
+            )
+            table.rows = reply.guests.map { guest in
+                [
+                    .init(guest.name, .strong), .init(guest.addresses.first ?? ""), .init(guest.gateway),
+                    .init(style.end(of: guest)), .init(guest.problem, .bad),
+                ]
+            }
+            return reply.guests.isEmpty ? ["no guests; `godwit site guest add NAME` adds one"] : table.lines(style)
+        }
+        return .success
+    }
+}
+
+/// `godwit site guest remove`.
+struct GuestRemove: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "remove",
+        abstract: "Shut a guest out, and remove the rules that name it.",
+        discussion: "JSON: GuestListReply, with the guests that are left."
+    )
+
+    @Argument(help: "The guest's name.")
+    var name: String
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let reply = try await options.withConnection(in: context) {
+            try await $0.call(.guestRemove, .with { $0.name = name })
+        }
+        try options.print(reply, in: context) { _ in ["guest \(name) is removed, with its rules"] }
+        return .success
+    }
+}
+
+extension Presentation {
+    fileprivate func end(of guest: WireGuest) -> String {
+        guest.untilUnixSeconds > 0 ? moment(guest.untilUnixSeconds) : "never"
+    }
+}

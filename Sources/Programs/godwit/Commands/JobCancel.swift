@@ -1,0 +1,133 @@
+import ArgumentParser
+import JobModel
+import ControlMessages
+import LinuxSystem
+import Methods
+import SwiftProtobuf
+
+/// `godwit job cancel`.
+struct JobCancel: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "cancel",
+        abstract: "End jobs: their stop signal, and SIGKILL after the grace.",
+        discussion: """
+            Its logs are kept as long as the job is remembered; its checkpoints are deleted. To go on with it later, take \
+            'job checkpoint --stop' instead. A job that cannot be cancelled is named, and the others are cancelled.
+
+            --all and --label choose among your own jobs, or with --user among that user's, and ask first. JSON: \
+            JobCancelReply; for several or chosen jobs one on each line, with the field name.
+
+              godwit job cancel train 'sweep[17]' 'sweep[50-99]'
+              godwit job cancel --label project=x
+              godwit job cancel --all --yes
+            """
+    )
+
+    @Argument(
+        help: ArgumentHelp("Names or ids; the beginning of an id is enough.", valueName: "job"),
+        completion: jobCompletion
+    )
+    var jobs: [String] = []
+
+    @Flag(help: "All your jobs that have not ended.")
+    var all = false
+
+    @OptionGroup var filter: JobFilter
+
+    @Flag(name: [.customShort("y"), .long], help: "Do not ask.")
+    var yes = false
+
+    @Option(
+        help: ArgumentHelp("The time until SIGKILL. Default: the job's stop.grace, or 10s.", valueName: "duration"),
+        transform: parseDuration
+    )
+    var grace: Duration?
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func validate() throws {
+        try validateJobNames(jobs)
+        if jobs.isEmpty != (all || !filter.isEmpty) {
+            throw ValidationError("Either name jobs, or choose them with --all, --label or --user")
+        }
+        if let grace, grace <= .zero {
+            throw ValidationError("A grace of zero cannot be told from the default; the shortest is 1ms")
+        }
+    }
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        guard jobs.count == 1 else {
+            let chosen = jobs.isEmpty ? try await choose(in: context) : jobs.map { ($0, $0) }
+            return try await cancel(chosen, in: context)
+        }
+        var job = JobArgument()
+        job.job = jobs[0]
+        try await options.withConnection(in: context) { connection in
+            let reply = try await options.withProgress("cancelling", job, on: connection, in: context) {
+                try await connection.call(.jobCancel, request(job.job))
+            }
+            try options.print(reply, in: context) { _ in ["\(job.job) is \(printable(reply.state))"] }
+        }
+        return .success
+    }
+
+    private func request(_ job: String) -> WireJobCancelRequest {
+        .with { ($0.job.nameOrID, $0.graceSeconds) = (job, grace?.inSeconds ?? 0) }
+    }
+
+    /// The jobs that the options choose, once the user has agreed.
+    private func choose(in context: CommandContext) async throws -> [(id: String, name: String)] {
+        let (user, found) = try await options.withConnection(in: context) { connection in
+            guard let user = filter.user ?? connection.user else {
+                throw CommandFailure(.usage, "the certificate is not a user's; say whose jobs with --user")
+            }
+            var own = filter
+            own.user = user
+            let list = try await WireJobListRequest().allPages { [own] in try await own.page($0, on: connection) }
+            return (printable(user), list.jobs)
+        }
+        // An array or a workflow takes its jobs along.
+        let ids = Set(found.map(\.id))
+        let chosen = found.filter { !ids.contains($0.parentID) }
+        let what = "\(chosen.count) \(chosen.count == 1 ? "job" : "jobs") of \(user) (\(someOf(chosen.map(\.name))))"
+        if chosen.isEmpty {
+            context.diagnostics.write("godwit: \(user) has no such jobs; nothing was cancelled\n")
+        } else if !yes {
+            guard let answer = context.ask("Cancel \(what)? [y/N] ") else {
+                throw CommandFailure(.usage, "this would cancel \(what), and there is no terminal to ask on; add --yes")
+            }
+            guard ["y", "yes"].contains(trimmed(answer).lowercased()) else {
+                throw CommandFailure(.failure, "nothing was cancelled")
+            }
+        }
+        // Those that wait go first, or they would start in the room that the others leave.
+        let waiting = JobState.queued.rawValue
+        return (chosen.filter { $0.state == waiting } + chosen.filter { $0.state != waiting }).map { ($0.id, $0.name) }
+    }
+
+    /// Tries all, and ends with the status of the last that failed.
+    private func cancel(_ jobs: [(id: String, name: String)], in context: CommandContext) async throws -> ExitStatus {
+        let answers = try await options.withConnection(in: context) { connection in
+            try await options.withProgress("cancelling", in: context) {
+                try await jobs.mapAtOnce { job -> Result<String, CommandFailure> in
+                    do {
+                        return .success(try await connection.call(.jobCancel, request(job.id)).state)
+                    } catch let failure as CommandFailure { return .failure(failure) }
+                }
+            }
+        }
+        var status = ExitStatus.success
+        for (job, answer) in zip(jobs, answers) {
+            switch answer {
+            case .success(let state):
+                let summary = WireJobSummary.with { ($0.name, $0.state) = (job.name, state) }
+                // A reader that went away must not hide the failures.
+                try? options.print(summary, in: context) { _ in [printable("\(job.name) is \(state)")] }
+            case .failure(let failure):
+                CommandFailure(failure.status, "\(job.name): \(failure.message)").tell(in: context)
+                status = failure.status
+            }
+        }
+        return status
+    }
+}

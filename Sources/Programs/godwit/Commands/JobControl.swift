@@ -1,0 +1,185 @@
+import ArgumentParser
+import JobModel
+import ControlMessages
+import Methods
+import SwiftProtobuf
+
+/// The jobs that a command acts on.
+struct JobSelection: ParsableArguments {
+    @Argument(
+        help: ArgumentHelp(
+            "Names or ids. Default: all that fit the options, and that you may act on.",
+            valueName: "job"
+        ),
+        completion: jobCompletion
+    )
+    var jobs: [String] = []
+
+    @Option(
+        help: ArgumentHelp("Only jobs with this label; may be repeated.", valueName: "key=text"),
+        transform: parseLabel
+    )
+    var label: [Label] = []
+
+    @Option(help: ArgumentHelp("Only jobs in this state, also held or paused; may be repeated.", valueName: "state"))
+    var state: [String] = []
+
+    @Option(help: ArgumentHelp("Only jobs of this user.", valueName: "name"))
+    var user: String?
+
+    func validate() throws {
+        if user == "" { throw ValidationError("--user is empty") }
+        if label.byKey.count < label.count { throw ValidationError("a job has each label once; name each key once") }
+        if jobs.isEmpty, label.isEmpty, state.isEmpty, user == nil {
+            throw ValidationError("name jobs, or choose them with --label, --state or --user")
+        }
+    }
+
+    func request(_ verb: String) -> WireJobSteerRequest {
+        .with { ($0.verb, $0.jobs, $0.labels, $0.states, $0.user) = (verb, jobs, label.byKey, state, user ?? "") }
+    }
+}
+
+/// `godwit job hold`.
+struct JobHold: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "hold",
+        abstract: "Keep waiting jobs from starting.",
+        discussion: """
+            Of an array, a schedule or a workflow nothing more starts; what runs goes on. JSON: JobSteerReply.
+            """
+    )
+
+    @OptionGroup var jobs: JobSelection
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.steer(jobs.request("hold"), "held", in: context)
+    }
+}
+
+/// `godwit job release`.
+struct JobRelease: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "release",
+        abstract: "Let held jobs start.",
+        discussion: """
+            What an administrator has held, only an administrator releases. JSON: JobSteerReply.
+            """
+    )
+
+    @OptionGroup var jobs: JobSelection
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.steer(jobs.request("release"), "released", in: context)
+    }
+}
+
+/// `godwit job pause`.
+struct JobPause: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "pause",
+        abstract: "Let running jobs stand still where they are.",
+        discussion: """
+            They keep their memory and GPUs. The time does not count towards `longestRun`; deadlines do not wait. \
+            'godwit job checkpoint --stop' frees the node instead. JSON: JobSteerReply.
+            """
+    )
+
+    @OptionGroup var jobs: JobSelection
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.steer(jobs.request("pause"), "paused", in: context)
+    }
+}
+
+/// `godwit job resume`.
+struct JobResume: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "resume",
+        abstract: "Let paused jobs run on.",
+        discussion: """
+            What an administrator has paused, only an administrator resumes. JSON: JobSteerReply.
+            """
+    )
+
+    @OptionGroup var jobs: JobSelection
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.steer(jobs.request("resume"), "resumed", in: context)
+    }
+}
+
+/// `godwit job update`.
+struct JobUpdate: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "update",
+        abstract: "Change priority, account, queue, reservation or longest run.",
+        discussion: """
+            'none' is as if the job file had not said it. Of a job that runs only priority and longest run change, \
+            and only an administrator gives it more time. 'godwit job resize' changes CPU and memory. JSON: \
+            JobSteerReply.
+            """
+    )
+
+    @OptionGroup var jobs: JobSelection
+
+    @Option(parsing: .unconditional, help: ArgumentHelp("-1000 to 1000; higher ones start first.", valueName: "number"))
+    var priority: Int32?
+
+    @Option(
+        help: ArgumentHelp("The most tasks of an array that run at once; running tasks go on.", valueName: "number"),
+        transform: { text in
+            guard let limit = text == "none" ? 0 : UInt32(text), text == "none" || limit > 0 else {
+                throw ValidationError("write a number from 1, or none; 'godwit job hold' stops further starts")
+            }
+            return limit
+        }
+    )
+    var atOnce: UInt32?
+
+    @Option(help: ArgumentHelp("The new account.", valueName: "name"))
+    var account: String?
+
+    @Option(help: ArgumentHelp("The new queue.", valueName: "name"))
+    var queue: String?
+
+    @Option(help: ArgumentHelp("The new reservation.", valueName: "name"))
+    var reservation: String?
+
+    @Option(help: ArgumentHelp("The new longest run, from its start.", valueName: "duration"), transform: Limit.seconds)
+    var longestRun: Double?
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        var request = jobs.request("update")
+        func name(_ text: String) -> String { text == "none" ? "" : text }
+        if let priority { request.priority = priority }
+        if let atOnce { request.atOnce = atOnce }
+        if let account { request.account = name(account) }
+        if let queue { request.queue = name(queue) }
+        if let reservation { request.reservation = name(reservation) }
+        if let longestRun { request.longestRunSeconds = longestRun }
+        return try await options.steer(request, "updated", in: context)
+    }
+}
+
+extension ClusterOptions {
+    func steer(
+        _ request: WireJobSteerRequest,
+        _ done: String,
+        in context: CommandContext
+    ) async throws -> ExitStatus {
+        let reply = try await withConnection(in: context) { try await $0.call(.jobSteer, request) }
+        try print(reply, in: context) { $0.steering(reply, done) }
+        return reply.refusedCount > 0 ? .failure : reply.pending.isEmpty ? .success : .timedOut
+    }
+}

@@ -1,0 +1,107 @@
+import ArgumentParser
+import JobModel
+import LinuxSystem
+
+/// `godwit job cp`.
+struct JobCopy: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "cp",
+        abstract: "Copy a file or folder out of the container of a job, or into it.",
+        discussion: """
+            As with cp -r, the source goes into the destination if that is a folder, and otherwise takes its name. Links are \
+            copied as links; LINK/ copies the folder that it points to, and FOLDER/. only the content. Files are replaced, \
+            folders merged. The job must run, and its image must have tar, as this machine must. Write ./ before a path here \
+            that has a colon. There is no JSON.
+
+              godwit job cp train:/results/model.pt .
+              godwit job cp train:/results/latest/ best
+              godwit job cp ./inputs/. 'sweep[17]:/data'
+            """
+    )
+
+    /// A path here, or in a container.
+    struct Place: ExpressibleByArgument {
+        var job: String?
+        var path: String
+
+        init(argument: String) {
+            let head = argument.prefix { $0 != ":" }
+            let isInJob = !head.isEmpty && head.count < argument.count && !head.contains("/")
+            (job, path) = isInJob ? (String(head), String(argument.dropFirst(head.count + 1))) : (nil, argument)
+        }
+    }
+
+    @Argument(help: "The file or folder: PATH here, or JOB:PATH.")
+    var source: Place
+
+    @Argument(help: "The folder that it goes into, or its new name: JOB:PATH, or PATH here.")
+    var destination: Place
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func validate() throws {
+        if (source.job == nil) == (destination.job == nil) {
+            throw ValidationError("Write one side as JOB:PATH, and the other as a path here")
+        }
+        if source.path.isEmpty { throw ValidationError("Name the file or folder to copy") }
+        if destination.job == nil, !isFolder(destination.path), !isFolder(TarCopy.split(destination.path).folder) {
+            throw ValidationError("There is no folder \(TarCopy.split(destination.path).folder) here")
+        }
+        if source.job == nil, FileSystem.status(source.path) == nil {
+            throw ValidationError("There is no \(source.path) here")
+        }
+    }
+
+    private func isFolder(_ path: String) -> Bool {
+        FileSystem.status(path.isEmpty ? "." : path, followingLinks: true)?.kind == .folder
+    }
+
+    /// Asks tar, the only program that the image must have.
+    private func isFolder(_ path: String, in job: String, through agent: any AgentConnection) async throws -> Bool {
+        let words = ["tar", "-c", "-f", "-", "--no-recursion", (path.hasPrefix("/") ? "" : "./") + path + "/."]
+        let probe = try await RemoteCommand(words, in: job, through: agent)
+        probe.feed(from: nil)
+        var said: [UInt8] = []
+        let status = try await probe.status(output: { _ in }, errors: { said = (said + $0).suffix(2000) })
+        // After any other failure the copy itself tells what is wrong.
+        return status == 0
+            || !["No such file", "Not a directory"].contains { String(decoding: said, as: UTF8.self).contains($0) }
+    }
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let isInward = source.job == nil
+        return try await options.withConnection(in: context) { agent in
+            let job = source.job ?? destination.job ?? ""
+            let intoFolder =
+                isInward ? try await isFolder(destination.path, in: job, through: agent) : isFolder(destination.path)
+            let plan = TarCopy(source: source.path, destination: destination.path, isFolder: intoFolder)
+            let (own, remote) = plan.arguments(isInward: isInward)
+            let there = try await RemoteCommand(["tar"] + remote, in: job, through: agent)
+            let here = try AttachedProgram(ProgramCommand("tar", own))
+            defer { here.kill() }
+            async let complaint = here.errors?.lastWords() ?? ""
+            there.feed(from: isInward ? here.output : nil)
+            var said: [UInt8] = []
+            let status: Int32
+            do {
+                status = try await there.status {
+                    if !isInward { _ = await here.write($0) }
+                } errors: {
+                    said = (said + $0).suffix(2000)
+                }
+            } catch {
+                here.kill()
+                throw error
+            }
+            here.closeInput()
+            if status != 0, isInward { here.kill() }
+            let (ownStatus, ownWords) = (await here.status(), await complaint)
+            guard status != 0 || ownStatus != 0 else { return .success }
+            let words = status == 0 ? "here: \(ownWords)" : "in the container: \(String(decoding: said, as: UTF8.self))"
+            throw CommandFailure(
+                .failure,
+                "\(TarCopy.split(source.path).name) was not copied, or only in part; \(words)"
+            )
+        }
+    }
+}

@@ -1,0 +1,241 @@
+import ArgumentParser
+import JobModel
+import ControlMessages
+import FoundationEssentials
+import LinuxSystem
+import Methods
+import SwiftProtobuf
+import YAML
+
+/// `godwit job edit`.
+struct JobEdit: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "edit",
+        abstract: "Change a job in your editor.",
+        discussion: """
+            Opens its file in $VISUAL or $EDITOR. Priority, account, queue, reservation, longest run, memory and CPU \
+            limit are changed where the job is, as by 'update' and 'resize'. For anything else the job is cancelled and \
+            submitted anew, after a question; one that has ended is only submitted. When something is refused, your \
+            file is kept and named. JSON: what those commands give.
+
+              godwit job edit train
+              EDITOR='sed -i s/2GiB/4GiB/' godwit job edit train
+            """
+    )
+
+    @OptionGroup var job: JobArgument
+
+    @Flag(name: .shortAndLong, help: "Cancel and submit anew without asking.")
+    var yes = false
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let (shown, user) = try await options.withConnection(in: context) {
+            (try await $0.call(.jobShow, .with { $0.job = job.reference }), $0.user)
+        }
+        let now = Timestamp(seconds: context.now())
+        guard shown.job.parentID.isEmpty, let old = Self.parse(Array(shown.specificationJson.utf8), in: "/", now: now),
+            !shown.job.hasCounts || old.array != nil || old.schedule != nil,
+            try await !hasTemplates(shown.job, old, in: context)
+        else {
+            throw CommandFailure(
+                .failure,
+                "\(shown.job.name) is a workflow or a part of another job; use 'godwit job update' or 'resize', or submit its file anew"
+            )
+        }
+        // It holds the values of `env`.
+        let path =
+            "\(context.environment("TMPDIR") ?? "/tmp")/godwit-\(old.name)-\(UInt32.random(in: 0 ... .max)).yaml"
+        try File.replace(path, with: Array(old.document.yamlText.utf8), mode: 0o600)
+        do {
+            guard context.edit(path) else {
+                throw CommandFailure(.failure, "the editor has failed; name another in $EDITOR")
+            }
+            var document = try DocumentArgument.only(path).load(in: context)
+            document.workingDirectory = try File.workingDirectory()
+            let new = Self.parse(Array(document.content), in: document.workingDirectory, now: now)
+            if new == old {
+                context.diagnostics.write("godwit: nothing was changed\n")
+            } else if let new, !shown.job.hasEnded, Self.canChange(old, to: new, isParent: shown.job.hasCounts) {
+                try await change(shown.job.id, from: old, to: new, in: context)
+            } else {
+                try await replace(shown.job, old, with: new, as: document, by: user, in: context)
+            }
+        } catch var failure as CommandFailure {
+            failure.message = "\(withoutStop(failure.message)); your file is \(path)"
+            throw failure
+        }
+        try? FileSystem.removeAll(path)
+        return .success
+    }
+
+    /// Whether a schedule is that of a workflow, whose file is not known here.
+    private func hasTemplates(
+        _ job: WireJobSummary,
+        _ old: JobSpecification,
+        in context: CommandContext
+    ) async throws -> Bool {
+        guard old.schedule != nil, old.command.isEmpty else { return false }
+        let graph = try await options.withConnection(in: context) {
+            try await $0.call(.jobGraph, .with { $0.job.nameOrID = job.id })
+        }
+        return graph.jobs.contains { $0.name.hasPrefix(job.name + ".") }
+    }
+
+    private static func parse(_ bytes: [UInt8], in folder: String, now: Timestamp) -> JobSpecification? {
+        try? JobSpecificationParser.parse(YAMLDocument.read(bytes), folder: folder, now: now)
+    }
+
+    private static func uploads(of job: JobSpecification) -> [(path: String, digest: String)] {
+        var all = job.needs.filter { $0.need == .image }.map { ($0.path, job.files.imageDigest) }
+        for input in job.files.inputs ?? [] {
+            if case .upload(let path) = input.source { all.append((path, input.digest)) }
+        }
+        return all.compactMap { path, digest in digest.map { (path, $0) } }
+    }
+
+    /// Whether `update` and `resize` can make the one of the other.
+    private static func canChange(_ old: JobSpecification, to new: JobSpecification, isParent: Bool) -> Bool {
+        var changed = old
+        (changed.terms, changed.terms.warning) = (new.terms, old.terms.warning)
+        changed.array?.atOnce = new.array?.atOnce
+        if !isParent {
+            changed.resources.cpuLimit = new.resources.cpuLimit
+            // `resize` cannot lift the limit of the job's file.
+            changed.resources.memory = new.resources.memory ?? old.resources.memory
+        }
+        return changed == new
+    }
+
+    private func change(
+        _ id: String,
+        from old: JobSpecification,
+        to new: JobSpecification,
+        in context: CommandContext
+    ) async throws {
+        if new.terms != old.terms || new.array != old.array {
+            let (was, terms) = (old.terms, new.terms)
+            var request = WireJobSteerRequest.with { ($0.verb, $0.jobs) = ("update", [id]) }
+            if terms.priority != was.priority { request.priority = Int32(terms.priority) }
+            if new.array != old.array { request.atOnce = UInt32(new.array?.atOnce ?? 0) }
+            if terms.account != was.account { request.account = terms.account?.rawValue ?? "" }
+            if terms.queue != was.queue { request.queue = terms.queue?.rawValue ?? "" }
+            if terms.reservation != was.reservation { request.reservation = terms.reservation?.rawValue ?? "" }
+            if terms.longestRun != was.longestRun {
+                request.longestRunSeconds = try terms.longestRun?.inSeconds ?? Limit.seconds("none")
+            }
+            guard try await options.steer(request, "updated", in: context) != .failure else {
+                throw CommandFailure(.failure, "\(old.name) stays as it was")
+            }
+        }
+        guard new.resources != old.resources else { return }
+        var request = WireJobResizeRequest.with { $0.job.nameOrID = id }
+        if new.resources.cpuLimit != old.resources.cpuLimit {
+            request.cpuLimitVcpus = new.resources.cpuLimit?.rawValue ?? -1
+        }
+        if new.resources.memory != old.resources.memory { request.memoryBytes = new.resources.memory?.rawValue ?? 0 }
+        let reply = try await options.withConnection(in: context) { [request] in
+            try await $0.call(.jobResize, request)
+        }
+        try options.print(reply, in: context) { _ in ["\(old.name) was resized"] }
+    }
+
+    /// Nothing is cancelled before the leader has seen the new job and all its files.
+    private func replace(
+        _ job: WireJobSummary,
+        _ old: JobSpecification,
+        with new: JobSpecification?,
+        as document: WireDocument,
+        by user: String?,
+        in context: CommandContext
+    ) async throws {
+        guard job.user == user else {
+            throw CommandFailure(
+                .forbidden,
+                "this change takes a new job, which only \(job.user) can submit in that name"
+            )
+        }
+        // What an agent shows in the place of a value that it cannot open, or that the archive did not keep.
+        if let lost = new?.environment.first(where: { ["(sealed)", "(not kept)"].contains($0.value) }) {
+            throw CommandFailure(
+                .failure,
+                "the value of \(lost.name) is not known here; write it in, and submit the file"
+            )
+        }
+        if let lost = new?.privateParts.first(where: ["(sealed)", "(not kept)"].contains) {
+            throw CommandFailure(.failure, "a text or URL is not known here; replace '\(lost)', and submit the file")
+        }
+        guard job.hasEnded || new?.name ?? old.name == old.name else {
+            throw CommandFailure(.failure, "a job keeps its name; submit the file for another one")
+        }
+        let (was, now) = (Self.uploads(of: old), new.map(Self.uploads) ?? [])
+        if let moved = now.first(where: { one in !was.contains { $0 == one } && was.contains { $0.digest == one.digest }
+        }) {
+            throw CommandFailure(
+                .failure,
+                "\(moved.path) has the `sha256` of the file that was named before; remove that"
+            )
+        }
+        let (file, outcome) = (DocumentArgument.only(document.name), "the job stays as it is")
+        let plan = try await file.ask(
+            about: document,
+            outcome: outcome,
+            accepting: [],
+            enclosing: .content,
+            options: options,
+            in: context
+        ) { document in
+            try await options.withConnection(in: context) {
+                try await $0.call(.jobPlan, .with { $0.document = document })
+            }
+        }
+        guard plan.admission.verdict != .infeasible else {
+            let hint =
+                old.objective == nil || job.hasEnded ? "" : " (it is judged beside the old one; cancel that first)"
+            throw CommandFailure(.refused, "\(withoutStop(plan.admission.reason))\(hint); \(outcome)")
+        }
+        if !job.hasEnded { try await cancel(job, in: context) }
+        let reply = try await Submission(options: options).submit(
+            document,
+            as: file,
+            outcome: "it was not submitted",
+            in: context
+        )
+        try options.print(reply, in: context) { [$0.submissionText(reply)] }
+    }
+
+    private func cancel(_ job: WireJobSummary, in context: CommandContext) async throws {
+        let graph = try await options.withConnection(in: context) {
+            try await $0.call(.jobGraph, .with { $0.job.nameOrID = job.id })
+        }
+        let own = graph.jobs.firstIndex { $0.id == job.id }
+        let others = graph.jobs.filter { $0.after.contains { Int($0.from) == own } }.map(\.name)
+        guard others.isEmpty else {
+            throw CommandFailure(
+                .failure,
+                "this change takes a new job, and \(someOf(others)) wait for the old one; cancel them first"
+            )
+        }
+        let loss =
+            job.counts.nextTurnUnixSeconds > 0
+            ? "a run that has not ended is cancelled"
+            : job.startedUnixSeconds > 0 ? "what it has done is lost" : "it loses its place in the queue"
+        if !yes {
+            guard let answer = context.ask("Cancel \(printable(job.name)) and submit it anew (\(loss))? [y/N] ")
+            else {
+                throw CommandFailure(
+                    .usage,
+                    "this change takes a new job (\(loss)), and there is no terminal to ask on; add --yes"
+                )
+            }
+            guard ["y", "yes"].contains(trimmed(answer).lowercased()) else {
+                throw CommandFailure(.failure, "nothing was changed")
+            }
+        }
+        _ = try await options.withConnection(in: context) {
+            try await $0.call(.jobCancel, .with { $0.job.nameOrID = job.id })
+        }
+        _ = try await JobFollower(options: options).wait(for: job.id, in: context) { $0.hasEnded }
+    }
+}

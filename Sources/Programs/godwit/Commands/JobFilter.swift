@@ -1,0 +1,55 @@
+import ArgumentParser
+import JobModel
+import ControlMessages
+import FoundationEssentials
+import LinuxSystem
+import Methods
+import SwiftProtobuf
+
+/// Chooses among the jobs of a list, by what an agent cannot be asked for.
+struct JobFilter: ParsableArguments {
+    @Option(
+        help: ArgumentHelp("Only jobs with this label; may be repeated.", valueName: "key=text"),
+        transform: parseLabel
+    )
+    var label: [Label] = []
+
+    @Option(help: ArgumentHelp("Only jobs of this user.", valueName: "name"))
+    var user: String?
+
+    /// Whether every job fits.
+    var isEmpty: Bool { label.isEmpty && user == nil }
+
+    func validate() throws {
+        if user == "" { throw ValidationError("--user is empty") }
+        if label.byKey.count < label.count { throw ValidationError("a job has each label once; name each key once") }
+    }
+
+    /// One page without the jobs that do not fit, or were submitted before `since`.
+    func page(
+        _ request: WireJobListRequest,
+        since: Double? = nil,
+        on connection: any AgentConnection
+    ) async throws -> WireJobListReply {
+        var page = try await connection.call(.jobList, request)
+        if let user { page.jobs.removeAll { $0.user != user } }
+        if let since { page.jobs.removeAll { $0.submittedUnixSeconds < since } }
+        guard !label.isEmpty else { return page }
+        // A list has no labels: each job is asked for.
+        page.jobs = try await page.jobs.mapAtOnce { try await hasLabels($0.id, on: connection) ? $0 : nil }
+            .compactMap { $0 }
+        return page
+    }
+
+    private func hasLabels(_ id: String, on connection: any AgentConnection) async throws -> Bool {
+        struct Specification: Decodable { var labels: [String: String]? }
+        do {
+            let json = try await connection.call(.jobShow, .with { $0.job.nameOrID = id }).specificationJson
+            let labels = (try? JSONDecoder().decode(Specification.self, from: Data(json.utf8)))?.labels
+            return label.allSatisfy { labels?[$0.key] == $0.value }
+        } catch let failure as CommandFailure where failure.status == .notFound {
+            // It was forgotten meanwhile.
+            return false
+        }
+    }
+}

@@ -1,0 +1,154 @@
+import ArgumentParser
+import JobModel
+import ControlMessages
+import Methods
+import SwiftProtobuf
+
+/// `godwit job list`.
+struct JobList: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "list",
+        abstract: "List the jobs that have not ended.",
+        discussion: """
+            Oldest first, printed while they are read; --sort has to read all first. -o name prints only names, -o wide \
+            all columns. JSON: JobListReply.
+
+              godwit job list --user ada --label project=x
+              godwit job list --since 2h --state failed -o name
+              godwit job list --sort cpu-time --reverse -o wide
+            """
+    )
+
+    /// How a list is printed.
+    enum Format: String, OutputChoice { case table, wide, name, json }
+
+    /// What a list is sorted by.
+    enum Order: String, ExpressibleByArgument, CaseIterable {
+        case name, state, user, node, priority, submitted, ended, deadline
+        case cpuTime = "cpu-time"
+
+        /// Rising; a moment that a job does not have comes last.
+        func key(of job: WireJobSummary) -> (String, Double) {
+            switch self {
+            case .name: (job.name, 0)
+            case .state: (job.state, 0)
+            case .user: (job.user, 0)
+            case .node: (job.node, 0)
+            case .priority: ("", Double(job.priority))
+            case .submitted: ("", job.submittedUnixSeconds)
+            case .ended: ("", job.endedUnixSeconds > 0 ? job.endedUnixSeconds : .infinity)
+            case .deadline: ("", job.hasDeadline ? job.deadlineUnixSeconds : .infinity)
+            case .cpuTime: ("", job.consumedCpuSeconds)
+            }
+        }
+    }
+
+    @Flag(name: [.customShort("a"), .long], help: "Also list the jobs that have ended.")
+    var all = false
+
+    @Option(
+        help: ArgumentHelp("Only jobs in this state; may be repeated.", valueName: "state"),
+        completion: .list(JobState.allCases.map(\.rawValue))
+    )
+    var state: [String] = []
+
+    @Option(
+        help: ArgumentHelp("Only the tasks of this array that have begun, or are next.", valueName: "job"),
+        completion: jobCompletion
+    )
+    var tasksOf: String?
+
+    @OptionGroup var filter: JobFilter
+
+    @Option(
+        help: ArgumentHelp("Only jobs submitted since then, ended ones too: 2h, 2026-11-21.", valueName: "when"),
+        transform: PastMoment.init
+    )
+    var since: PastMoment?
+
+    @Option(help: ArgumentHelp("Sort by this, rising.", valueName: "key"))
+    var sort: Order?
+
+    @Flag(help: "The last comes first.")
+    var reverse = false
+
+    @OptionGroup var watching: WatchOptions
+    @OptionGroup(title: "Global options") var global: GlobalOptions<Format>
+
+    private var format: Format { global.outputOptions.output }
+
+    func validate() throws {
+        for state in state where JobState(rawValue: state) == nil {
+            let known = JobState.allCases.map(\.rawValue).joined(separator: ", ")
+            throw ValidationError("'\(state)' is not a state of a job; there are \(known)")
+        }
+    }
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let options = global.printing(format == .json ? .json : .table)
+        var request = WireJobListRequest()
+        // Who asks for a state that only ended jobs have wants to see those.
+        request.includeEnded = all || since != nil || state.contains { JobState(rawValue: $0)?.isFinal == true }
+        (request.states, request.tasksOf) = (state, tasksOf ?? "")
+        let none = [request.includeEnded ? "no jobs" : "no jobs; --all shows those that have ended"]
+        let start = since?.seconds(in: context)
+        let isSorted = sort != nil || reverse
+        guard watching.watch || format == .json || isSorted else {
+            var (layout, hasJobs) = (Table.Layout(), false)
+            try await options.withConnection(in: context) { connection in
+                try await request.forEachPage {
+                    try await filter.page($0, since: start, on: connection)
+                } _: { page in
+                    if !page.nextPageToken.isEmpty { layout.isContinued = true }
+                    guard !page.jobs.isEmpty || page.nextPageToken.isEmpty && !hasJobs else { return }
+                    hasJobs = true
+                    try options.print(shown(page), in: context) { lines(page.jobs, or: none, $0, &layout) }
+                }
+            }
+            return .success
+        }
+        // A picture shows no more than its first page.
+        let isPicture = watching.watch && context.output.isTerminal && format != .json
+        let needsAll = !isPicture || isSorted || !filter.isEmpty || start != nil
+        request.pageSize = 250
+        try await options.printRepeatedly(every: watching.period, in: context) { connection in
+            guard needsAll else { return try await connection.call(.jobList, request) }
+            var reply = try await request.allPages { try await filter.page($0, since: start, on: connection) }
+            if let sort { reply.jobs.sort { sort.key(of: $0) < sort.key(of: $1) } }
+            if reverse { reply.jobs.reverse() }
+            return shown(reply)
+        } table: {
+            var layout = Table.Layout()
+            return lines($0.jobs, or: none, $1, &layout)
+        }
+        return .success
+    }
+
+    /// Names go to other commands, which would take the note on an answer's age for more of them.
+    private func shown(_ reply: WireJobListReply) -> WireJobListReply {
+        format == .name ? .with { $0.jobs = reply.jobs } : reply
+    }
+
+    private func lines(
+        _ jobs: [WireJobSummary],
+        or none: [String],
+        _ style: Presentation,
+        _ layout: inout Table.Layout
+    ) -> [String] {
+        if format == .name { return jobs.map { printable($0.name) } }
+        if jobs.isEmpty { return none }
+        var (table, style) = (style.table(of: jobs), style)
+        if format == .wide {
+            style.width = nil
+            // Before the note, whose length varies most.
+            let place = table.columns.count - 1
+            let titles = ["USER", "ACCOUNT", "QUEUE", "PRIORITY"]
+            table.columns.insert(contentsOf: titles.map { .init(title: $0, isOptional: true) }, at: place)
+            for (row, job) in jobs.enumerated() {
+                let texts = [job.user, job.account, job.queue, String(job.priority)]
+                table.rows[row].insert(contentsOf: texts.map { .init($0) }, at: place)
+            }
+        }
+        return table.lines(style, &layout)
+    }
+}

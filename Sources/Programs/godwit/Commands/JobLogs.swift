@@ -1,0 +1,267 @@
+import ArgumentParser
+import JobModel
+import ControlMessages
+import FoundationEssentials
+import LinuxSystem
+import Methods
+import SwiftProtobuf
+import Synchronization
+
+/// `godwit job logs`.
+struct JobLogs: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "logs",
+        abstract: "Print what jobs wrote.",
+        discussion: """
+            The job's standard output goes to standard output, its standard error to standard error. JSON: one LogLine on each line; \
+            text is base64. A terminal is shown control characters as escapes, unless you say --raw; a pipe gets every byte.
+
+            With several jobs each line begins with the name, and JSON has the field job. They are printed one after the \
+            other, or with --follow as they write.
+
+              godwit job logs train --since 10min
+              godwit job logs --follow server client
+            """
+    )
+
+    @Argument(
+        help: ArgumentHelp("Names or ids; the beginning of an id is enough.", valueName: "job"),
+        completion: jobCompletion
+    )
+    var jobs: [String]
+
+    @Option(
+        help: ArgumentHelp("Only lines written since then: 10min, 2026-11-21T09:00.", valueName: "when"),
+        transform: PastMoment.init
+    )
+    var since: PastMoment?
+
+    @Flag(name: [.customShort("f"), .long], help: "Go on until the job has ended.")
+    var follow = false
+
+    @Option(name: [.customShort("n"), .long], help: ArgumentHelp("Only the last lines.", valueName: "count"))
+    var tail: UInt32?
+
+    @Flag(help: "Only standard output.")
+    var stdout = false
+
+    @Flag(help: "Only standard error.")
+    var stderr = false
+
+    @Flag(name: [.customShort("t"), .long], help: "Put the time before each line.")
+    var timestamps = false
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func validate() throws {
+        // Each job that is followed takes a connection.
+        try validateJobNames(jobs, limit: follow ? 64 : 1000)
+        if tail == 0 { throw ValidationError("--tail 0 would print nothing; leave it out to print all") }
+    }
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        var request = WireJobLogsRequest()
+        request.follow = follow
+        request.tailLines = tail ?? 0
+        request.noStdout = stderr && !stdout
+        request.noStderr = stdout && !stderr
+        if follow { context.onInterrupt("") }
+        var reader = LogReader(request: request, options: options, showsTimes: timestamps)
+        reader.since = since?.seconds(in: context) ?? -.infinity
+        guard jobs.count > 1 else {
+            try await reader.print(jobs[0], in: context)
+            return .success
+        }
+        reader.nameWidth = jobs.map { printable($0).count }.max()
+        let statuses = try await jobs.mapAtOnce(limit: follow ? jobs.count : 1) { [reader] job -> ExitStatus in
+            do { try await reader.print(job, in: context) } catch let failure as CommandFailure {
+                // When nobody reads any more the others are cancelled, which is no news.
+                try Task.checkCancellation()
+                CommandFailure(failure.status, "\(job): \(failure.message)").tell(in: context)
+                return failure.status
+            }
+            return .success
+        }
+        return statuses.last { $0 != .success } ?? .success
+    }
+}
+
+/// Prints what a job writes: for `job logs` and `run`.
+struct LogReader {
+    /// How much of a line is kept back until its end comes, when several jobs share the output.
+    private static let lineLimitBytes = 64 << 10
+    /// Keeps the writes of several jobs apart.
+    private static let writing = Mutex(())
+
+    var request: WireJobLogsRequest
+    var options: ClusterOptions
+    var showsTimes = false
+    var since = -Double.infinity
+    /// The room for the job's name before each line; nil when it is the only one.
+    var nameWidth: Int?
+    /// Whether an agent has just answered for the job, so that one that does not is looked for from the start.
+    var isJobKnown = false
+
+    /// Prints the job's lines, until it has ended if the request says so.
+    func print(_ job: String, in context: CommandContext) async throws {
+        var request = request
+        request.job.nameOrID = job
+        let style = options.outputOptions.presentation(on: context.output, in: context)
+        // Whether the last bytes of each stream ended a line.
+        var isOpen = (output: false, error: false)
+        var place = LogPlace()
+        var attempts = 0
+        var begun: [Bool: WireLogLine] = [:]
+        defer { try? show([false, true].compactMap { begun[$0] }, of: job, &isOpen, style, context) }
+        while true {
+            do {
+                let question = request
+                try await options.withConnection(in: context) { connection in
+                    try await connection.stream(.jobLogs, question) { reply in
+                        let lines = place.new(reply.lines)
+                        // An agent that has nothing new to say is not better than none.
+                        if !lines.isEmpty { attempts = 0 }
+                        if place.hasGap {
+                            context.diagnostics.write(
+                                "godwit: lines are missing here; 'godwit job logs \(job)' has all that are kept\n"
+                            )
+                            place.hasGap = false
+                        }
+                        let wanted = lines.filter { $0.timeUnixSeconds >= since }
+                        try show(whole(wanted, &begun), of: job, &isOpen, style, context)
+                    }
+                }
+                return
+            } catch let failure as CommandFailure where failure.status == .unreachable {
+                guard request.follow, place.isKnown || isJobKnown else { throw failure }
+                // The job lives on while its agent restarts.
+                if attempts == 0 {
+                    context.diagnostics.write("godwit: \(oneLine(failure.message)); looking for it again\n")
+                }
+                // What has ended writes nothing more: then the reason is another one.
+                if attempts > 0, await hasEnded(job, in: context) { throw failure }
+                guard attempts < JobFollower.reconnectLimit else { throw failure }
+                attempts += 1
+                place.begin(isTail: self.request.tailLines > 0)
+                request.tailLines = LogPlace.tailLineCount
+                try await context.sleep(.seconds(1))
+            }
+        }
+    }
+
+    /// Joins the parts of lines where those of another job could come between; `begun` has each stream's rest.
+    private func whole(_ lines: [WireLogLine], _ begun: inout [Bool: WireLogLine]) -> [WireLogLine] {
+        guard nameWidth != nil, options.outputOptions.output == .table else { return lines }
+        return lines.compactMap { part in
+            var line =
+                begun.removeValue(forKey: part.isStderr)
+                ?? .with { ($0.timeUnixSeconds, $0.isStderr) = (part.timeUnixSeconds, part.isStderr) }
+            line.text += part.text
+            guard part.isPartial, line.text.count < Self.lineLimitBytes else { return line }
+            begun[part.isStderr] = line
+            return nil
+        }
+    }
+
+    /// Whether an agent says that the job has ended.
+    private func hasEnded(_ job: String, in context: CommandContext) async -> Bool {
+        var request = WireJobShowRequest()
+        request.job.nameOrID = job
+        let question = request
+        let reply = try? await options.withConnection(in: context) { try await $0.call(.jobShow, question) }
+        return reply?.job.hasEnded ?? false
+    }
+
+    private func show(
+        _ lines: [WireLogLine],
+        of job: String,
+        _ isOpen: inout (output: Bool, error: Bool),
+        _ style: Presentation,
+        _ context: CommandContext
+    ) throws {
+        if options.outputOptions.output == .json {
+            let start = nameWidth == nil ? "{" : "{\"job\":\(try Google_Protobuf_StringValue(job).jsonString()),"
+            for line in lines {
+                let text = start + (try jsonText(line, isIndented: false)).dropFirst()
+                try Self.writing.withLock { _ in try context.output.send(text) }
+            }
+            return
+        }
+        let name = printable(job)
+        let prefix = nameWidth.map { name + String(repeating: " ", count: $0 - name.count) + " | " } ?? ""
+        // Lines in a row for one stream leave in one write.
+        var pending: [UInt8] = []
+        var isError = false
+        func flush() throws {
+            try Self.writing.withLock { [pending, isError] _ in
+                if isError {
+                    try? context.diagnostics.send(pending)
+                } else {
+                    try context.output.send(pending)
+                }
+            }
+            pending = []
+        }
+        for line in lines {
+            if line.isStderr != isError {
+                if !pending.isEmpty { try flush() }
+                isError = line.isStderr
+            }
+            let continues = isError ? isOpen.error : isOpen.output
+            pending += prefix.utf8
+            if showsTimes, !continues { pending += Array("\(style.clock(line.timeUnixSeconds)) ".utf8) }
+            pending += line.text
+            if !line.isPartial { pending.append(0x0A) }
+            if isError { isOpen.error = line.isPartial } else { isOpen.output = line.isPartial }
+        }
+        if !pending.isEmpty { try flush() }
+    }
+}
+
+/// How far output was read, so that it can be gone on with after a connection broke: lines have a time and no number.
+struct LogPlace {
+    /// How many of the last lines are asked for then; an agent sends no more.
+    static let tailLineCount: UInt32 = 10_000
+
+    private var time = -Double.infinity
+    private var firstTime: Double?
+    /// Lines of exactly that time that were read.
+    private var count = 0
+    /// Lines of that time that come once more.
+    private var known = 0
+    private var isBeginning = false
+    /// Whether more was written since than came again.
+    var hasGap = false
+
+    /// Whether anything was read.
+    var isKnown: Bool { time > -.infinity }
+
+    /// The same lines come again from here on, or the last of them; `isTail`: those that were read first had others of
+    /// their time before them.
+    mutating func begin(isTail: Bool = false) {
+        known = isTail && time == firstTime ? .max : count
+        isBeginning = true
+    }
+
+    /// Those of these lines that were not read before.
+    mutating func new(_ lines: [WireLogLine]) -> [WireLogLine] {
+        if isBeginning, let first = lines.first {
+            (hasGap, isBeginning) = (first.timeUnixSeconds > time && isKnown, false)
+        }
+        firstTime = firstTime ?? lines.first?.timeUnixSeconds
+        return lines.filter { line in
+            if line.timeUnixSeconds < time, known > 0 { return false }
+            if line.timeUnixSeconds == time, known > 0 {
+                known -= 1
+                return false
+            }
+            known = 0
+            if line.timeUnixSeconds > time {
+                (time, count) = (line.timeUnixSeconds, 1)
+            } else if line.timeUnixSeconds == time {
+                count += 1
+            }
+            return true
+        }
+    }
+}

@@ -1,0 +1,264 @@
+import ArgumentParser
+import JobModel
+import ControlMessages
+import Methods
+
+/// `godwit job`.
+struct JobGroup: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "job",
+        abstract: "Submit jobs, follow them, act on them.",
+        subcommands: [
+            JobSubmit.self, JobPlan.self, JobList.self, JobShow.self, JobWatch.self, JobWait.self, JobExplain.self,
+            JobLogs.self, JobExec.self, JobCopy.self,
+            JobHold.self, JobRelease.self, JobPause.self, JobResume.self, JobUpdate.self, JobEdit.self,
+            JobCheckpoint.self, JobRestore.self, JobResize.self, JobMigrate.self, JobCancel.self,
+            JobRestart.self, JobTrigger.self, JobGraph.self, JobConvert.self,
+        ]
+    )
+}
+
+/// `godwit job show`.
+struct JobShow: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "show",
+        abstract: "Show one job: progress, resources, checkpoints, latest decisions.",
+        discussion: """
+            JSON: JobShowReply; its field specificationJson holds the job as the agent understood it. The values of env, \
+            the texts of files and the tokens in URLs are "(hidden)" for all but administrators and the job's owner with the right submit.
+            """
+    )
+
+    @OptionGroup var job: JobArgument
+    @OptionGroup var watching: WatchOptions
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        var request = WireJobShowRequest()
+        request.job = job.reference
+        let question = request
+        try await options.printRepeatedly(every: watching.period, in: context) {
+            try await $0.call(.jobShow, question)
+        } table: {
+            $1.jobDetail($0)
+        }
+        return .success
+    }
+}
+
+/// `godwit job watch`.
+struct JobWatch: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "watch",
+        abstract: "Follow a job, or all of them, live.",
+        discussion: """
+            On a terminal the picture is redrawn in place; else one line is printed for each decision and each change. Ends when the \
+            job has ended. JSON: one JobWatchReply on each line.
+            """
+    )
+
+    @Argument(
+        help: ArgumentHelp("The job's name or id. Default: all jobs.", valueName: "job"),
+        completion: jobCompletion
+    )
+    var job: String?
+
+    @Option(help: ArgumentHelp("The time between two pictures.", valueName: "duration"), transform: parseDuration)
+    var interval: Duration = .seconds(1)
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await JobFollower(options: options, interval: interval).watch(job, in: context)
+        return .success
+    }
+}
+
+/// Follows jobs with a watch: for `job watch` and `job submit --wait`.
+struct JobFollower {
+    /// How often an agent that went away is looked for, once a second: longer than its restart or upgrade takes.
+    static let reconnectLimit = 120
+    private static let program = "godwit"
+
+    var options: ClusterOptions
+    var interval: Duration = .seconds(1)
+    /// What Ctrl-C says besides ending the command.
+    var interruptNote = ""
+
+    /// Shows the watch until the job has ended, or for ever when no job is named.
+    ///
+    /// Jobs live on while their agent restarts; so does the watch. Returns the jobs as they were shown last.
+    @discardableResult
+    func watch(_ job: String?, in context: CommandContext) async throws -> [WireJobSummary] {
+        let isLive = context.output.isTerminal && options.outputOptions.output == .table
+        context.onInterrupt((isLive ? LiveScreen.restoration : "") + interruptNote)
+        var picture = WatchPicture(options: options.outputOptions, context: context, isLive: isLive)
+        defer { if isLive { context.output.write(LiveScreen.restoration) } }
+        var request = WireJobWatchRequest()
+        if let job { request.job.nameOrID = job }
+        request.intervalMilliseconds = UInt32(clamping: max(100, interval.nanoseconds / 1_000_000))
+        var attempts = 0
+        while true {
+            do {
+                let question = request
+                try await options.withConnection(in: context) { connection in
+                    try await connection.follow(.jobWatch, question) { reply in
+                        attempts = 0
+                        try picture.show(reply)
+                        return job == nil || !picture.isOver
+                    }
+                }
+                return picture.jobs
+            } catch let failure as CommandFailure where failure.status == .unreachable && picture.hasShown {
+                if attempts == 0 {
+                    context.diagnostics.write("godwit: \(oneLine(failure.message)); looking for it again\n")
+                }
+                guard attempts < Self.reconnectLimit else { throw failure }
+                attempts += 1
+                picture.forgetScreen()
+                try await context.sleep(.seconds(1))
+            }
+        }
+    }
+
+    /// What is said of a job that has ended; nil when it completed.
+    static func failure(of job: WireJobSummary) -> CommandFailure? {
+        guard job.state != JobState.completed.rawValue else { return nil }
+        let reason = withoutStop(oneLine(job.message))
+        // One command to go on with is enough.
+        let remedy = reason.contains("`\(program) ") ? "" : "; see 'godwit job explain \(job.id)'"
+        return CommandFailure(
+            .failure,
+            "job \(job.name) \(job.state == "cancelled" ? "was cancelled" : job.state)"
+                + (reason.isEmpty ? "" : ": \(reason)") + remedy
+        )
+    }
+
+    /// Watches the job to its end and reports its fate.
+    func follow(_ id: String, in context: CommandContext) async throws -> ExitStatus {
+        let shown = try await watch(id, in: context).first
+        var request = WireJobShowRequest()
+        request.job.nameOrID = id
+        let question = request
+        var reply = WireJobShowReply()
+        do {
+            reply = try await options.withConnection(in: context) { try await $0.call(.jobShow, question) }
+        } catch let
+            failure as CommandFailure where failure.status == .unreachable
+        {
+            // Its agent may have stopped since; who waits for the job wants its fate.
+            guard let shown, shown.hasEnded else { throw failure }
+            reply.job = shown
+        }
+        let job = reply.job
+        guard job.hasEnded else {
+            throw CommandFailure(
+                .failure,
+                "the agent ended the watch while job \(id) is \(job.state); follow it again with 'godwit job watch \(id)'"
+            )
+        }
+        if options.outputOptions.output == .json {
+            try context.output.send(jsonText(reply, isIndented: context.output.isTerminal))
+        }
+        if let failure = Self.failure(of: job) { throw failure }
+        if options.outputOptions.output == .table {
+            let style = options.outputOptions.presentation(on: context.output, in: context)
+            try context.output.send(style.ending(job) + "\n")
+        }
+        return .success
+    }
+}
+
+/// The watch as it is shown: a picture in place, lines, or JSON.
+private struct WatchPicture {
+    private let options: OutputOptions
+    private let context: CommandContext
+    private let isLive: Bool
+    private let height: Int
+    private var view = WatchView()
+    private var screen: LiveScreen
+    private(set) var hasShown = false
+
+    init(options: OutputOptions, context: CommandContext, isLive: Bool) {
+        (self.options, self.context, self.isLive) = (options, context, isLive)
+        height = context.output.height ?? 24
+        screen = LiveScreen(height: height)
+    }
+
+    /// The jobs as they were shown last.
+    var jobs: [WireJobSummary] { view.jobs }
+
+    /// Whether every watched job has ended.
+    var isOver: Bool { !view.jobs.isEmpty && view.jobs.allSatisfy(\.hasEnded) }
+
+    /// Something else was written: the next picture starts below it.
+    mutating func forgetScreen() { screen = LiveScreen(height: height) }
+
+    mutating func show(_ reply: WireJobWatchReply) throws {
+        view.receive(reply)
+        hasShown = true
+        var style = options.presentation(on: context.output, in: context)
+        // Distances are told from the agent's clock, to which all its times belong.
+        if reply.timeUnixSeconds > 0 { style.now = reply.timeUnixSeconds }
+        if options.output == .json {
+            try context.output.send(jsonText(reply, isIndented: false))
+        } else if isLive {
+            try context.output.send(screen.redraw(view.lines(style, height: height)))
+        } else {
+            let lines = view.newLines(style)
+            if !lines.isEmpty { try context.output.send(lines.joined(separator: "\n") + "\n") }
+        }
+    }
+}
+
+/// A sentence as part of a longer one.
+func withoutStop(_ sentence: String) -> String { sentence.hasSuffix(".") ? String(sentence.dropLast()) : sentence }
+
+/// `godwit job explain`.
+struct JobExplain: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "explain",
+        abstract: "Tell a job's story: what was decided, when and why.",
+        discussion: """
+            With --figure the story is also drawn: consumed against desired CPU time, allocation and usage, decisions numbered with \
+            their sentences, as one SVG file. JSON: JobExplainReply.
+            """
+    )
+
+    @OptionGroup var job: JobArgument
+
+    @Option(
+        help: ArgumentHelp("Also draw the story into this SVG file.", valueName: "file"),
+        completion: .file(extensions: ["svg"])
+    )
+    var figure: String?
+
+    @Flag(
+        name: [.customShort("a"), .long],
+        help: "Tell every decision with its reason, also each change of the CPU that the job gets."
+    )
+    var all = false
+
+    @Option(help: ArgumentHelp("Only the newest decisions, at most this many; 0 for all.", valueName: "count"))
+    var limit: UInt32 = 0
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        var request = WireJobExplainRequest()
+        request.job = job.reference
+        request.limit = limit
+        try await options.withConnection(in: context) { connection in
+            let reply = try await connection.call(.jobExplain, request)
+            try options.print(reply, in: context) { $0.story(reply, tellsAll: all) }
+            guard let figure else { return }
+            let style = options.outputOptions.presentation(on: context.output, in: context)
+            let drawing = Figure(reply: reply, style: style.plain)
+            try File.replace(figure, with: Array(drawing.svg().utf8))
+            context.diagnostics.write("wrote \(figure)\n")
+            let missing = style.plain.missingSamples(reply)
+            if !missing.isEmpty { context.diagnostics.write("godwit: \(missing)\n") }
+        }
+        return .success
+    }
+}

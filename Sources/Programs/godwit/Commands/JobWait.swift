@@ -1,0 +1,123 @@
+import ArgumentParser
+import JobModel
+import ControlMessages
+import LinuxSystem
+import Methods
+import SwiftProtobuf
+
+/// `godwit job wait`.
+struct JobWait: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "wait",
+        abstract: "Wait until jobs have ended.",
+        discussion: """
+            Ends with 0 when all completed, 1 when one failed or was cancelled. Here --timeout is the longest wait for all of \
+            them, without a default; then the status is 7, and the jobs go on. JSON: one JobSummary on each line.
+
+              godwit job wait prepare train
+              godwit job wait sweep --timeout 2h
+            """
+    )
+
+    @Argument(help: ArgumentHelp("Names or ids.", valueName: "job"), completion: jobCompletion)
+    var jobs: [String]
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func validate() throws { try validateJobNames(jobs) }
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        // All names first: a wrong one is told at once, and a name may pass to another job during the wait.
+        let found = try await options.withConnection(in: context) { connection in
+            try await jobs.mapAtOnce { try await Self.find($0, on: connection) }.flatMap { $0 }
+        }
+        let follower = JobFollower(options: options)
+        guard let limit = options.timeout, !found.allSatisfy(\.hasEnded) else {
+            return try await follower.waitForAll(found, in: context)
+        }
+        return try await withThrowingTaskGroup(of: ExitStatus.self) { group in
+            group.addTask { try await follower.waitForAll(found, in: context) }
+            group.addTask {
+                try await context.sleep(limit)
+                throw CommandFailure(.timedOut, "the time of --timeout is over; what has not ended goes on")
+            }
+            defer { group.cancelAll() }
+            return try await group.next() ?? .timedOut
+        }
+    }
+
+    /// The job of a name, or those of a range such as `sweep[5-10]` that exist.
+    private static func find(_ name: String, on connection: any AgentConnection) async throws -> [WireJobSummary] {
+        let range: (parent: String, indices: TaskIndices)?
+        do { range = try splitRange(name) } catch { throw CommandFailure(.usage, error.description) }
+        guard let (parent, indices) = range else {
+            return [try await connection.call(.jobShow, .with { $0.job.nameOrID = name }).job]
+        }
+        guard indices.count <= 1000 else {
+            throw CommandFailure(.usage, "a range has at most 1000 tasks here; wait for the whole array")
+        }
+        let found = try await (0..<indices.count).map { "\(parent)[\(indices[$0])]" }.mapAtOnce { task in
+            do { return try await find(task, on: connection) } catch let failure as CommandFailure
+                where failure.status == .notFound
+            {
+                return []
+            }
+        }.flatMap { $0 }
+        // The agent says best why there is none.
+        return found.isEmpty ? try await find("\(parent)[\(indices[0])]", on: connection) : found
+    }
+}
+
+// Following without a picture.
+extension JobFollower {
+    /// Tells the fate of each job, in their order but first of those that have ended; fails unless all completed.
+    func waitForAll(_ jobs: [WireJobSummary], in context: CommandContext) async throws -> ExitStatus {
+        var status = ExitStatus.success
+        for known in jobs.filter(\.hasEnded) + jobs.filter({ !$0.hasEnded }) {
+            let job = known.hasEnded ? known : try await wait(for: known.id, in: context) { $0.hasEnded }
+            let failure = Self.failure(of: job)
+            try options.print(job, in: context) { _ in failure == nil ? ["\(printable(job.name)) completed"] : [] }
+            Self.warn(of: job, in: context)
+            failure?.tell(in: context)
+            status = failure?.status ?? status
+        }
+        return status
+    }
+
+    /// Tells what is missing in the output of a job that completed; that of any other is part of its failure.
+    static func warn(of job: WireJobSummary, in context: CommandContext) {
+        guard job.state == JobState.completed.rawValue, !job.outputWarning.isEmpty else { return }
+        context.diagnostics.write("godwit: warning: \(printable(job.name)): \(oneLine(job.outputWarning))\n")
+    }
+
+    /// The job, which is known to exist, as soon as it is as wanted; outlasts restarts of agents and elections.
+    func wait(
+        for id: String,
+        in context: CommandContext,
+        until isWanted: (WireJobSummary) -> Bool
+    ) async throws -> WireJobSummary {
+        let request = WireJobWatchRequest.with { ($0.job.nameOrID, $0.intervalMilliseconds) = (id, 200) }
+        var attempts = 0
+        while true {
+            do {
+                var found: WireJobSummary?
+                try await options.withConnection(in: context) { connection in
+                    try await connection.follow(.jobWatch, request) { reply in
+                        attempts = 0
+                        found = reply.jobs.first(where: isWanted)
+                        return found == nil
+                    }
+                }
+                if let found { return found }
+                throw CommandFailure(.failure, "the agent ended the watch of job \(id); see 'godwit job show \(id)'")
+            } catch let failure as CommandFailure where failure.status == .unreachable && !Task.isCancelled {
+                if attempts == 0 {
+                    context.diagnostics.write("godwit: \(oneLine(failure.message)); looking for it again\n")
+                }
+                guard attempts < Self.reconnectLimit else { throw failure }
+                attempts += 1
+                try await context.sleep(.seconds(1))
+            }
+        }
+    }
+}

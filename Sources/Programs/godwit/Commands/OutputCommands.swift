@@ -1,0 +1,212 @@
+import ArgumentParser
+import JobModel
+import ControlMessages
+import FoundationEssentials
+import LinuxSystem
+import Methods
+import SwiftProtobuf
+
+/// `godwit output`.
+struct OutputGroup: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "output",
+        abstract: "Recover output that could not be stored.",
+        subcommands: [OutputList.self, OutputFetch.self, OutputRetry.self, OutputDiscard.self]
+    )
+
+    static let jobHelp: ArgumentHelp = "A job's name or id, that of its array or schedule, or an ID from the list."
+
+    /// Prints a reply, and its warnings as diagnostics.
+    static func print(
+        _ reply: WireKeptOutputReply,
+        with options: ClusterOptions,
+        in context: CommandContext,
+        lines: (Presentation) -> [String]
+    ) throws {
+        try options.print(reply, in: context) { lines($0) }
+        for warning in reply.warnings { context.diagnostics.write("godwit: \(oneLine(warning))\n") }
+    }
+}
+
+/// `godwit output list`.
+struct OutputList: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "list",
+        abstract: "List the output that nodes keep because it could not be stored.",
+        discussion: """
+            You see that of your own jobs, an administrator that of all. JSON: KeptOutputReply.
+
+              godwit output list
+            """
+    )
+
+    @Argument(help: OutputGroup.jobHelp)
+    var job: String?
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let reply = try await options.withConnection(in: context) {
+            try await $0.call(.keptList, .with { $0.job = job ?? "" })
+        }
+        try OutputGroup.print(reply, with: options, in: context) { style in
+            guard !reply.outputs.isEmpty else { return ["no output is kept"] }
+            let titles = ["JOB", "ID", "USER", "NODE", "SIZE", "KEPT"]
+            var table = Table(
+                columns: titles.map { .init(title: $0) }
+                    + ["DESTINATION", "REASON"].map {
+                        .init(title: $0, minimumWidth: 12)
+                    }
+            )
+            table.rows = reply.outputs.map {
+                [
+                    .init($0.name, .strong), .init($0.id), .init($0.user), .init($0.node),
+                    .init("\(ByteCount.bytes(Int64(clamping: $0.sizeBytes)))"), .init(style.moment($0.keptUnixSeconds)),
+                    .init($0.destination), .init(oneLine($0.reason), .faint),
+                ]
+            }
+            return table.lines(style)
+        }
+        return .success
+    }
+}
+
+/// `godwit output fetch`.
+struct OutputFetch: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "fetch",
+        abstract: "Copy kept output to this machine.",
+        discussion: """
+            Each kept output becomes a new folder that is named by its ID. The cluster keeps its copy until you discard it. \
+            JSON: KeptOutputReply.
+
+              godwit output fetch train results
+            """
+    )
+
+    @Argument(help: OutputGroup.jobHelp)
+    var job: String
+
+    @Argument(help: "Where the folders are made.", completion: .directory)
+    var folder = "."
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        // A fetch that breaks off leaves no folder that looks complete.
+        let arriving = "\(folder)/.godwit-\(UInt64.random(in: 0 ... .max))"
+        defer { try? FileSystem.removeAll(arriving) }
+        let request = WireKeptOutputRequest.with { $0.job = job }
+        do {
+            let reply = try await options.withConnection(in: context) { agent in
+                let reply = try await agent.call(.keptList, request)
+                if let taken = reply.outputs.first(where: { FileSystem.status("\(folder)/\($0.id)") != nil }) {
+                    throw CommandFailure(.failure, "\(folder)/\(taken.id) exists; remove it, or name another folder")
+                }
+                if !reply.outputs.isEmpty { try FileSystem.createFolder(arriving) }
+                try await receive(request, from: agent, into: arriving)
+                return reply
+            }
+            let ids = try FileSystem.list(arriving)
+            for id in ids { try FileSystem.move("\(arriving)/\(id)", to: "\(folder)/\(id)") }
+            try OutputGroup.print(reply, with: options, in: context) { _ in
+                reply.outputs.filter { ids.contains($0.id) }.map {
+                    printable("the output of \($0.name) is in \(folder)/\($0.id)")
+                }
+            }
+        } catch let error as SystemError {
+            throw CommandFailure(.failure, "the output was not fetched: \(error)")
+        }
+        return .success
+    }
+
+    private func receive(
+        _ request: WireKeptOutputRequest,
+        from agent: any AgentConnection,
+        into root: String
+    )
+        async throws
+    {
+        var writer = TreeWriter(root: root)
+        let kinds: [WireKeptOutputPiece.Kind: FileSystem.Status.Kind] = [
+            .file: .file, .folder: .folder, .link: .symbolicLink,
+        ]
+        try await agent.stream(.keptFetch, request) { piece in
+            guard piece.kind != .more else { return try writer.append(Array(piece.data)) }
+            try writer.add(kinds[piece.kind] ?? .other, at: piece.path, mode: piece.mode, bytes: Array(piece.data))
+        }
+        try writer.finish()
+    }
+}
+
+/// `godwit output retry`.
+struct OutputRetry: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "retry",
+        abstract: "Store kept output at its destination, or in another bucket.",
+        discussion: """
+            The cluster deletes its copy once the output is stored. The job stays failed. JSON: KeptOutputReply.
+
+              godwit output retry train
+              godwit output retry sweep --to s3://results/sweep --login storage
+            """
+    )
+
+    @Argument(help: OutputGroup.jobHelp)
+    var job: String
+
+    @Option(help: ArgumentHelp("s3://BUCKET/PREFIX in place of the job's output.to.", valueName: "url"))
+    var to: String?
+
+    @Option(help: ArgumentHelp("A secret of the job's owner in place of output.login.", valueName: "secret"))
+    var login: String?
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func validate() throws {
+        if let to, StoragePlace(text: to) == nil {
+            throw ValidationError("Write --to s3://BUCKET/PREFIX; for a folder use 'godwit output fetch'")
+        }
+        // Not quoted: it may be the key itself.
+        if let login, !SecretUse.isName(login) {
+            throw ValidationError("--login takes the name of a secret; 'godwit secret set' stores one")
+        }
+    }
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let request = WireKeptOutputRequest.with { ($0.job, $0.to, $0.login) = (job, to ?? "", login ?? "") }
+        let reply = try await options.withConnection(in: context) { try await $0.call(.keptRetry, request) }
+        try OutputGroup.print(reply, with: options, in: context) { _ in
+            reply.outputs.map { printable("the output of \($0.name) is stored in \($0.destination)") }
+        }
+        return .success
+    }
+}
+
+/// `godwit output discard`.
+struct OutputDiscard: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "discard",
+        abstract: "Delete kept output.",
+        discussion: """
+            This cannot be undone; 'godwit output fetch' saves a copy first. JSON: KeptOutputReply.
+
+              godwit output discard train
+            """
+    )
+
+    @Argument(help: OutputGroup.jobHelp)
+    var job: String
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let reply = try await options.withConnection(in: context) {
+            try await $0.call(.keptDiscard, .with { $0.job = job })
+        }
+        try OutputGroup.print(reply, with: options, in: context) { _ in
+            reply.outputs.map { printable("the kept output of \($0.name) is discarded") }
+        }
+        return .success
+    }
+}

@@ -1,0 +1,147 @@
+import ArgumentParser
+import JobModel
+import ControlAPI
+import ControlMessages
+import Methods
+import TLS
+import Transport
+
+/// `godwit ca revoke`.
+struct AuthorityRevoke: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "revoke",
+        abstract: "Refuse an identity or one certificate from now on, on every agent.",
+        discussion: """
+            Open connections end within seconds. Of an identity every certificate is refused that was issued until now; issue a new one to \
+            let its owner in again. A user's schedules and waiting jobs are held; running jobs go on. \
+            A node loses its vote first, unless the others could not decide without it. \
+            A serial number, as 'ca show' prints it, refuses one certificate for ever. Needs the right admin. \
+            JSON: CertificateRevokeReply.
+            """
+    )
+
+    @Argument(
+        help: ArgumentHelp("user/NAME, node/NAME, spiffe://..., or a serial number.", valueName: "identity|serial")
+    )
+    var subject: String
+
+    @Option(help: ArgumentHelp("Why, for the audit.", valueName: "text"))
+    var reason: String = ""
+
+    @Flag(help: "Also when it is a voter's, and the others cannot decide without that vote.")
+    var force = false
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func validate() throws {
+        let isNamed = ["user/", "node/", "spiffe://"].contains { subject.hasPrefix($0) && subject.count > $0.count }
+        // Ours have 31 or 32 digits; a short word such as `ada` is a name that somebody forgot to explain.
+        guard isNamed || subject.count >= 16 && Revocation(serial: subject) != nil else {
+            throw ValidationError(
+                "'\(subject)' is neither an identity nor a serial number; write user/NAME, node/NAME, spiffe://... or the serial number "
+                    + "that 'godwit ca show' prints"
+            )
+        }
+    }
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let reply = try await options.withConnection(in: context) { connection in
+            var request = WireCertificateRevokeRequest()
+            request.reason = reason
+            request.force = force
+            if let identity = try await identity(connection) {
+                request.identity = identity
+            } else if case .serial(let serial) = Revocation(serial: subject) {
+                request.serial = serial
+            }
+            return try await connection.call(.certificateRevoke, request)
+        }
+        try options.print(reply, in: context) { style in
+            let subject = printable(style.revocationSubject(reply.revocation))
+            return [
+                reply.revocation.identity.isEmpty
+                    ? "\(subject) is refused from now on"
+                    : "\(subject): what was issued until \(style.clock(reply.revocation.timeUnixSeconds)) is refused from now on"
+            ] + Self.jobLines(reply)
+        }
+        return .success
+    }
+
+    /// What became of a revoked user's jobs.
+    private static func jobLines(_ reply: WireCertificateRevokeReply) -> [String] {
+        let user = printable(String(reply.revocation.identity.split(separator: "/").last ?? ""))
+        var lines: [String] = []
+        if reply.heldCount > 0 {
+            let names = reply.held.prefix(10).map { printable($0) }.joined(separator: ", ")
+            let rest = reply.heldCount > 10 ? " and \(reply.heldCount - 10) more" : ""
+            lines.append("held: \(names)\(rest); 'godwit job release --user \(user)' lets them start again")
+        }
+        if reply.runningCount > 0 {
+            let jobs = reply.runningCount == 1 ? "1 job keeps" : "\(reply.runningCount) jobs keep"
+            lines.append("\(jobs) running; 'godwit job cancel --user \(user)' ends all of that user's jobs")
+        }
+        return lines
+    }
+
+    /// The identity's full name; nil for a serial number.
+    private func identity(_ connection: any AgentConnection) async throws -> String? {
+        if subject.hasPrefix("spiffe://") { return subject }
+        if subject.hasPrefix("user/") {
+            return "spiffe://\(try await connection.call(.status).cluster)/\(subject)"
+        }
+        guard subject.hasPrefix("node/") else { return nil }
+        let name = subject.dropFirst("node/".count)
+        let members = try await connection.call(.clusterMembers).members
+        guard let member = members.first(where: { $0.node == name }) else {
+            if let closest = closestText(to: String(name), among: members.map(\.node)) {
+                throw CommandFailure(.notFound, "there is no node '\(name)'; did you mean '\(closest)'?")
+            }
+            throw CommandFailure(
+                .notFound,
+                "there is no node '\(name)'; 'godwit cluster members' lists them, and spiffe://CLUSTER/site/SITE/node/NAME names one "
+                    + "that has left"
+            )
+        }
+        let cluster = try await connection.call(.status).cluster
+        return "spiffe://\(cluster)/site/\(member.site)/node/\(name)"
+    }
+}
+
+/// `godwit ca revocations`.
+struct AuthorityRevocations: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "revocations",
+        abstract: "List what is refused although its authority vouches for it.",
+        discussion: """
+            Every command remembers which agents were revoked, and who said so, and does not talk to them any more. \
+            JSON: RevocationListReply.
+            """
+    )
+
+    @Option(
+        help: ArgumentHelp(
+            "Set aside, on this machine and for good, what this node's agent says is revoked.",
+            valueName: "node"
+        )
+    )
+    var disbelieve: [String] = []
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func validate() throws {
+        for node in disbelieve where !isLabel(node) { throw ValidationError("'\(node)' is not the name of a node") }
+    }
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        for node in disbelieve {
+            let request = ConnectionRequest(agents: options.agents, identity: options.identity)
+            let file = try ControlConnection.credentials(for: request).revocations
+            do { try file?.disbelieve(NodeID(rawValue: node)) } catch { throw CommandFailure(.failure, error.message) }
+        }
+        let reply = try await options.withConnection(in: context) {
+            try await $0.call(.revocationList)
+        }
+        try options.print(reply, in: context) { $0.revocationTable(reply.revocations) }
+        return .success
+    }
+}

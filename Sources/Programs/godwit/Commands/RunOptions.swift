@@ -1,0 +1,202 @@
+import ArgumentParser
+import JobModel
+import ControlMessages
+import FoundationEssentials
+import SwiftProtobuf
+
+/// The options of `godwit run` that describe its job, named as `docker run` names them.
+struct RunOptions: ParsableArguments {
+    @Option(help: "The job's name. Default: run- and six random digits.")
+    var name: String?
+
+    @Option(
+        name: .shortAndLong,
+        help: ArgumentHelp("Mount a folder or file of the node; may be repeated.", valueName: "source:target[:ro]")
+    )
+    var volume: [String] = []
+
+    @Option(
+        name: .shortAndLong,
+        help: ArgumentHelp("Set a variable, or pass yours on; may be repeated.", valueName: "name[=text]")
+    )
+    var env: [String] = []
+
+    @Option(
+        help: ArgumentHelp("A file of yours with one such variable on each line; may be repeated.", valueName: "file"),
+        completion: .file()
+    )
+    var envFile: [String] = []
+
+    @Option(
+        help: ArgumentHelp(
+            "A secret of yours, as a file in /run/secrets or as a variable; may be repeated.",
+            valueName: "[variable=]name"
+        )
+    )
+    var secret: [String] = []
+
+    @Option(help: ArgumentHelp("When the registry is asked: newer, always or missing.", valueName: "when"))
+    var pull: String?
+
+    @Option(
+        name: .shortAndLong,
+        help: ArgumentHelp("The memory limit: 512m, 2g (powers of 1024), 2GiB.", valueName: "amount"),
+        transform: parseDockerMemory
+    )
+    var memory: ByteCount?
+
+    @Option(help: ArgumentHelp("The most vCPUs that it uses.", valueName: "vcpus"), transform: parseVCPUs)
+    var cpus: Double?
+
+    @Option(help: ArgumentHelp("So many whole GPUs.", valueName: "count"))
+    var gpus: UInt8?
+
+    @Option(name: .shortAndLong, help: ArgumentHelp("Where the command starts.", valueName: "folder"))
+    var workdir: String?
+
+    @Option(name: .shortAndLong, help: ArgumentHelp("Who the command runs as.", valueName: "uid[:gid]"))
+    var user: String?
+
+    @Option(help: ArgumentHelp("What the container calls itself.", valueName: "name"))
+    var hostname: String?
+
+    @Option(help: ArgumentHelp("The size of /dev/shm.", valueName: "amount"), transform: parseDockerMemory)
+    var shmSize: ByteCount?
+
+    @Option(help: ArgumentHelp("A limit of each process; may be repeated.", valueName: "name=soft[:hard]"))
+    var ulimit: [String] = []
+
+    @Option(help: ArgumentHelp("Add a Linux capability that the node allows; may be repeated.", valueName: "name"))
+    var capAdd: [String] = []
+
+    @Option(help: ArgumentHelp("Drop a Linux capability, or ALL; may be repeated.", valueName: "name"))
+    var capDrop: [String] = []
+
+    @Option(help: ArgumentHelp("The signal that asks it to end.", valueName: "signal"))
+    var stopSignal: String?
+
+    @Option(help: ArgumentHelp("How long after that it is killed.", valueName: "duration"))
+    var stopTimeout: String?
+
+    @Option(help: ArgumentHelp("When it must be done: 1h, '2027-12-19 18:00'. Needs --cpu-time.", valueName: "when"))
+    var deadline: String?
+
+    @Option(help: ArgumentHelp("The CPU time that it needs until then.", valueName: "duration"))
+    var cpuTime: String?
+
+    func validate() throws {
+        if (deadline == nil) != (cpuTime == nil) {
+            throw ValidationError("A deadline is kept for a known amount of work; give both --deadline and --cpu-time")
+        }
+    }
+
+    /// The job as a document, which the agent checks as any other.
+    func document(
+        image: String,
+        command: [String],
+        isAttended: Bool,
+        in context: CommandContext
+    ) throws -> WireDocument {
+        var job = Job(name: name ?? "run-\(Int.random(in: 100_000...999_999))", workingDirectory: workdir, user: user)
+        job.arguments = command.isEmpty ? nil : command
+        let isPath = image == "." || ["/", "./", "../"].contains(where: image.hasPrefix)
+        let isRoot = isPath && File.exists(image + "/") && !File.exists(image + "/oci-layout")
+        job.image = isRoot ? .rootFolder(image) : .named(image)
+        job.mounts = try volume.map(Job.Mount.init)
+        for text in try envFile.flatMap({ try File.variables(in: $0, calledBy: "--env-file") }) + env {
+            let key = String(text.prefix { $0 != "=" })
+            job.env[key] = key == text ? context.environment(key) : String(text.dropFirst(key.count + 1))
+        }
+        job.resources = .init(cpus: cpus, cpuLimit: cpus, memory: memory?.rawValue, gpus: gpus)
+        job.resources.sharedMemory = shmSize?.rawValue
+        (job.hostname, job.attended, job.pull) = (hostname, isAttended ? true : nil, pull)
+        job.secrets =
+            secret.isEmpty
+            ? nil
+            : secret.map { text in
+                let name = String(text.prefix { $0 != "=" })
+                return name == text ? ["name": name] : ["env": name, "name": String(text.dropFirst(name.count + 1))]
+            }
+        if !capAdd.isEmpty || !capDrop.isEmpty { job.capabilities = ["add": capAdd, "drop": capDrop] }
+        var stop: [String: String] = [:]
+        stop["signal"] = stopSignal
+        stop["grace"] = stopTimeout
+        job.stop = stop.isEmpty ? nil : stop
+        var limits: [String: String] = [:]
+        for text in ulimit {
+            let key = String(text.prefix { $0 != "=" })
+            limits[key] = String(text.dropFirst(key.count + 1))
+        }
+        job.ulimits = limits.isEmpty ? nil : limits
+        if let deadline, let cpuTime { job.objective = ["deadline": deadline, "cpuTime": cpuTime] }
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        let (content, folder) = (try encoder.encode(job), try File.workingDirectory())
+        return .with { ($0.name, $0.content, $0.workingDirectory) = ("<run>", content, folder) }
+    }
+}
+
+/// Docker's `512m` and `2g` are powers of 1024.
+private func parseDockerMemory(_ text: String) throws -> ByteCount {
+    let unit = ["b": "B", "k": "KiB", "m": "MiB", "g": "GiB"][text.suffix(1).lowercased()]
+    guard let unit, text.dropLast().last?.isNumber == true else { return try parseMemory(text) }
+    return try parseMemory(text.dropLast() + unit)
+}
+
+/// The keys of a job document that these options set.
+private struct Job: Encodable {
+    enum Image: Encodable {
+        case named(String), rootFolder(String)
+
+        func encode(to encoder: any Encoder) throws {
+            switch self {
+            case .named(let text): try text.encode(to: encoder)
+            case .rootFolder(let path): try ["rootfs": path].encode(to: encoder)
+            }
+        }
+    }
+
+    struct Mount: Encodable {
+        let source: String
+        let target: String
+        let readOnly: Bool
+
+        init(_ text: String) throws {
+            let parts = text.split(separator: ":", omittingEmptySubsequences: false).map(String.init)
+            // A source that is no path would be one of Docker's named volumes.
+            guard parts.count >= 2, [[], ["ro"], ["rw"]].contains(parts[2...]),
+                text.hasPrefix("/") || text.hasPrefix(".")
+            else {
+                throw CommandFailure(.usage, "-v \(text): write /path:/target or ./path:/target, with :ro to only read")
+            }
+            (source, target, readOnly) = (parts[0], parts[1], parts.last == "ro")
+        }
+    }
+
+    struct Resources: Encodable {
+        var cpus: Double?
+        var cpuLimit: Double?
+        var memory: Int64?
+        var gpus: UInt8?
+        var sharedMemory: Int64?
+    }
+
+    var name: String
+    var workingDirectory: String?
+    var user: String?
+    var image: Image?
+    var arguments: [String]?
+    var mounts: [Mount] = []
+    var env: [String: String] = [:]
+    var resources = Resources()
+    var objective: [String: String]?
+    var hostname: String?
+    var attended: Bool?
+    var pull: String?
+    var secrets: [[String: String]]?
+    var capabilities: [String: [String]]?
+    var stop: [String: String]?
+    var ulimits: [String: String]?
+    /// Who watches a command does not expect it to run twice.
+    var checkpoint = ["recovery": "fail"]
+}

@@ -1,0 +1,127 @@
+import ArgumentParser
+import JobModel
+import ControlMessages
+import ForeignJobs
+import FoundationEssentials
+import LinuxSystem
+import SwiftProtobuf
+import YAML
+
+// Several files and folders in one `job submit`.
+extension DocumentArgument {
+    /// A file as if it were the only one, and what it holds.
+    typealias Loaded = (file: DocumentArgument, source: WireDocument)
+
+    private static let fileLimit = 1000
+    private static let scriptEndings = [".sbatch", ".slurm", ".pbs"]
+    /// What counts in a folder; `.sh` does not, since most such files are no jobs.
+    private static let endings = [".yaml", ".yml", ".json", ".nomad", ".hcl"] + scriptEndings
+
+    /// One file without arguments, and with the options of `other`.
+    static func only(_ file: String, like other: Self? = nil) -> Self {
+        var document = Self()
+        (document.file, document.image, document.arguments) = (file, other?.image, [])
+        (document.volumes, document.sbatch, document.qsub) = (
+            other?.volumes ?? [], other?.sbatch ?? [], other?.qsub ?? []
+        )
+        return document
+    }
+
+    /// Reads all that is named, so that a wrong path is told before anything is submitted.
+    func files(in context: CommandContext) throws -> [Loaded] {
+        var loaded: [Loaded] = []
+        var paths = [file] + arguments
+        if file == "-" || !File.exists(file + "/") {
+            let source = try load(in: context)
+            if arguments.isEmpty || Program.hasTerminator { return [(self, source)] }
+            let job = try translate(
+                source,
+                isExpected: false,
+                outcome: "nothing was submitted",
+                options: .parse([]),
+                // Only its kind is wanted.
+                supply: ClusterSupply(image: .rootFolder("/")),
+                in: context
+            )
+            if job?.isScript == true {
+                if let other = arguments.first(where: { Self.scriptEndings.contains(where: $0.hasSuffix) }) {
+                    let note = "\(other) is an argument of \(file), not a job; submit several scripts by their folder"
+                    context.diagnostics.write("godwit: \(oneLine(note))\n")
+                }
+                return [(self, source)]
+            }
+            loaded = [(.only(file, like: self), source)]
+            paths.removeFirst()
+        } else if Program.hasTerminator, !arguments.isEmpty {
+            throw CommandFailure(.usage, "arguments are for one script, and \(file) is a folder")
+        }
+        paths = try paths.flatMap(Self.paths)
+        guard loaded.count + paths.count <= Self.fileLimit else {
+            throw CommandFailure(
+                .usage,
+                "these are more than \(Self.fileLimit) files; submit them in parts, or as an array"
+            )
+        }
+        let others = paths.map { Self.only($0, like: self) }
+        return Self.joiningChronosJobs(try loaded + others.map { ($0, try $0.load(in: context)) })
+    }
+
+    /// Puts one JSON list in the place of Chronos jobs that are tied by `parents`; it becomes a workflow.
+    private static func joiningChronosJobs(_ files: [Loaded]) -> [Loaded] {
+        let texts = files.map { try? SavedText.read(Array($0.source.content)) }
+        let documents = texts.map { text in
+            text.flatMap { $0.first { !$0.isWhitespace } == "{" ? try? YAMLDocument.read(Array($0.utf8)) : nil }
+        }
+        var joined: [Loaded?] = files
+        for group in ForeignJob.chronosWorkflows(among: documents) {
+            var first = files[group[0]]
+            first.source.name = group.map { files[$0].source.name }.joined(separator: "+")
+            first.source.content = Data("[\(group.compactMap { texts[$0] }.joined(separator: ","))]".utf8)
+            for position in group { joined[position] = position == group[0] ? first : nil }
+        }
+        return joined.compactMap { $0 }
+    }
+
+    /// The job files of a folder by name, without those of its folders; any other path as it is.
+    private static func paths(_ path: String) throws -> [String] {
+        let folder = path.hasSuffix("/") ? path : path + "/"
+        guard !path.isEmpty, path != "-", File.exists(folder) else { return [path] }
+        let names: [String]
+        do { names = try FileSystem.list(folder) } catch { throw CommandFailure(.failure, "\(error)") }
+        let files = names.sorted().filter { name in
+            !name.hasPrefix(".") && endings.contains(where: name.hasSuffix) && !File.exists(folder + name + "/")
+        }
+        guard !files.isEmpty else {
+            throw CommandFailure(
+                .failure,
+                "no file in \(path) ends in \(endings.joined(separator: ", ")); nothing was submitted"
+            )
+        }
+        return files.map { folder + $0 }
+    }
+}
+
+extension Submission {
+    /// Submits files in order and stops at the first that fails, since later ones may come `after` it.
+    func submitAll(_ files: [DocumentArgument.Loaded], in context: CommandContext) async throws -> [WireJobSummary] {
+        var jobs: [WireJobSummary] = []
+        for (file, source) in files {
+            do {
+                let reply = try await submit(source, as: file, outcome: "it was not submitted", in: context)
+                // A reader that went away is no reason to leave out the rest.
+                try? options.print(reply, in: context) { [$0.submissionText(reply)] }
+                jobs.append(.with { ($0.id, $0.name) = (reply.id, reply.name) })
+            } catch let failure as CommandFailure {
+                failure.tell(in: context)
+                let rest = files.dropFirst(jobs.count + 1).map(\.source.name)
+                let doubt = [.unreachable, .timedOut].contains(failure.status) ? ", which may have arrived" : ""
+                throw CommandFailure(
+                    failure.status,
+                    "stopped at \(source.name)\(doubt); submitted: \(jobs.isEmpty ? "none" : someOf(jobs.map(\.name)))"
+                        + (rest.isEmpty ? "" : "; not tried: \(someOf(rest))")
+                )
+            }
+        }
+        return jobs
+    }
+}

@@ -1,0 +1,46 @@
+import ArgumentParser
+import JobModel
+import ControlMessages
+import Methods
+import SwiftProtobuf
+
+/// Reads `key=text`.
+func parseLabel(_ text: String) throws -> Label {
+    guard let sign = text.firstIndex(of: "="), sign != text.startIndex else {
+        throw ArgumentProblem(description: "write a label as key=text, for example disk=ssd")
+    }
+    return Label(key: String(text[..<sign]), value: String(text[sign...].dropFirst()))
+}
+
+/// Reads limits as requests carry them: `none` is -1.
+enum Limit {
+    static func seconds(_ text: String) throws -> Double { text == "none" ? -1 : try parseDuration(text).inSeconds }
+
+    static func bytes(_ text: String) throws -> Double { text == "none" ? -1 : try Double(parseMemory(text).rawValue) }
+
+    static func number(_ text: String) throws -> Double {
+        if let number = Double(text), (0...1e9).contains(number) { return number }
+        guard text == "none" else { throw ArgumentProblem(description: "write a number from 0 on, or none") }
+        return -1
+    }
+
+    static func count(_ text: String) throws -> Double {
+        let count = try number(text)
+        guard count == count.rounded() else { throw ArgumentProblem(description: "write a whole number, or none") }
+        return count
+    }
+}
+
+extension ClusterOptions {
+    /// Asks the agent one thing, and prints the answer.
+    func ask<Request, Reply>(
+        _ method: Method<Request, Reply>,
+        _ request: Request,
+        in context: CommandContext,
+        table: (Presentation, Reply) -> [String]
+    ) async throws -> ExitStatus {
+        let reply = try await withConnection(in: context) { try await $0.call(method, request) }
+        try print(reply, in: context) { table($0, reply) }
+        return .success
+    }
+}

@@ -1,0 +1,113 @@
+import JobModel
+import ControlAPI
+import ControlMessages
+import Methods
+import SwiftProtobuf
+import TLS
+import Transport
+
+/// A connection to a real agent.
+struct ControlConnection: AgentConnection {
+    private let client: ControlClient
+    /// What the user said a call may take; nil means what each method needs.
+    private let timeout: Duration?
+    private let revocations: RevocationFile?
+    let user: String?
+
+    /// The longest time for the way to an agent: name, TCP, TLS, hello.
+    private static let connectLimit = Duration.seconds(10)
+
+    /// Connects to the first agent that answers.
+    static func open(_ request: ConnectionRequest, early: EarlyIdentity) async throws -> any AgentConnection {
+        var loaded = try Self.credentials(for: request, early: early)
+        let limit = min(request.timeout ?? connectLimit, connectLimit)
+        // News of revocations must not use up the time of the command itself.
+        loaded.revocations?.patience = limit / 5
+        let credentials = loaded
+        let client = try await translating {
+            try await withLimit(limit, to: credentials.agents) {
+                try await ControlClient.connect(
+                    credentials,
+                    software: "godwit \(Godwit.version)",
+                    connectTimeout: min(limit, .seconds(5))
+                )
+            }
+        }
+        let user: String? = if case .user(_, let user, _) = credentials.identity.identity { user.rawValue } else { nil }
+        return ControlConnection(
+            client: client,
+            timeout: request.timeout,
+            revocations: credentials.revocations,
+            user: user
+        )
+    }
+
+    /// Reads the identity, and finds the agents.
+    static func credentials(for request: ConnectionRequest, early: EarlyIdentity? = nil) throws -> Credentials {
+        do {
+            return try Credentials.load(identityPath: request.identity, agents: request.agents, early: early)
+        } catch let error as TLSError {
+            throw CommandFailure(.failure, error.message)
+        } catch let failure as RPCFailure {
+            throw CommandFailure(.usage, failure.message)
+        }
+    }
+
+    /// Gives up after the limit, with a failure that says whom it waited for.
+    private static func withLimit(
+        _ limit: Duration,
+        to agents: [AgentAddress],
+        _ body: @escaping @Sendable () async throws -> ControlClient
+    ) async throws -> ControlClient {
+        try await withThrowingTaskGroup(of: ControlClient.self) { group in
+            group.addTask { try await body() }
+            group.addTask {
+                try await Task.sleep(for: limit)
+                let names = agents.map(\.description).joined(separator: ", ")
+                throw RPCFailure(
+                    .unavailable,
+                    "no answer from \(names) within \(limit): is it the right address and port?"
+                )
+            }
+            defer { group.cancelAll() }
+            guard let client = try await group.next() else { preconditionFailure("the group has two tasks") }
+            return client
+        }
+    }
+
+    /// Turns the failures of calls into the program's.
+    private static func translating<Result>(_ body: () async throws -> Result) async throws -> Result {
+        do { return try await body() } catch let failure as RPCFailure { throw CommandFailure(failure.wire) } catch let
+            error as TLSError
+        { throw CommandFailure(.forbidden, error.message) }
+    }
+
+    func call<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) async throws -> Reply {
+        let reply = try await Self.translating { try await client.call(method, request, timeout: timeout) }
+        // The very next command may go to the agent that this one has revoked.
+        if [.certificateRevoke, .nodeRemove].contains(method.facts.number) {
+            await revocations?.learn(from: client.rpc)
+        }
+        return reply
+    }
+
+    func follow<Request, Reply>(
+        _ method: Method<Request, Reply>,
+        _ request: Request,
+        while receive: (Reply) throws -> Bool
+    ) async throws {
+        try await Self.translating {
+            for try await reply in client.stream(method, request) where try !receive(reply) { break }
+        }
+    }
+
+    func exchange<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) -> RPCExchange<Request, Reply> {
+        client.exchange(method, request)
+    }
+
+    /// Says goodbye to the agent.
+    ///
+    /// The event loop is left as it is: the process ends without exit handlers that it could disturb, so
+    /// nobody has to wait for its thread.
+    func close() async { await client.rpc.close() }
+}

@@ -1,0 +1,122 @@
+import ArgumentParser
+import JobModel
+
+/// What people type who come from another system, or who mistype, and what it is called here.
+///
+/// None of this is an alias: a word that worked would have to work for ever, and the same thing would have two names.
+enum ForeignWords {
+    /// Commands of docker, kubectl, nomad, slurm and systemctl that have another name here.
+    static let commands: [String: String] = [
+        "ps": "job list", "jobs": "job list", "ls": "job list", "squeue": "job list", "get": "job list",
+        "start": "job submit", "create": "job submit", "apply": "job submit",
+        "sbatch": "job submit", "qsub": "job submit",
+        "stop": "job cancel", "kill": "job cancel", "rm": "job cancel", "delete": "job cancel", "scancel": "job cancel",
+        "qdel": "job cancel", "qstat": "job list", "sacct": "job list", "sinfo": "node list",
+        "unpause": "job resume", "uncordon": "node undrain",
+        "inspect": "job show", "describe": "job show", "log": "job logs", "attach": "job watch",
+        "stats": "top", "info": "status", "nodes": "node list", "members": "cluster members",
+        "checkpoints": "checkpoint list", "events": "cluster events", "srun": "job submit",
+        "dispatch": "job submit", "suspend": "job checkpoint", "qhold": "job hold", "qrls": "job release",
+        "evacuate": "node drain",
+    ]
+
+    /// Words within a group; `stop` of a node is not `stop` of a job.
+    static let verbs: [String: [String: String]] = [
+        "job": [
+            "ls": "list", "ps": "list", "status": "show", "inspect": "show", "describe": "show", "get": "show",
+            "stop": "cancel", "kill": "cancel", "rm": "cancel", "delete": "cancel", "remove": "cancel",
+            "run": "submit", "start": "submit", "create": "submit", "apply": "submit", "validate": "plan",
+            "log": "logs", "tail": "logs", "attach": "watch", "history": "explain", "move": "migrate",
+            "scale": "resize", "unpause": "resume", "continue": "restore",
+            "suspend": "checkpoint", "requeue": "restart", "dispatch": "submit",
+        ],
+        "node": [
+            "ls": "list", "inspect": "show", "describe": "show", "get": "show", "status": "show", "rm": "remove",
+            "delete": "remove",
+            "uncordon": "undrain", "evacuate": "drain",
+        ],
+        "checkpoint": ["ls": "list", "inspect": "show", "remove": "rm", "delete": "rm", "check": "verify"],
+        "scale": ["ls": "status", "list": "status", "show": "status", "up": "start", "down": "stop", "rm": "remove"],
+        "cluster": ["ls": "members", "nodes": "members", "info": "status", "log": "events"],
+    ]
+
+    /// One sentence on the first word that is no command, with the command that is probably meant; nil when there is no
+    /// such word or no guess.
+    static func correction(_ arguments: [String]) -> String? {
+        var group: any ParsableCommand.Type = Godwit.self
+        var path: [String] = []
+        var rest = arguments[...]
+        while let word = rest.first, let next = subcommand(word, of: group) {
+            group = next
+            path.append(word)
+            rest = rest.dropFirst()
+        }
+        if path == ["job", "migrate"], rest.count == 2, !rest.contains(where: { $0.hasPrefix("-") }) {
+            let what = subject(of: "job migrate", rest, "").dropFirst()
+            return "the node follows --to: use 'godwit job migrate \(what)'"
+        }
+        guard !group.configuration.subcommands.isEmpty, let word = rest.first, !word.hasPrefix("-"), word != "help",
+            let meant = command(for: word, in: group, path)
+        else { return nil }
+        let typed = (["godwit"] + path + [oneLine(word)]).joined(separator: " ")
+        var next = rest.dropFirst()
+        var command = meant
+        // kubectl names the kind of thing behind the verb.
+        if path.isEmpty, let kind = next.first, let other = kinds[kind] {
+            next = next.dropFirst()
+            let isOurs = Godwit.configuration.subcommands.contains { group in
+                group.configuration.commandName == other && subcommand(word, of: group) != nil
+            }
+            command = "\(other) \(isOurs ? word : verbs[other]?[word] ?? "list")"
+            if command == "\(other) show", next.first?.hasPrefix("-") ?? true { command = "\(other) list" }
+        }
+        return "there is no command '\(typed)'; use 'godwit \(command)\(subject(of: command, next, word))'"
+    }
+
+    private static let kinds = [
+        "node": "node", "nodes": "node", "no": "node", "job": "job", "jobs": "job", "pod": "job", "pods": "job",
+    ]
+
+    /// What the right command is about, as far as it was typed: a job's name, or a file.
+    private static func subject(of command: String, _ words: ArraySlice<String>, _ verb: String) -> String {
+        let word = words.first
+        if command == "job submit" || command == "job plan" {
+            let isDocument =
+                word.map { $0.hasSuffix(".yaml") || $0.hasSuffix(".yml") || $0.hasSuffix(".json") } ?? false
+            return isDocument ? " \(oneLine(word ?? ""))" : " FILE"
+        }
+        // Its container goes, and the job with all its work stays.
+        let option = verb == "suspend" ? " --stop" : ""
+        guard let word, !word.hasPrefix("-"), word.count <= 64, !command.hasSuffix(" list"),
+            command.hasPrefix("job ") || command.hasPrefix("node ")
+        else { return option }
+        let second = words.dropFirst().first.flatMap { $0.hasPrefix("-") || $0.count > 64 ? nil : $0 }
+        let place = command == "job migrate" ? second.map { " --to \(oneLine($0))" } : nil
+        return " \(oneLine(word))\(place ?? option)"
+    }
+
+    private static func subcommand(
+        _ word: String,
+        of group: any ParsableCommand.Type
+    ) -> (any ParsableCommand.Type)? {
+        group.configuration.subcommands.first { $0.configuration.commandName == word }
+    }
+
+    private static func command(
+        for word: String,
+        in group: any ParsableCommand.Type,
+        _ path: [String]
+    ) -> String? {
+        let word = word.lowercased()
+        let known = path.isEmpty ? commands[word] : path.first.flatMap { verbs[$0]?[word] }.map { "\(path[0]) \($0)" }
+        if let known { return known }
+        let names = group.configuration.subcommands.compactMap { $0.configuration.commandName }
+        if let closest = closestText(to: word, among: names) { return (path + [closest]).joined(separator: " ") }
+        guard path.isEmpty else { return nil }
+        // The verb without its noun: jobs come first among the groups.
+        for group in group.configuration.subcommands where subcommand(word, of: group) != nil {
+            return "\(group.configuration.commandName ?? "") \(word)"
+        }
+        return nil
+    }
+}

@@ -1,0 +1,86 @@
+import ArgumentParser
+import JobModel
+
+// `godwit`, the command line of the cluster. Its shape:
+//
+//     Program        turns arguments into one command, its result into an exit status and at most one line of error
+//     Commands/      one file per noun; a command asks the agent for one thing and hands the answer to a renderer
+//     Rendering/     pure functions from messages of proto/control.proto to tables, JSON, stories and figures
+//     Surroundings   everything a command takes from outside (terminal, clock, files, connection); tests replace it
+//
+// The program is thin: the agent parses documents, checks rights and decides. It does not use Foundation beyond what
+// ArgumentParser and SwiftProtobuf need of FoundationEssentials, because people wait for it to start.
+
+/// The root of all commands.
+struct Godwit: ParsableCommand {
+    /// The product's version, as `--version` prints it and as the agent sees it in its log.
+    static let version = productVersion
+
+    static let configuration = CommandConfiguration(
+        commandName: "godwit",
+        abstract: "Run containers to their deadlines.",
+        discussion: """
+            Every command that talks to the cluster takes --agent, --identity, --timeout, --output, --color and --raw, before or after \
+            its own words. What a job file can say: godwit help job-file.
+
+            ENVIRONMENT
+              GODWIT_AGENT     agents to ask, HOST:PORT, separated by commas; --agent overrides it
+              GODWIT_IDENTITY  file with certificate, key and authority; --identity overrides it
+              NO_COLOR         no colours unless --color always
+
+            EXIT STATUS
+              0    done
+              1    the agent said no, or the job did not complete
+              2    wrong usage
+              3    no such job or node
+              4    refused: the deadline cannot be met
+              5    no agent could be reached, or none could serve the request now
+              6    the certificate is not accepted, or lacks the right
+              7    timed out
+              130  interrupted
+            """,
+        version: version,
+        subcommands: commands.map(\.value)
+    )
+
+    /// By their first words, in the order of the help: to ask a group for its name would set up all its commands.
+    static var commands: KeyValuePairs<String, any ParsableCommand.Type> {
+        [
+            "job": JobGroup.self,
+            "run": RunCommand.self,
+            "secret": SecretGroup.self,
+            "output": OutputGroup.self,
+            "checkpoint": CheckpointGroup.self,
+            "node": NodeGroup.self,
+            "site": SiteGroup.self,
+            "cluster": ClusterGroup.self,
+            "status": StatusCommand.self,
+            "top": TopCommand.self,
+            "account": AccountGroup.self,
+            "queue": QueueGroup.self,
+            "scale": ScaleGroup.self,
+            "ca": AuthorityGroup.self,
+            "access": AccessGroup.self,
+            "network": NetworkGroup.self,
+            "forward": ForwardCommand.self,
+            "completions": CompletionsCommand.self,
+        ]
+    }
+}
+
+/// A command that does something, as opposed to a group that only holds others.
+protocol GodwitCommand: ParsableCommand {
+    /// Does what the user asked for. Problems are thrown as `CommandFailure`.
+    func run(in context: CommandContext) async throws -> ExitStatus
+}
+
+extension CommandConfiguration {
+    /// What a command says of itself; as a group's is made with `init`.
+    static func ofCommand(commandName: String, abstract: String, discussion: String = "") -> CommandConfiguration {
+        var configuration = CommandConfiguration(commandName: commandName, abstract: abstract, discussion: discussion)
+        // A command that is parsed by itself (`Program.direct`) then skips what only a program's root is asked for:
+        // ArgumentParser looks for --generate-completion-script by parsing twice more.
+        configuration._superCommandName = "godwit"
+        return configuration
+    }
+}

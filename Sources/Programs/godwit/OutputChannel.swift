@@ -1,0 +1,80 @@
+import JobModel
+import Glibc
+import Synchronization
+
+/// Where text goes: a terminal, a pipe or, in tests, a buffer.
+///
+/// Commands have no other way out, and this one escapes what a terminal would act on. Pipes and files get every byte.
+final class OutputChannel: Sendable {
+    let isTerminal: Bool
+    /// Columns of the terminal; nil when it is none, then nothing is shortened.
+    let width: Int?
+    let height: Int?
+    private let writeBytes: @Sendable ([UInt8]) -> Bool
+    /// The beginning of a character whose rest has not come yet.
+    private let unfinished = Mutex<[UInt8]>([])
+
+    /// `writeBytes` writes all bytes, and returns false when nobody reads any more.
+    init(isTerminal: Bool, width: Int?, height: Int?, writeBytes: @escaping @Sendable ([UInt8]) -> Bool) {
+        (self.isTerminal, self.width, self.height, self.writeBytes) = (isTerminal, width, height, writeBytes)
+    }
+
+    /// Writes and does not care whether anybody reads.
+    func write(_ text: String) { try? send(text) }
+
+    /// Draws and does not care whether anybody looks.
+    func write(_ drawing: Drawing) { try? send(drawing) }
+
+    /// Writes, and ends the command when nobody reads any more.
+    func send(_ text: String) throws { try pass(Array((isTerminal ? Terminal.harmless(text) : text).utf8)) }
+
+    /// Draws, and ends the command when nobody looks any more.
+    func send(_ drawing: Drawing) throws { try pass(Array(drawing.text.utf8)) }
+
+    /// Writes a piece of what others made, and ends the command when nobody reads any more.
+    func send(_ bytes: [UInt8]) throws {
+        guard isTerminal, !Terminal.isRaw else { return try pass(bytes) }
+        let text = unfinished.withLock { unfinished in
+            let all = unfinished + bytes
+            unfinished = all.suffix(Self.unfinishedCount(all))
+            return String(decoding: all.dropLast(unfinished.count), as: UTF8.self)
+        }
+        try pass(Array(escapingControls(text).utf8))
+    }
+
+    /// Shows that the last piece ended within a character, if it did.
+    func finish() {
+        write(String(decoding: unfinished.withLock { exchange(&$0, with: []) }, as: UTF8.self))
+    }
+
+    private func pass(_ bytes: [UInt8]) throws {
+        if !bytes.isEmpty, !writeBytes(bytes) { throw OutputClosed() }
+    }
+
+    /// In UTF-8 a character's first byte begins with as many ones as it has bytes, each further one with a single one.
+    private static func unfinishedCount(_ bytes: [UInt8]) -> Int {
+        for (count, byte) in zip(1...3, bytes.reversed()) {
+            let ones = (~byte).leadingZeroBitCount
+            if ones != 1 { return ones > count ? count : 0 }
+        }
+        return 0
+    }
+
+    static func standardOutput() -> OutputChannel { channel(STDOUT_FILENO) }
+    static func standardError() -> OutputChannel { channel(STDERR_FILENO) }
+
+    private static func channel(_ descriptor: Int32) -> OutputChannel {
+        let isTerminal = isatty(descriptor) == 1
+        var size = winsize()
+        if isTerminal { _ = unsafe ioctl(descriptor, UInt(TIOCGWINSZ), &size) }
+        return OutputChannel(
+            isTerminal: isTerminal,
+            width: isTerminal ? (size.ws_col > 0 ? Int(size.ws_col) : 80) : nil,
+            height: isTerminal ? (size.ws_row > 0 ? Int(size.ws_row) : 24) : nil,
+            writeBytes: { File.write($0, to: descriptor) == nil }
+        )
+    }
+}
+
+/// Nobody reads standard output any more.
+struct OutputClosed: Error {}

@@ -1,0 +1,34 @@
+import JobModel
+
+extension Presentation {
+    /// `godwit help job-file`: what a job file can say.
+    func jobFileHelp() -> [String] {
+        let width = min(width ?? 100, 100)
+        func indented(_ text: String, _ indent: Int) -> [String] {
+            wrapped(text.filter { $0 != "`" }, to: width - indent).map { String(repeating: " ", count: indent) + $0 }
+        }
+        var lines = indented(
+            "A job file says in YAML or JSON what to run. A name and an image are enough; this one has a deadline, too:",
+            0
+        )
+        lines += [""] + JobKey.example.split(separator: "\n").map { "  \($0)" } + [""]
+        lines += indented(
+            "`godwit job plan FILE` checks a file and says whether its deadline can be kept; nothing is submitted.",
+            0
+        )
+        lines += ["", paint("HOW VALUES ARE WRITTEN", .strong)]
+        for (kind, spellings) in JobKey.values { lines += indented("\(kind): \(spellings)", 2) }
+        for topic in JobKey.Topic.allCases {
+            lines += ["", paint(topic.rawValue.uppercased(), .strong)]
+            if !topic.summary.isEmpty { lines += indented(topic.summary, 2) }
+            for key in JobKey.all where key.topic == topic {
+                let standard = key.standard.isEmpty ? "" : "; default: \(key.standard)"
+                let (name, rest) = ("  \(key.path)  ", indented("\(key.value)\(standard)", key.path.count + 4))
+                lines.append(paint(name, .strong) + (rest.first ?? "").drop { $0 == " " })
+                lines +=
+                    rest.dropFirst() + indented(key.effect.prefix(1).uppercased() + key.effect.dropFirst() + ".", 6)
+            }
+        }
+        return lines
+    }
+}

@@ -1,0 +1,346 @@
+import JobModel
+import ControlMessages
+
+extension WireJobSummary {
+    /// Whether the job has ended for ever.
+    var hasEnded: Bool { JobState(rawValue: state)?.isFinal ?? (endedUnixSeconds > 0) }
+    var hasDeadline: Bool { deadlineUnixSeconds > 0 }
+    /// Seconds between predicted end and deadline; nil unless both are known.
+    var slack: Double? { hasDeadline && predictedEndUnixSeconds > 0 ? slackSeconds : nil }
+    /// How many CPU seconds the job is ahead of its plan, negative when behind; nil without a plan.
+    var lead: Double? { hasDeadline && desiredCpuSeconds > 0 ? consumedCpuSeconds - desiredCpuSeconds : nil }
+
+    /// What the state means to a reader.
+    var stateTone: Presentation.Tone {
+        switch JobState(rawValue: state) {
+        case .running, .completed: halt.isEmpty ? .good : .warning
+        case .failed: .bad
+        case .checkpointing, .migrating, .restoring, .starting, .stopping: .notice
+        case .suspended, .queued: .warning
+        case .cancelled, nil: .faint
+        }
+    }
+
+    /// The condition in words.
+    var conditionText: String {
+        switch condition.lowercased() {
+        case "ontime": "on time"
+        case "atrisk": "at risk"
+        case "overprogress": "ahead"
+        case "underprogress": "behind"
+        default: condition
+        }
+    }
+
+    /// What the condition means to a reader.
+    var conditionTone: Presentation.Tone {
+        switch condition.lowercased() {
+        case "ontime", "met": .good
+        case "overprogress": .notice
+        case "underprogress": .warning
+        case "atrisk", "missed": .bad
+        default: .plain
+        }
+    }
+
+    /// Whether what the job uses is known: a container that runs has some memory.
+    var isMeasured: Bool { memoryBytes > 0 }
+
+    /// `3 of 10`, or nothing for a job that is not iterative.
+    var iterationText: String { totalIterations > 0 ? "\(completedIterations) of \(totalIterations)" : "" }
+}
+
+extension Presentation {
+    /// Jobs as a table.
+    func jobTable(_ jobs: [WireJobSummary]) -> [String] {
+        jobs.isEmpty ? [] : table(of: jobs).lines(self)
+    }
+
+    /// The columns and rows of that.
+    func table(of jobs: [WireJobSummary]) -> Table {
+        var table = Table(columns: [
+            .init(title: "NAME", minimumWidth: 10),
+            .init(title: "ID", dropOrder: 5),
+            .init(title: "STATE"),
+            .init(title: "POSITION", isRight: true, isOptional: true),
+            .init(title: "START", isRight: true, isOptional: true),
+            .init(title: "PROGRESS", isRight: true),
+            .init(title: "VCPUS", isRight: true, dropOrder: 0),
+            .init(title: "USED", isRight: true, dropOrder: 2),
+            .init(title: "CPU TIME", isRight: true, dropOrder: 4),
+            .init(title: "DEADLINE", isRight: true, dropOrder: 1, isOptional: true),
+            .init(title: "SLACK", isRight: true, isOptional: true),
+            .init(title: "CONDITION", isOptional: true),
+            .init(title: "NODE", minimumWidth: 6, dropOrder: 3, isOptional: true),
+            .init(title: "AGE", isRight: true, dropOrder: 6),
+            .init(title: "ENDED", isRight: true, dropOrder: 4, isOptional: true),
+            .init(title: "NOTE", minimumWidth: 12, dropOrder: 7, isOptional: true),
+        ])
+        let nothing = Table.Cell(unknown)
+        table.rows = jobs.map { job in
+            let isPlaced = !job.hasCounts && JobState(rawValue: job.state)?.mayHaveContainer ?? false
+            return [
+                .init(job.name, .strong),
+                .init(job.id, .faint),
+                .init(job.stateText, job.stateTone),
+                .init(job.hasEstimate ? String(job.estimate.position) : ""),
+                .init(startCell(job.estimate)),
+                job.progress >= 0 ? .init(percent(job.progress)) : nothing,
+                isPlaced ? .init(vcpus(job.allocationVcpus)) : nothing,
+                isPlaced && job.isMeasured ? .init(vcpus(job.usageVcpus)) : nothing,
+                job.hasCounts ? nothing : .init(length(job.consumedCpuSeconds)),
+                .init(job.hasDeadline ? distance(to: job.deadlineUnixSeconds) : ""),
+                .init(job.slack.map(length) ?? "", (job.slack ?? 0) < 0 ? .bad : .plain),
+                .init(job.conditionText, job.conditionTone),
+                .init(job.node),
+                .init(length(max(0, now - job.submittedUnixSeconds).rounded())),
+                .init(job.endedUnixSeconds > 0 ? distance(to: job.endedUnixSeconds) : ""),
+                .init(job.state == "running" && !job.hasCounts ? "" : job.note, .faint),
+            ]
+        }
+        return table
+    }
+
+    /// One job with everything that is known of it.
+    func jobDetail(_ reply: WireJobShowReply) -> [String] {
+        let job = reply.job
+        var lines = [jobTitle(job)]
+        var fields = FieldList()
+        fields.add("id", job.id)
+        let kind = [job.kind, job.policy.isEmpty ? "" : "policy \(job.policy)"].filter { !$0.isEmpty }
+        fields.add("kind", kind.joined(separator: dot))
+        // "running: Runs." says nothing twice.
+        let says = job.message.isEmpty || job.message == "Runs." ? job.state : "\(job.stateText): \(job.message)"
+        fields.add("state", says, job.stateTone)
+        fields.add("output", oneLine(job.outputWarning), .warning)
+        fields.add("in line", estimateText(job.estimate))
+        fields.add("node", job.node.isEmpty ? "" : job.node + dot + "incarnation \(job.incarnation)")
+        if reply.hasMigration {
+            let migration = reply.migration
+            let by = migration.by.isEmpty ? "" : " for \(migration.by)"
+            let phase =
+                switch migration.phase {
+                case "preparing": "is being prepared there"
+                case "prepared": "is being dumped"
+                case "handedOver": "is about to run there"
+                default: "fetches the rest"
+                }
+            fields.add(
+                "move",
+                "from \(migration.from) to \(migration.to)\(by) since \(moment(migration.beganUnixSeconds))\(dot)\(phase)",
+                .notice
+            )
+        }
+        for tasks in reply.failedTasks {
+            let indices = shortened(tasks.indices, to: 400, usesUnicode: usesUnicode)
+            fields.add(printable(tasks.end), "\(count(tasks.count, "task")): \(indices)", .bad)
+        }
+        fields.add("next turn", job.counts.nextTurnUnixSeconds > 0 ? moment(job.counts.nextTurnUnixSeconds) : "")
+        fields.add("address", job.address)
+        addTerms(of: job, to: &fields)
+        fields.add("retries", job.retries > 0 ? String(job.retries) : "")
+        fields.add("submitted", moment(job.submittedUnixSeconds) + (job.user.isEmpty ? "" : " by \(job.user)"))
+        fields.add("started", job.startedUnixSeconds > 0 ? moment(job.startedUnixSeconds) : "")
+        fields.add("ended", job.endedUnixSeconds > 0 ? moment(job.endedUnixSeconds) : "")
+        fields.add(job.hasEnded ? "exit" : "last exit", reply.exit)
+        lines += fields.lines(self)
+
+        var progress = FieldList()
+        if job.progress >= 0 {
+            let done = job.iterationText.isEmpty ? "" : "\(dot)iteration \(job.iterationText)"
+            progress.add("progress", "\(bar(job.progress, width: 24)) \(percent(job.progress))\(done)")
+        }
+        progress.add("CPU time", job.hasCounts ? "" : cpuTimeText(job))
+        if job.hasDeadline {
+            progress.add("deadline", moment(job.deadlineUnixSeconds))
+            if !job.hasEnded, job.predictedEndUnixSeconds > 0 {
+                progress.add("predicted end", moment(job.predictedEndUnixSeconds))
+            }
+            if let slack = job.slack { progress.add("slack", length(slack), slack < 0 ? .bad : .plain) }
+            progress.add("condition", job.conditionText, job.conditionTone)
+        }
+        if reply.hasAdmission {
+            progress.add("admission", admissionWord(reply.admission.verdict) + ": " + reply.admission.reason)
+        }
+        lines += [""] + progress.lines(self)
+        let resources = job.hasCounts ? [] : resourceFields(reply).lines(self)
+        if !resources.isEmpty { lines += [""] + resources }
+        if !reply.checkpoints.isEmpty {
+            lines += ["", paint("checkpoints", .strong)] + checkpointTable(reply.checkpoints)
+        }
+        let decisions = reply.recentDecisions.filter { $0.matters(to: job) }
+        if !decisions.isEmpty {
+            lines += ["", paint("latest decisions", .strong)] + decisionLines(decisions, showsJob: false)
+        }
+        return lines
+    }
+
+    /// For example `name · running · on time`.
+    func jobTitle(_ job: WireJobSummary) -> String {
+        var parts = [paint(printable(job.name), .strong), paint(printable(job.stateText), job.stateTone)]
+        if !job.condition.isEmpty { parts.append(paint(printable(job.conditionText), job.conditionTone)) }
+        return parts.joined(separator: dot)
+    }
+
+    /// For example `31.0 s consumed, 29.1 s desired: 1.9 s ahead`.
+    func cpuTimeText(_ job: WireJobSummary) -> String {
+        let consumed = "\(length(job.consumedCpuSeconds)) consumed"
+        guard let lead = job.lead else { return consumed }
+        let standing =
+            abs(lead) < 0.05 ? "exactly on plan" : lead > 0 ? "\(length(lead)) ahead" : "\(length(-lead)) behind"
+        return "\(consumed), \(length(job.desiredCpuSeconds)) desired: \(standing)"
+    }
+
+    /// What a job is promised, and what it uses where that is known.
+    func allocationText(_ job: WireJobSummary) -> String {
+        "\(vcpus(job.allocationVcpus)) vCPUs" + (job.isMeasured ? ", \(vcpus(job.usageVcpus)) used" : "")
+    }
+
+    private func resourceFields(_ reply: WireJobShowReply) -> FieldList {
+        let job = reply.job
+        var fields = FieldList()
+        if JobState(rawValue: job.state)?.mayHaveContainer ?? false {
+            fields.add("allocation", allocationText(job))
+        }
+        if job.memoryBytes > 0 || reply.memoryPeakBytes > 0 {
+            let limit = reply.memoryLimitBytes > 0 ? " of \(bytes(reply.memoryLimitBytes))" : ""
+            let peak = reply.memoryPeakBytes > 0 ? ", at most \(bytes(reply.memoryPeakBytes)) so far" : ""
+            fields.add("memory", "\(bytes(job.memoryBytes))\(limit)\(peak)")
+        } else if reply.memoryLimitBytes > 0 {
+            fields.add("memory", "at most \(bytes(reply.memoryLimitBytes))")
+        }
+        if reply.cpuPressure > 0 {
+            fields.add("CPU pressure", "waited for CPU in \(percent(reply.cpuPressure)) of the time")
+        }
+        fields.add("throttled", reply.throttledSeconds > 0 ? length(reply.throttledSeconds) : "")
+        if reply.hasSpeed, reply.speed.iterationsSeen > 0 {
+            let (fixed, divisible) = (reply.speed.fixedSeconds, reply.speed.divisibleCpuSeconds)
+            fields.add(
+                "speed",
+                "an iteration takes \(length(fixed)) + \(length(divisible)) / vCPUs, learned from "
+                    + count(reply.speed.iterationsSeen, "iteration")
+            )
+        }
+        return fields
+    }
+
+    /// Checkpoints as a table, oldest first.
+    func checkpointTable(_ checkpoints: [WireCheckpoint]) -> [String] {
+        var table = Table(columns: [
+            .init(title: "GENERATION", isRight: true),
+            .init(title: "TAKEN"),
+            .init(title: "STATE"),
+            .init(title: "CPU TIME", isRight: true, dropOrder: 0),
+            .init(title: "FROZEN", isRight: true),
+            .init(title: "TOTAL", isRight: true, dropOrder: 1),
+            .init(title: "MEMORY", isRight: true, dropOrder: 2),
+            .init(title: "STORED", isRight: true),
+            .init(title: "NODE", minimumWidth: 6, dropOrder: 3),
+        ])
+        table.rows = checkpoints.map { checkpoint in
+            [
+                .init(String(checkpoint.generation)),
+                .init(moment(checkpoint.takenUnixSeconds)),
+                .init(checkpoint.state, checkpoint.state == "damaged" ? .bad : .plain),
+                .init(length(checkpoint.cpuSeconds)),
+                .init(length(checkpoint.frozenSeconds)),
+                .init(length(checkpoint.totalSeconds)),
+                .init(bytes(checkpoint.rawBytes)),
+                .init(bytes(checkpoint.storedBytes)),
+                .init(checkpoint.holders.isEmpty ? checkpoint.node : checkpoint.holders.joined(separator: ",")),
+            ]
+        }
+        return table.lines(self)
+    }
+
+    /// Decisions, one below the other, sentences wrapped below themselves.
+    func decisionLines(_ decisions: [WireDecision], showsJob: Bool) -> [String] {
+        decisions.flatMap { decision in
+            let time = clock(decision.timeUnixSeconds)
+            let job = showsJob ? "\(printable(decision.jobName)): " : ""
+            let room = width.map { max(20, $0 - time.count - 4) }
+            return wrapped(job + printable(decision.sentence), to: room).enumerated().map { index, part in
+                let start = index == 0 ? paint(time, .faint) : String(repeating: " ", count: time.count)
+                return "  \(start)  \(part)"
+            }
+        }
+    }
+
+    /// The verdict in one or two words.
+    func admissionWord(_ verdict: WireAdmission.Verdict) -> String {
+        switch verdict {
+        case .feasible: "on time"
+        case .feasibleAfterScaling: "on time after scaling out"
+        case .infeasible: "not possible"
+        case .bestEffort: "no deadline"
+        case .unspecified, .UNRECOGNIZED: "unknown"
+        }
+    }
+
+    /// What `job submit` says: where the job is, and when it will be done.
+    func submissionText(_ reply: WireJobSubmitReply) -> String {
+        let name = paint(printable(reply.name), .strong)
+        guard reply.waitsFor.isEmpty else {
+            let reason = withoutStop(oneLine(reply.waitsFor))
+            let plan = reply.admission.verdict == .feasibleAfterScaling ? "waits for a machine: " : ""
+            return "\(name) \(plan)\(reason.prefix(1).lowercased())\(reason.dropFirst())"
+                + (reply.estimate.startUnixSeconds > 0 ? "; \(estimateText(reply.estimate))" : "")
+        }
+        guard reply.missing.isEmpty else {
+            let (node, path) = (printable(reply.node), printable(reply.missing))
+            return "\(name) was submitted, but cannot start: node \(node) has no \(path)"
+        }
+        let place = reply.node.isEmpty ? "was submitted" : "starts on \(printable(reply.node))"
+        let admission = reply.admission
+        guard admission.deadlineUnixSeconds > 0 else { return "\(name) \(place); it has no deadline and uses idle CPU" }
+        let due =
+            "its deadline, \(clock(admission.deadlineUnixSeconds)) \(calendar.date(admission.deadlineUnixSeconds).zone)"
+        let slack = admission.deadlineUnixSeconds - admission.predictedEndUnixSeconds
+        guard admission.predictedEndUnixSeconds > 0, admission.verdict != .infeasible || slack < 0 else {
+            return "\(name) \(place); it may miss \(due)"
+        }
+        return "\(name) \(place) and should be done \(length(abs(slack))) \(slack < 0 ? "after" : "before") \(due)"
+    }
+
+    /// What `job plan` says.
+    func admissionLines(
+        name: String,
+        _ admission: WireAdmission,
+        node: String,
+        estimate: WireEstimate = .init()
+    ) -> [String] {
+        let tone: Tone =
+            switch admission.verdict {
+            case .feasible: .good
+            case .feasibleAfterScaling: .warning
+            case .infeasible: .bad
+            case .bestEffort, .unspecified, .UNRECOGNIZED: .notice
+            }
+        var fields = FieldList()
+        fields.add("why", admission.reason)
+        fields.add("node", node)
+        if estimate.startUnixSeconds > 0 { fields.add("in line", estimateText(estimate)) }
+        if admission.deadlineUnixSeconds > 0 {
+            let (time, zone) = (clock(admission.deadlineUnixSeconds), calendar.date(admission.deadlineUnixSeconds).zone)
+            fields.add("deadline", "\(time) \(zone) (\(distance(to: admission.deadlineUnixSeconds)))")
+        }
+        if admission.predictedEndUnixSeconds > 0 {
+            fields.add("predicted end", moment(admission.predictedEndUnixSeconds))
+            if admission.deadlineUnixSeconds > 0 {
+                let slack = admission.deadlineUnixSeconds - admission.predictedEndUnixSeconds
+                fields.add("slack", length(slack), slack < 0 ? .bad : .plain)
+            }
+        }
+        if admission.requiredVcpus > 0 {
+            let (needed, free) = (vcpus(admission.requiredVcpus), vcpus(admission.availableVcpus))
+            fields.add("vCPUs", "\(needed) needed, \(free) available")
+        }
+        // Nobody knows when it would begin, so nobody can say that it would be on time.
+        let isWaiting =
+            admission.verdict == .feasible && admission.deadlineUnixSeconds > 0
+            && admission.predictedEndUnixSeconds == 0
+        let word = isWaiting ? "cannot start yet" : admissionWord(admission.verdict)
+        return [paint(printable(name), .strong) + dot + paint(word, isWaiting ? .warning : tone)]
+            + fields.lines(self)
+    }
+}

@@ -1,0 +1,139 @@
+import JobModel
+import ControlMessages
+
+extension WireJobSummary {
+    /// The state, or `held` or `paused`.
+    var stateText: String { halt.isEmpty || state == "unknown" ? state : halt }
+}
+
+extension Presentation {
+    /// Accounts as a table.
+    func accountTable(_ reply: WireSharesReply) -> [String] {
+        let note = "usage counts half after \(length(reply.halfLifeSeconds))"
+        guard !reply.accounts.isEmpty else { return ["no accounts; 'godwit account set' makes one", note] }
+        var table = Table(columns: [.init(title: "NAME", minimumWidth: 10)])
+        table.columns += ["WEIGHT", "SHARE", "USAGE", "VCPUS", "MEMORY", "GPUS", "JOBS", "WAITING"].map {
+            .init(title: $0, isRight: true, isOptional: true)
+        }
+        table.columns += [
+            .init(title: "LONGEST RUN", isRight: true, dropOrder: 0, isOptional: true),
+            .init(title: "MEMBERS", minimumWidth: 10, dropOrder: 1, isOptional: true),
+        ]
+        table.rows = reply.accounts.map { account in
+            var cells = [account.weight.documentText, percent(account.share), percent(account.usage)]
+            cells += holdings(account).map(\.value)
+            cells += [
+                "\(account.waitingJobs)", limit(account.longestRunSeconds), account.members.joined(separator: ","),
+            ]
+            return [.init(account.name, .strong)] + cells.map { .init($0) }
+        }
+        return table.lines(self) + [paint(note, .faint)]
+    }
+
+    /// One account.
+    func account(_ name: String, _ reply: WireSharesReply) -> [String] {
+        guard let account = reply.accounts.first(where: { $0.name == name }) else { return [] }
+        func hours(_ seconds: Double) -> String { (seconds / 3600).text(decimals: 2) }
+        let used = account.used
+        var fields = FieldList()
+        fields.add("members", account.members.joined(separator: ", "))
+        fields.add("weight", "\(account.weight.documentText), which is \(percent(account.share)) of all")
+        fields.add("usage", "\(percent(account.usage)) of all; it counts half after \(length(reply.halfLifeSeconds))")
+        fields.add(
+            "",
+            "\(hours(used.vcpus)) vCPU, \(hours(used.memoryBytes / 0x1p30)) GiB, \(hours(used.gpus)) GPU hours"
+        )
+        for (name, value) in holdings(account) { fields.add(name, value) }
+        fields.add("waiting", count(account.waitingJobs, "job"))
+        fields.add("longest run", limit(account.longestRunSeconds))
+        fields.add("priority", "at most \(account.highestPriority)")
+        return [paint(printable(name), .strong)] + fields.lines(self)
+    }
+
+    /// What an account holds, each as `3 of 4` where it has a quota.
+    private func holdings(_ account: WireShareAccount) -> KeyValuePairs<String, String> {
+        let (held, quota) = (account.held, account.quota)
+        func text(_ part: (WireAmounts) -> Double, _ isLimited: Bool, _ show: (Double) -> String) -> String {
+            show(part(held)) + (isLimited ? " of \(show(part(quota)))" : "")
+        }
+        return [
+            "vCPUs": text(\.vcpus, quota.hasVcpus, vcpus), "memory": text(\.memoryBytes, quota.hasMemoryBytes, memory),
+            "GPUs": held.gpus > 0 || quota.hasGpus ? text(\.gpus, quota.hasGpus, whole) : "",
+            "jobs": text(\.jobs, quota.hasJobs, whole),
+        ]
+    }
+
+    /// Queues and reservations.
+    func queues(_ reply: WireSharesReply) -> [String] {
+        var table = Table(columns: [.init(title: "QUEUE"), .init(title: "STATE")])
+        table.columns += ["NODES", "RUNNING", "WAITING", "PRIORITY", "LONGEST RUN"].map {
+            .init(title: $0, isRight: true, isOptional: true)
+        }
+        table.columns += ["LABELS", "ACCOUNTS"].map { .init(title: $0, minimumWidth: 10, isOptional: true) }
+        table.rows = reply.queues.map { queue in
+            let state = (queue.isStopped ? "stopped" : "open") + (queue.isDefault ? ", default" : "")
+            return [
+                .init(queue.name, .strong), .init(state, queue.isStopped ? .warning : .good),
+                .init("\(queue.nodeCount)", queue.nodeCount == 0 ? .bad : .plain), .init("\(queue.runningJobs)"),
+                .init("\(queue.waitingJobs)"), .init("\(queue.priority)"), .init(limit(queue.longestRunSeconds)),
+                .init(labels(queue.labels)), .init(queue.accounts.joined(separator: ",")),
+            ]
+        }
+        let lines = reply.queues.isEmpty ? ["no queues: jobs run on any node"] : table.lines(self)
+        return reply.reservations.isEmpty ? lines : lines + [""] + reservationTable(reply.reservations)
+    }
+
+    /// Reservations as a table.
+    func reservationTable(_ reservations: [WireReservation]) -> [String] {
+        var table = Table(columns: ["RESERVATION", "FROM", "UNTIL", "OF EACH"].map { .init(title: $0) })
+        table.columns += ["FOR", "NODES"].map { .init(title: $0, minimumWidth: 11) }
+        table.rows = reservations.map { one in
+            let gpus = one.each.gpus > 0 ? ", \(whole(one.each.gpus)) GPUs" : ""
+            return [
+                .init(one.name, .strong), .init(moment(one.startUnixSeconds)), .init(clock(one.endUnixSeconds)),
+                .init(one.hasEach ? "\(vcpus(one.each.vcpus)) vCPUs, \(memory(one.each.memoryBytes))\(gpus)" : "all"),
+                .init(one.accounts.isEmpty ? "maintenance" : one.accounts.joined(separator: ",")),
+                .init(one.nodes.joined(separator: ",")),
+            ]
+        }
+        return table.lines(self)
+    }
+
+    /// What came of an act on jobs; `done` is a word such as `held`.
+    func steering(_ reply: WireJobSteerReply, _ done: String) -> [String] {
+        var lines: [String] = []
+        let more = Int(reply.changedCount) - reply.changed.count
+        if reply.changedCount > 0 {
+            lines.append("\(done) \(reply.changed.joined(separator: ", "))" + (more > 0 ? " and \(more) more" : ""))
+        }
+        if reply.unchangedCount > 0 { lines.append("nothing changed for \(count(reply.unchangedCount, "job"))") }
+        if !reply.pending.isEmpty {
+            lines.append("not in force until their nodes have done it: \(reply.pending.joined(separator: ", "))")
+        }
+        if reply.refusedCount > 0 {
+            lines += ["not \(done): \(count(reply.refusedCount, "job"))"] + reply.refusals.map { "  " + $0 }
+        }
+        return lines.map(printable)
+    }
+
+    /// Adds on which terms a job waits and runs.
+    func addTerms(of job: WireJobSummary, to fields: inout FieldList) {
+        fields.add("account", job.account)
+        fields.add("queue", job.queue)
+        fields.add("reservation", job.reservation)
+        fields.add("priority", job.priority == 0 ? "" : "\(job.priority)")
+        fields.add(
+            "longest run",
+            limit(job.longestRunSeconds) + (job.runSeconds > 0 ? ", \(length(job.runSeconds)) used" : "")
+        )
+    }
+
+    /// Such as `disk=ssd, rack=4`.
+    func labels(_ labels: [String: String]) -> String { labels.map { "\($0)=\($1)" }.sorted().joined(separator: ", ") }
+
+    private func limit(_ seconds: Double) -> String { seconds > 0 ? length(seconds) : "" }
+
+    private func whole(_ number: Double) -> String { number.text(decimals: 0) }
+
+    private func memory(_ count: Double) -> String { UInt64(exactly: count.rounded()).map(bytes) ?? unknown }
+}

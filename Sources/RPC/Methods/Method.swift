@@ -1,0 +1,113 @@
+package import ControlMessages
+package import NIO
+package import SwiftProtobuf
+package import TLS
+import Transport
+
+/// A method of `proto/`, declared once: clients, the router, the server and the network of the tests all read this.
+package struct Method<Request: Message, Reply: Message>: Sendable {
+    /// The field of a request that names the caller's history of the cluster.
+    package struct LineageField: Sendable {
+        /// Reads and writes it.
+        package let path: any WritableKeyPath<Request, UInt64> & Sendable
+
+        /// The field at a key path.
+        package static func field(_ path: any WritableKeyPath<Request, UInt64> & Sendable) -> Self { Self(path: path) }
+    }
+
+    package let facts: MethodFacts
+    /// How long a caller waits for the one answer, unless it says otherwise.
+    package let timeout: @Sendable (Request) -> Duration
+    /// Filled in by the link and checked before the route answers; nil when any history may ask.
+    package let lineage: LineageField?
+    private let repeated: (@Sendable (Request) -> Request)?
+
+    /// Declares a method.
+    ///
+    /// - Parameters:
+    ///   - number: its number in `proto/methods.proto`.
+    ///   - place: where it is answered.
+    ///   - right: who may call it.
+    ///   - scope: what it is about.
+    ///   - effect: nil means an act for what users ask only the leader and is answered once, and else a view.
+    ///   - flow: how many messages go each way.
+    ///   - lane: the connection that carries it between agents.
+    ///   - since: the version of the state that all nodes must know before it is answered; nil when only the agent that
+    ///     answers must know it.
+    ///   - lineage: the field that keeps out other histories of the cluster.
+    ///   - subject: what a request names, for places that depend on it.
+    ///   - repeated: the request as it may be asked twice with the effect of once; nil when twice could do harm.
+    ///   - isEndless: whether a request is answered for as long as somebody listens. A stopping agent does not wait for
+    ///     those.
+    ///   - timeout: how long a caller waits for the one answer.
+    package init(
+        _ number: WireMethod,
+        place: MethodPlace,
+        right: MethodRight,
+        on scope: MethodScope = .cluster,
+        effect: MethodEffect? = nil,
+        flow: MethodFlow = .once,
+        lane: MethodLane = .users,
+        since: Int? = nil,
+        lineage: LineageField? = nil,
+        subject: (@Sendable (Request) -> MethodSubject)? = nil,
+        repeated: (@Sendable (Request) -> Request)? = nil,
+        isEndless: (@Sendable (Request) -> Bool)? = nil,
+        timeout: @escaping @Sendable (Request) -> Duration = { _ in .seconds(30) }
+    ) {
+        precondition(repeated == nil || flow == .once, "what was handed out of a stream cannot be taken back")
+        (self.timeout, self.lineage, self.repeated) = (timeout, lineage, repeated)
+        // A request that cannot be read names nothing; its route tells the caller what is wrong.
+        facts = MethodFacts(
+            number: number,
+            place: place,
+            right: right,
+            scope: scope,
+            effect: effect ?? (place == .leader && right != .node && flow == .once ? .act : .view),
+            flow: flow,
+            lane: lane,
+            since: since,
+            subject: { (try? subject?($0.decode())) ?? MethodSubject("") },
+            repeated: { request in
+                guard let repeated, let message: Request = try? request.decode() else { return nil }
+                let again = repeated(message)
+                if again.isEqualTo(message: message) { return request }
+                // Any change would break the signature.
+                guard SignedRequest(request) == nil else { return nil }
+                return RPCRequest(
+                    method: number,
+                    payload: ByteBuffer(message: again),
+                    peer: request.peer,
+                    address: request.address
+                )
+            },
+            isEndless: { (try? isEndless?($0.decode())) ?? false }
+        )
+    }
+
+    /// A request as a client sends it: signed if it may be passed on, and before that made safe to repeat.
+    package func payload(_ request: Request, signedBy signer: any Signer) throws -> ByteBuffer {
+        guard facts.place != .here else { return ByteBuffer(message: request) }
+        return try SignedRequest.sign(
+            ByteBuffer(message: repeated?(request) ?? request),
+            of: facts.number,
+            by: signer
+        )
+    }
+
+    /// Reads what an agent has answered; throws `RPCFailure`.
+    package func reply(_ bytes: ByteBuffer) throws -> Reply {
+        guard let reply = try? Reply(serializedBytes: bytes.readableBytesSpan) else {
+            throw RPCFailure(
+                .internal,
+                "the agent's answer is not a \(Reply.protoMessageName) message: the versions do not fit, upgrade the older side"
+            )
+        }
+        return reply
+    }
+}
+
+extension Duration {
+    /// The time limit of calls that move a job's memory.
+    static let forMemory = Duration.seconds(900)
+}

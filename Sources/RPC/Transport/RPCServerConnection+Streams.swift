@@ -1,0 +1,298 @@
+import ClusterModel
+import RPCMessages
+import NIO
+import TLS
+import WireFormat
+
+// The calls of one connection: their streams, credit and deadlines.
+extension RPCServerConnection {
+    /// A call that is not answered at once.
+    struct Stream {
+        var task: Task<Void, Never>?
+        /// Bytes that the caller takes; a message may be sent while this is above zero and may make it negative.
+        var credit: Int
+        var deadline: NIODeadline?
+        var request: RPCRequest
+        var requestByteCount: Int
+        var waiting: [(bytes: ByteBuffer, sent: CheckedContinuation<Void, any Error>?)] = []
+        /// The last frame was sent, or the caller wants none; the entry stays until the handler has returned, so that
+        /// the bound on streams bounds the work as well.
+        var isSilent = false
+        /// What the handler ended with while messages were still waiting.
+        var ending: RPCFailure??
+    }
+
+    func receiveRequest(_ peer: PeerIdentity, _ header: FrameHeader, _ payload: ByteBuffer) {
+        let (stream, isBothWays) = (header.stream, header.flags & FrameHeader.bothWaysFlag != 0)
+        guard allowsBothWays || !isBothWays else { return refuse(misplaced: "a request that streams both ways") }
+        guard let prefix = try? RequestPrefix.decode(payload.readableBytesUInt8Span) else { return }
+        var message = payload
+        message.moveReaderIndex(forwardBy: RequestPrefix.byteCount)
+        guard let method = WireMethod(rawValue: Int(prefix.method)), method.isKnown else {
+            outbound.writeTrailer(
+                stream: stream,
+                RPCFailure(
+                    .unimplemented,
+                    "this agent (\(server.configuration.software)) does not know method \(prefix.method): upgrade the agent"
+                )
+            )
+            return
+        }
+        // EchoRequest and EchoReply have the same form, so the answer to the one is the other's bytes.
+        if method == .echo {
+            outbound.writeFrame(.message, flags: FrameHeader.endFlag, stream: stream, message)
+            return
+        }
+        let request = RPCRequest(method: method, payload: message, peer: peer, certificate: certificate, address: host)
+        if let answer = server.handler.answerAtOnce(request) {
+            if server.handler.mayWait(request) { return writePatiently(answer, stream) }
+            outbound.writeFrame(.message, flags: FrameHeader.endFlag, stream: stream, answer)
+            return
+        }
+        if let refusal = refusal(of: stream, message.readableBytes, isBothWays: isBothWays) {
+            outbound.writeTrailer(stream: stream, refusal)
+            return
+        }
+        open(stream, request, timeoutMilliseconds: prefix.timeoutMilliseconds, isBothWays: isBothWays)
+    }
+
+    private func refusal(of stream: UInt32, _ byteCount: Int, isBothWays: Bool) -> RPCFailure? {
+        if streams[stream] != nil {
+            return RPCFailure(.invalid, "stream \(stream) is open already: the client uses a stream number twice")
+        }
+        if streams.count >= limits.maximumStreamsPerConnection {
+            return RPCFailure(
+                .exhausted,
+                "\(streams.count) calls are in progress on this connection, the most that this agent takes: wait for one to end",
+                wasNotBegun: true
+            )
+        }
+        if isBothWays, inboxes.count >= limits.maximumExchangesPerConnection {
+            return RPCFailure(
+                .exhausted,
+                "\(inboxes.count) calls stream both ways on this connection, the most that this agent takes:"
+                    + " wait for one to end",
+                wasNotBegun: true
+            )
+        }
+        if requestByteCount + byteCount > limits.maximumRequestBytesInProgress {
+            return RPCFailure(
+                .exhausted,
+                "the requests in progress on this connection hold \(requestByteCount) bytes: wait for one to end",
+                wasNotBegun: true
+            )
+        }
+        return nil
+    }
+
+    private func open(_ stream: UInt32, _ request: RPCRequest, timeoutMilliseconds: UInt32, isBothWays: Bool) {
+        guard let queue else { return }
+        let inbox = isBothWays ? Inbox(stream: stream, window: limits.receiveWindowBytes, queue: queue) : nil
+        if let inbox { inboxes[stream] = inbox }
+        let byteCount = request.payload.readableBytes
+        let timeout = Duration.milliseconds(Int64(timeoutMilliseconds))
+        let call = RPCCall(
+            request: request,
+            deadline: timeoutMilliseconds == 0 ? nil : .now + timeout,
+            sink: ConnectionSink(stream: stream, queue: queue),
+            incoming: inbox?.incoming ?? RPCIncoming()
+        )
+        var opened = Stream(credit: initialCredit, request: request, requestByteCount: byteCount)
+        requestByteCount += byteCount
+        if timeoutMilliseconds > 0 {
+            let deadline = NIODeadline.now() + .milliseconds(Int64(timeoutMilliseconds))
+            opened.deadline = deadline
+            wakeUp(at: deadline)
+        }
+        opened.task = Self.start(server.handler, call, stream, queue)
+        streams[stream] = opened
+    }
+
+    private static func start(
+        _ handler: any RPCHandler,
+        _ call: RPCCall,
+        _ stream: UInt32,
+        _ queue: LoopQueue<ServerEvent>
+    ) -> Task<Void, Never> {
+        // By number: the name of a case is found by reflection.
+        Task(name: "rpc \(call.method.rawValue)") {
+            let failure: RPCFailure?
+            do {
+                try await handler.handle(call)
+                failure = nil
+            } catch let error as RPCFailure {
+                failure = error
+            } catch is CancellationError {
+                failure = RPCFailure(.cancelled, "the call was cancelled")
+            } catch {
+                failure = RPCFailure(.internal, "the agent failed to answer: \(error); look at its log")
+            }
+            queue.push(.finished(stream: stream, failure))
+        }
+    }
+
+    // MARK: What tasks tell
+
+    func receive(_ events: [ServerEvent]) {
+        for event in events {
+            switch event {
+            case .reply(let stream, let bytes): send(bytes, on: stream, sent: nil, isLast: true)
+            case .send(let stream, let bytes, let sent): send(bytes, on: stream, sent: sent, isLast: false)
+            case .stopSending(let stream): stopSending(stream)
+            case .credit(let stream, let bytes):
+                if inboxes[stream] != nil { outbound.writeCredit(stream: stream, bytes: UInt32(clamping: bytes)) }
+            case .finished(let stream, let failure): finish(stream, failure)
+            case .drain: drain()
+            case .disconnect(let failure): refuse(failure)
+            case .abort: abort()
+            }
+        }
+        flushFrames()
+        resumeReading()
+    }
+
+    /// Answers those who still wait for a connection that is gone.
+    static func answerAfterEnd(_ events: [ServerEvent]) {
+        for case .send(_, _, let sent) in events { sent.resume(throwing: CancellationError()) }
+    }
+
+    private func send(
+        _ bytes: ByteBuffer,
+        on stream: UInt32,
+        sent: CheckedContinuation<Void, any Error>?,
+        isLast: Bool
+    ) {
+        guard let entry = streams[stream], !entry.isSilent else {
+            sent?.resume(throwing: CancellationError())
+            return
+        }
+        guard bytes.readableBytes <= peerFrameLimit else {
+            let failure = RPCFailure(
+                .exhausted,
+                "the answer is \(bytes.readableBytes) bytes long, more than the \(peerFrameLimit) that the client accepts: ask for less"
+            )
+            silence(stream, failure)
+            sent?.resume(throwing: failure)
+            return
+        }
+        if isLast { streams[stream]?.ending = .some(nil) }
+        streams[stream]?.waiting.append((bytes, sent))
+        heldByteCount += bytes.readableBytes
+        sendWaiting(stream)
+        if heldByteCount > limits.maximumHeldBytes { giveUpSlowReader("\(heldByteCount) bytes wait for it") }
+    }
+
+    /// Sends what credit and the connection allow.
+    func sendWaiting(_ stream: UInt32) {
+        guard let context, var entry = streams[stream], !entry.isSilent else { return }
+        while let (bytes, sent) = entry.waiting.first {
+            let isLast = sent == nil && entry.waiting.count == 1
+            // The one message of a unary answer needs no credit: its caller waits for it and can do nothing else.
+            guard context.channel.isWritable, isLast || entry.credit > 0 else { break }
+            outbound.writeFrame(.message, flags: isLast ? FrameHeader.endFlag : 0, stream: stream, bytes)
+            heldByteCount -= bytes.readableBytes
+            entry.waiting.removeFirst()
+            if isLast {
+                entry.isSilent = true
+            } else {
+                entry.credit -= bytes.readableBytes
+            }
+            // A flush can make the connection writable once more, which sends what waits: it must not find this message
+            // again.
+            streams[stream] = entry
+            sent?.resume()
+            guard outbound.readableBytes > gatherLimit else { continue }
+            flushFrames()
+            guard let again = streams[stream] else { return }
+            entry = again
+        }
+        if entry.waiting.isEmpty, case .some(let failure) = entry.ending, !entry.isSilent, entry.task == nil {
+            outbound.writeTrailer(stream: stream, failure)
+            entry.isSilent = true
+        }
+        streams[stream] = entry
+        removeIfDone(stream)
+    }
+
+    private func finish(_ stream: UInt32, _ failure: RPCFailure?) {
+        guard var entry = streams[stream] else { return }
+        entry.task = nil
+        if entry.ending == nil || failure != nil { entry.ending = .some(failure) }
+        streams[stream] = entry
+        sendWaiting(stream)
+        removeIfDone(stream)
+    }
+
+    private func removeIfDone(_ stream: UInt32) {
+        guard let entry = streams[stream], entry.isSilent else { return }
+        // The caller sends no more: a handler that still reads would wait for ever.
+        if !inboxes.isEmpty { inboxes.removeValue(forKey: stream)?.breakOff() }
+        guard entry.task == nil else { return }
+        streams[stream] = nil
+        requestByteCount -= entry.requestByteCount
+        if streams.isEmpty, case .draining = state { closeGently() }
+    }
+
+    func cancel(_ stream: UInt32) {
+        guard streams[stream] != nil else { return }
+        silence(stream, nil)
+    }
+
+    func stopSending(_ stream: UInt32) {
+        guard let waiting = streams[stream]?.waiting, !waiting.isEmpty else { return }
+        streams[stream]?.waiting = []
+        for (bytes, sent) in waiting {
+            heldByteCount -= bytes.readableBytes
+            sent?.resume(throwing: CancellationError())
+        }
+    }
+
+    /// Cancels the handler and sends nothing more on the stream than the failure.
+    func silence(_ stream: UInt32, _ failure: RPCFailure?) {
+        stopSending(stream)
+        if let failure, streams[stream]?.isSilent == false { outbound.writeTrailer(stream: stream, failure) }
+        streams[stream]?.isSilent = true
+        streams[stream]?.deadline = nil
+        streams[stream]?.task?.cancel()
+        removeIfDone(stream)
+    }
+
+    func addCredit(_ bytes: Int, to stream: UInt32) {
+        guard let credit = streams[stream]?.credit else { return }
+        streams[stream]?.credit = min(credit + bytes, creditLimit)
+        sendWaiting(stream)
+        resumeReading()
+    }
+
+    // MARK: Time
+
+    /// Wakes the connection when the earliest call runs out of time; exact, and one timer however many calls there are.
+    private func wakeUp(at deadline: NIODeadline) {
+        if let wakeUpAt, wakeUpAt <= deadline { return }
+        wakeUpAt = deadline
+        context?.eventLoop.assumeIsolated().scheduleTask(deadline: deadline) { [weak self] in
+            guard let self, self.wakeUpAt == deadline else { return }
+            self.wakeUpAt = nil
+            self.expire(.now())
+        }
+    }
+
+    private func expire(_ now: NIODeadline) {
+        for stream in streams.filter({ $0.value.deadline.map { $0 <= now } ?? false }).keys.sorted() {
+            silence(
+                stream,
+                RPCFailure(
+                    .deadlineExceeded,
+                    "the agent did not finish in the time that the caller gave: allow more time, or look at the agent's load"
+                )
+            )
+        }
+        flushFrames()
+        if let next = streams.values.compactMap(\.deadline).min() { wakeUp(at: next) }
+    }
+}
+
+extension WireMethod {
+    /// Whether `methods.proto` names it; any number makes a value.
+    fileprivate var isKnown: Bool { if case .UNRECOGNIZED = self { false } else { true } }
+}

@@ -1,0 +1,413 @@
+import ClusterModel
+import RPCMessages
+import NIO
+import SwiftProtobuf
+import TLS
+import WireFormat
+
+/// One accepted connection: frames in, frames out, all its state on its event loop.
+final class RPCServerConnection: ChannelDuplexHandler {
+    typealias InboundIn = ByteBuffer
+    typealias OutboundIn = ByteBuffer
+    typealias OutboundOut = ByteBuffer
+
+    enum State {
+        case handshaking
+        case awaitingHello(PeerIdentity, timeout: Scheduled<Void>)
+        case open(PeerIdentity)
+        /// Takes no new streams and closes when the last one ends.
+        case draining(PeerIdentity)
+        /// Nothing is read any more.
+        case ended
+    }
+
+    let server: RPCServer
+    /// Those of the server until the peer is known, then those that hold for it.
+    var limits: RPCLimits
+    var state = State.handshaking
+    var certificate: CertificateSummary?
+    private var reader = FrameReader(payloadLimit: helloPayloadLimit)
+    var streams: [UInt32: Stream] = [:]
+    /// Of those streams that go both ways, until they fall silent.
+    var inboxes: [UInt32: Inbox] = [:]
+    var allowsBothWays = false
+    var outbound = ByteBuffer()
+    private var forOutbound = ReusedBuffer()
+    /// Answers that wait for others to leave with.
+    private var patient = (frames: ByteBuffer(), count: 0)
+    private var patienceEnd: Scheduled<Void>?
+    var queue: LoopQueue<ServerEvent>?
+    var context: ChannelHandlerContext?
+    var initialCredit = 0
+    var peerFrameLimit = 1 << 20
+    var heldByteCount = 0
+    var requestByteCount = 0
+    private var lastFrameAt = NIODeadline.now()
+    var wakeUpAt: NIODeadline?
+    private var slowReaderCheck: Scheduled<Void>?
+    private var idleCheck: Scheduled<Void>?
+    private var isReadHeldBack = false
+
+    init(server: RPCServer) {
+        self.server = server
+        limits = server.configuration.limits
+    }
+
+    // MARK: Life
+
+    func handlerAdded(context: ChannelHandlerContext) {
+        self.context = context
+        let queue = LoopQueue<ServerEvent>(context.eventLoop) { [weak self] events in
+            guard let self else {
+                Self.answerAfterEnd(events)
+                return
+            }
+            self.receive(events)
+        }
+        self.queue = queue
+        server.register(queue, for: context.channel)
+    }
+
+    func handlerRemoved(context: ChannelHandlerContext) { self.context = nil }
+
+    func channelInactive(context: ChannelHandlerContext) {
+        if case .awaitingHello(_, let timeout) = state { timeout.cancel() }
+        end()
+        context.fireChannelInactive()
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if let completion = event as? TLSHandshakeCompletion { finishHandshake(context, completion) }
+        context.fireUserInboundEventTriggered(event)
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        if case .handshaking = state, let error = error as? TLSError {
+            report(.refused(address: address, error.message))
+        }
+        // TLS closes the channel by itself after a failed handshake, when the peer had time to read the alert.
+        if let error = error as? TLSError, error.code != .truncated { return }
+        context.close(promise: nil)
+    }
+
+    private func finishHandshake(_ context: ChannelHandlerContext, _ completion: TLSHandshakeCompletion) {
+        server.handshakeEnded(context.channel, completion.certificate)
+        certificate = completion.certificate
+        switch completion.peer {
+        case .failure(let error): refuse(RPCFailure(.forbidden, error.message))
+        case .success(let peer) where peer.cluster != server.cluster:
+            refuse(
+                RPCFailure(
+                    .forbidden,
+                    "this agent belongs to cluster \(server.cluster), but the certificate is for cluster \(peer.cluster):"
+                        + " use the identity file of cluster \(server.cluster)"
+                )
+            )
+        case .success(let peer):
+            limits = limits.fitting(peer)
+            let timeout = context.eventLoop.assumeIsolated().scheduleTask(in: limits.handshakeTimeout) {
+                [weak self] () -> Void in
+                self?.refuse(
+                    RPCFailure(.deadlineExceeded, "the client did not say hello in time: it is not a Godwit client")
+                )
+            }
+            state = .awaitingHello(peer, timeout: timeout)
+            outbound.writeFrame(
+                .hello,
+                stream: 0,
+                ByteBuffer(
+                    message: WireHello.with { hello in
+                        hello.minimumVersion = server.configuration.versions.lowerBound.rawValue
+                        hello.maximumVersion = server.configuration.versions.upperBound.rawValue
+                        hello.cluster = server.cluster.rawValue
+                        hello.software = server.configuration.software
+                        hello.revocationsDigest = server.revocationsDigest
+                        hello.maximumFrameBytes = UInt32(clamping: limits.maximumFrameBytes)
+                        hello.maximumStreams = UInt32(clamping: limits.maximumStreamsPerConnection)
+                    }
+                )
+            )
+            flushFrames()
+        }
+    }
+
+    // MARK: Reading
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        if case .ended = state { return }
+        reader.append(unwrapInboundIn(data))
+        receiveFrames(context)
+    }
+
+    /// Takes in what has arrived, as long as the peer takes the answers: one read can hold a thousand requests.
+    private func receiveFrames(_ context: ChannelHandlerContext) {
+        do {
+            while context.channel.isWritable, let (header, payload) = try reader.next() {
+                receive(header, payload)
+                if case .ended = state { return }
+                if outbound.readableBytes > gatherLimit { flushFrames() }
+            }
+        } catch {
+            refuse(
+                RPCFailure(
+                    .invalid,
+                    "the connection carries something that is not a frame of the Godwit protocol (\(error)):"
+                        + " use a `godwit` command that fits this agent's version"
+                )
+            )
+        }
+    }
+
+    func channelReadComplete(context: ChannelHandlerContext) {
+        flushFrames()
+        context.fireChannelReadComplete()
+    }
+
+    /// Reads no more from a peer that does not take what it asked for.
+    ///
+    /// Messages that wait for credit do not count: the credit they wait for has to be read.
+    func read(context: ChannelHandlerContext) {
+        if case .ended = state {
+            // What a refused peer still sends is thrown away, or its end would not be seen.
+            context.read()
+        } else if context.channel.isWritable {
+            context.read()
+        } else {
+            isReadHeldBack = true
+        }
+    }
+
+    func channelWritabilityChanged(context: ChannelHandlerContext) {
+        if context.channel.isWritable {
+            slowReaderCheck?.cancel()
+            slowReaderCheck = nil
+            for stream in streams.keys.sorted() { sendWaiting(stream) }
+            flushFrames()
+            resumeReading()
+        } else if slowReaderCheck == nil {
+            slowReaderCheck = context.eventLoop.assumeIsolated().scheduleTask(in: limits.slowReaderTimeout) {
+                [weak self] in
+                self?.giveUpSlowReader("it took nothing for \(self?.limits.slowReaderTimeout.seconds ?? 0) s")
+            }
+        }
+        context.fireChannelWritabilityChanged()
+    }
+
+    func resumeReading() {
+        guard let context, context.channel.isWritable else { return }
+        receiveFrames(context)
+        flushFrames()
+        guard isReadHeldBack, context.channel.isWritable else { return }
+        isReadHeldBack = false
+        context.read()
+    }
+
+    private func receive(_ header: FrameHeader, _ payload: ByteBuffer) {
+        lastFrameAt = .now()
+        switch (state, header.kind) {
+        case (.awaitingHello(let peer, let timeout), .hello):
+            timeout.cancel()
+            receiveHello(peer, payload)
+        case (.open(let peer), .request): receiveRequest(peer, header, payload)
+        case (.open, .message), (.draining, .message), (.open, .trailer), (.draining, .trailer):
+            receiveFurther(header, payload)
+        case (.draining, .request):
+            var refusal = Self.stopping
+            refusal.wasNotBegun = true
+            outbound.writeTrailer(stream: header.stream, refusal)
+        case (.open, .cancel), (.draining, .cancel): cancel(header.stream)
+        case (.open, .credit), (.draining, .credit):
+            guard let bytes = payload.getInteger(at: payload.readerIndex, as: UInt32.self) else { return }
+            addCredit(Int(bytes), to: header.stream)
+        case (.open, .ping), (.draining, .ping): outbound.writeFrame(.pong, stream: 0, payload)
+        case (.open, .pong), (.draining, .pong): break
+        case (.open, .goodbye), (.draining, .goodbye): break
+        default: refuse(misplaced: "a \(header.kind) frame")
+        }
+    }
+
+    private func receiveFurther(_ header: FrameHeader, _ payload: ByteBuffer) {
+        if let inbox = inboxes[header.stream] {
+            if let fault = inbox.receive(header, payload) { refuse(misplaced: "a \(header.kind) frame \(fault)") }
+            return
+        }
+        let hasCrossedTheEnd = allowsBothWays && streams[header.stream]?.isSilent != false
+        if !hasCrossedTheEnd { refuse(misplaced: "a \(header.kind) frame") }
+    }
+
+    func refuse(misplaced frame: String) {
+        refuse(RPCFailure(.invalid, "\(frame) has no place here: the client does not follow the Godwit protocol"))
+    }
+
+    private func receiveHello(_ peer: PeerIdentity, _ payload: ByteBuffer) {
+        guard let hello = try? WireHello(serializedBytes: payload.readableBytesSpan),
+            hello.minimumVersion <= hello.maximumVersion
+        else {
+            refuse(RPCFailure(.invalid, "the first frame is not a Hello message: the client is not a Godwit client"))
+            return
+        }
+        let theirs = ProtocolVersion(rawValue: hello.minimumVersion)...ProtocolVersion(rawValue: hello.maximumVersion)
+        let ours = server.configuration.versions
+        guard let version = ProtocolVersion.agreed(ours, theirs) else {
+            let older = theirs.upperBound < ours.lowerBound ? "client" : "agent"
+            refuse(
+                RPCFailure(
+                    .unimplemented,
+                    "\(quoted(hello.software)) speaks protocol versions \(theirs.text), this agent"
+                        + " (\(server.configuration.software)) \(ours.text): upgrade the \(older), which is older"
+                )
+            )
+            return
+        }
+        guard hello.cluster == server.cluster.rawValue else {
+            refuse(
+                RPCFailure(
+                    .forbidden,
+                    "this agent belongs to cluster \(server.cluster), the client wants cluster \(quoted(hello.cluster)):"
+                        + " use the identity file and the address of the same cluster"
+                )
+            )
+            return
+        }
+        allowsBothWays = version >= .bothWays
+        initialCredit = Int(hello.receiveWindowBytes)
+        peerFrameLimit = hello.maximumFrameBytes == 0 ? 1 << 20 : Int(hello.maximumFrameBytes)
+        peerFrameLimit = min(peerFrameLimit, FrameHeader.absolutePayloadLimit)
+        reader.payloadLimit = limits.maximumFrameBytes
+        state = .open(peer)
+        report(.opened(peer, address: address))
+        watchIdleness()
+    }
+
+    // MARK: End
+
+    /// Closes the connection when nobody has used it for the idle time.
+    private func watchIdleness() {
+        let deadline = streams.isEmpty ? lastFrameAt + limits.idleTimeout : .now() + limits.idleTimeout
+        idleCheck = context?.eventLoop.assumeIsolated().scheduleTask(deadline: deadline) { [weak self] () -> Void in
+            guard let self else { return }
+            if self.streams.isEmpty, self.lastFrameAt + self.limits.idleTimeout <= .now() {
+                self.drain()
+            } else {
+                self.watchIdleness()
+            }
+        }
+    }
+
+    private static let stopping = RPCFailure(
+        .unavailable,
+        "this agent is stopping: ask another agent, or this one again in a moment"
+    )
+
+    func drain() {
+        switch state {
+        case .open(let peer):
+            state = .draining(peer)
+            outbound.writeFrame(.goodbye, stream: 0)
+            for (stream, entry) in streams.sorted(by: { $0.key < $1.key })
+            where server.configuration.isEndless(entry.request) {
+                silence(stream, Self.stopping)
+            }
+            flushFrames()
+            if streams.isEmpty { closeGently() }
+        case .handshaking, .awaitingHello: context?.close(promise: nil)
+        case .draining, .ended: break
+        }
+    }
+
+    func abort() {
+        for stream in streams.keys.sorted() { silence(stream, Self.stopping) }
+        flushFrames()
+        closeGently()
+    }
+
+    func closeGently() {
+        if case .ended = state { return }
+        flushFrames()
+        end()
+        context?.close(promise: nil)
+    }
+
+    /// Tells the peer why and closes, leaving it time to read that.
+    func refuse(_ failure: RPCFailure) {
+        if case .ended = state { return }
+        if case .awaitingHello(_, let timeout) = state { timeout.cancel() }
+        report(.refused(address: address, failure.message))
+        let goodbye = WireGoodbye.with { $0.failure = failure.bounded.wire }
+        outbound.writeFrame(.goodbye, stream: 0, ByteBuffer(message: goodbye))
+        flushFrames()
+        end()
+        guard let context else { return }
+        context.close(mode: .output, promise: nil)
+        context.eventLoop.assumeIsolated().scheduleTask(in: lingerTime) { context.close(promise: nil) }
+        context.read()
+    }
+
+    func giveUpSlowReader(_ why: String) {
+        if case .ended = state { return }
+        report(.refused(address: address, "the client reads too slowly: \(why)"))
+        end()
+        context?.close(promise: nil)
+    }
+
+    private func end() {
+        state = .ended
+        for stream in streams.keys.sorted() {
+            stopSending(stream)
+            streams[stream]?.task?.cancel()
+        }
+        streams.removeAll()
+        for inbox in inboxes.values { inbox.breakOff() }
+        inboxes.removeAll()
+        heldByteCount = 0
+        slowReaderCheck?.cancel()
+        idleCheck?.cancel()
+        idleCheck = nil
+        patienceEnd?.cancel()
+        reader = FrameReader(payloadLimit: 0)
+    }
+
+    func writePatiently(_ answer: ByteBuffer, _ stream: UInt32) {
+        patient.frames.writeFrame(.message, flags: FrameHeader.endFlag, stream: stream, answer)
+        patient.count += 1
+        guard patient.count < patientAnswerLimit else { return takePatient() }
+        guard patienceEnd == nil else { return }
+        patienceEnd = context?.eventLoop.assumeIsolated().scheduleTask(in: patience) { [weak self] in
+            guard let self else { return }
+            takePatient()
+            flushFrames()
+        }
+    }
+
+    private func takePatient() {
+        guard patient.count > 0 else { return }
+        outbound.writeBuffer(&patient.frames)
+        patient.frames.clear()
+        patient.count = 0
+        patienceEnd?.cancel()
+        patienceEnd = nil
+    }
+
+    func flushFrames() {
+        if outbound.readableBytes > 0 { takePatient() }
+        guard outbound.readableBytes > 0, let context else { return }
+        let frames = outbound
+        outbound = forOutbound.take(capacity: min(frames.readableBytes, 4096))
+        forOutbound.keep(frames)
+        context.writeAndFlush(wrapOutboundOut(frames), promise: nil)
+    }
+
+    lazy var host = context?.remoteAddress?.ipAddress ?? ""
+    private var address: String { context?.remoteAddress?.description ?? "unknown address" }
+
+    private func report(_ event: RPCServerEvent) { server.configuration.observe(event) }
+}
+
+extension ClosedRange<ProtocolVersion> {
+    /// `1` or `1 to 3`.
+    var text: String { lowerBound == upperBound ? "\(lowerBound)" : "\(lowerBound) to \(upperBound)" }
+}
+
+extension TimeAmount {
+    var seconds: Int64 { nanoseconds / 1_000_000_000 }
+}

@@ -1,0 +1,64 @@
+package import ClusterModel
+package import RPCMessages
+import FoundationEssentials
+package import NIO
+import SwiftProtobuf
+package import TLS
+
+/// A request message with proof of who sent it; `proto/wire.md`, "Signed requests", has the layout.
+package struct SignedRequest: Sendable {
+    /// By the signer's clock.
+    package let time: Timestamp
+    /// Drawn at random for this request.
+    package let nonce: UInt64
+    private let method: WireMethod
+    private let content: Data
+    private let signature: Signature
+
+    /// Finds the proof in a request; nil when there is none.
+    package init?(_ request: RPCRequest) {
+        guard let signed = try? request.decode(WireSignedRequest.self), signed.hasProof else { return nil }
+        let proof = signed.proof
+        (time, nonce) = (Timestamp(rawValue: proof.timeUnixNanoseconds), proof.nonce)
+        (method, content) = (request.method, signed.unknownFields.data)
+        signature = Signature(certificates: Array(proof.certificates), bytes: Array(proof.signature))
+    }
+
+    /// Who signed it for the cluster of `judge`; throws `TLSError`.
+    ///
+    /// Time and nonce are the caller's to check.
+    package func signer(judgedBy judge: any Signer) throws -> PeerIdentity {
+        try judge.signer(of: Self.head(judge.identity.cluster, method, time, nonce) + content, signature)
+    }
+
+    /// Appends the proof to a request message; throws `RPCFailure`.
+    package static func sign(
+        _ content: ByteBuffer,
+        of method: WireMethod,
+        by signer: any Signer,
+        at time: Timestamp? = nil
+    ) throws -> ByteBuffer {
+        let time = time ?? Timestamp(seconds: Date().timeIntervalSince1970)
+        let nonce = UInt64.random(in: .min ... .max)
+        let signature: Signature
+        do {
+            signature = try signer.sign(
+                head(signer.identity.cluster, method, time, nonce) + content.readableBytesView
+            )
+        } catch {
+            throw RPCFailure(.internal, "the request cannot be signed: \(error)", wasNotBegun: true)
+        }
+        var signed = WireSignedRequest()
+        (signed.proof.timeUnixNanoseconds, signed.proof.nonce) = (time.rawValue, nonce)
+        (signed.proof.certificates, signed.proof.signature) = (Data(signature.certificates), Data(signature.bytes))
+        var payload = content
+        payload.writeImmutableBuffer(ByteBuffer(message: signed))
+        return payload
+    }
+
+    /// Nothing else that the same key signs begins so: TLS 1.3 begins with 64 spaces, DER with 0x30.
+    private static func head(_ cluster: ClusterID, _ method: WireMethod, _ time: Timestamp, _ nonce: UInt64) -> [UInt8]
+    {
+        Array("godwit request 1\n\(cluster)\n\(method.rawValue)\n\(time.rawValue)\n\(nonce)\n".utf8)
+    }
+}

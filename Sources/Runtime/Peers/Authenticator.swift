@@ -1,0 +1,192 @@
+package import JobModel
+package import ClusterState
+import ControlMessages
+package import Methods
+package import Replication
+package import TLS
+package import Transport
+
+/// Why an agent believes that a call is of the identity that it names.
+package enum CallEvidence: Sendable, Equatable {
+    /// The caller's own connection ends here.
+    case connection
+    /// Another agent passed it on with the caller's signature.
+    case signature(ActStamp, through: NodeID)
+    /// Another agent says so.
+    case word(of: NodeID)
+    /// A voter hands on an act that it has checked and recorded as the leader.
+    case recorded
+}
+
+/// Decides whose call another agent passes on, and leaves the acts of users in the replicated record.
+package protocol Authenticating: Sendable {
+    /// Whether all agents bring every act to the leader first.
+    var recordsActs: Bool { get async }
+
+    /// Who counts as the caller of a request that `sender` passed on, and why; throws `RPCFailure` when nobody does.
+    ///
+    /// `isForHolder`: it was sent here to be answered, not because this agent leads.
+    func caller(
+        of request: RPCRequest,
+        _ method: MethodFacts,
+        from sender: PeerIdentity,
+        isForHolder: Bool
+    ) async throws -> (PeerIdentity, CallEvidence)
+
+    /// Runs what the leader does for an act, so that it is recorded, and done once for each signature.
+    func record(
+        _ request: RPCRequest,
+        _ method: MethodFacts,
+        _ evidence: CallEvidence,
+        _ body: @Sendable () async throws -> Void
+    ) async throws
+}
+
+/// The doorkeeper of an agent.
+package struct Authenticator: Authenticating {
+    private let node: NodeID
+    private let replica: Replica
+    private let signer: any Signer
+    private let now: @Sendable () -> Timestamp
+
+    package init(node: NodeID, replica: Replica, signer: any Signer, now: @escaping @Sendable () -> Timestamp) {
+        (self.node, self.replica, self.signer, self.now) = (node, replica, signer, now)
+    }
+
+    package var recordsActs: Bool { get async { await replica.attributesCommands } }
+
+    // MARK: Who calls
+
+    package func caller(
+        of request: RPCRequest,
+        _ method: MethodFacts,
+        from sender: PeerIdentity,
+        isForHolder: Bool
+    ) async throws -> (PeerIdentity, CallEvidence) {
+        let (named, agent) = (request.peer, NodeID(rawValue: sender.commonName))
+        if named == sender { return (named, .connection) }
+        if await replica.votes(agent) {
+            if method.effect == .view { return (named, .word(of: agent)) }
+            if case .handedOn = method.effect, isForHolder { return (named, .recorded) }
+        }
+        do {
+            return (named, .signature(try stamp(of: request), through: agent))
+        } catch {
+            let isOpen = await !replica.state.access.isClosed(.unsignedActs)
+            // Where a word will do, so does a signature that cannot be checked: the agent could have left it out.
+            if isOpen, !error.isFinal { return (named, .word(of: agent)) }
+            guard method.right == .user(.read), method.scope != .output, !error.isFinal else {
+                throw RPCFailure(.forbidden, "node \(agent) passed this on for \(named) without proof: \(error.text)")
+            }
+            // No more than that agent may see itself.
+            guard case .user(let cluster, let user, _) = named else { return (sender, .connection) }
+            return (.user(cluster: cluster, user: user, right: .read), .word(of: agent))
+        }
+    }
+
+    /// Why a request proves nothing.
+    private struct Doubt: Error {
+        /// With the remedy.
+        let text: String
+        /// Whether no word makes up for it.
+        var isFinal = false
+    }
+
+    private func stamp(of request: RPCRequest) throws(Doubt) -> ActStamp {
+        guard let signed = SignedRequest(request) else {
+            throw Doubt(
+                text:
+                    "it is not signed. Upgrade the program that asks, or let it ask the leader, which `godwit status` names; "
+                    + "an administrator can allow it with `godwit access open unsigned-acts`"
+            )
+        }
+        let signedBy: PeerIdentity
+        do { signedBy = try signed.signer(judgedBy: signer) } catch {
+            throw Doubt(
+                text:
+                    "\(error). Ask another agent, or an administrator for a certificate that all agents trust (`godwit ca issue`)",
+                isFinal: (error as? TLSError)?.code == .certificateRevoked
+            )
+        }
+        guard signedBy == request.peer else {
+            throw Doubt(
+                text: "it was signed by \(signedBy). Ask another agent, and tell an administrator",
+                isFinal: true
+            )
+        }
+        let moment = now()
+        guard (moment - ActStamp.tolerance...moment + ActStamp.tolerance).contains(signed.time) else {
+            throw Doubt(
+                text: "it was not signed within \(ActStamp.tolerance.text) of \(moment), the time on node \(node). "
+                    + "Set the clock that is wrong, or ask the leader, which `godwit status` names"
+            )
+        }
+        return ActStamp(time: signed.time, nonce: signed.nonce)
+    }
+
+    // MARK: The record
+
+    package func record(
+        _ request: RPCRequest,
+        _ method: MethodFacts,
+        _ evidence: CallEvidence,
+        _ body: @Sendable () async throws -> Void
+    ) async throws {
+        let origin = ActOrigin(agent: node, address: request.address, isProved: true)
+        var act = Act(user: UserID(rawValue: request.peer.commonName), time: now(), origin: origin)
+        switch evidence {
+        // The node that this is handed on to sees the signature, and must not be able to use it.
+        case .connection where method.effect != .act:
+            act.stamp = SignedRequest(request).map { ActStamp(time: $0.time, nonce: $0.nonce) }
+        case .connection, .recorded: break
+        case .signature(let stamp, let agent): (act.stamp, act.origin.agent) = (stamp, agent)
+        case .word(let agent): (act.origin.agent, act.origin.isProved) = (agent, false)
+        }
+        do {
+            if case .handedOn(let verb) = method.effect {
+                try await handOn(act, to: verb, request, method)
+                do { return try await body() } catch var failure as RPCFailure {
+                    // Its signature is spent: sent again, it would be refused as carried out, and hide this failure.
+                    failure.wasNotBegun = false
+                    throw failure
+                }
+            }
+            if act.stamp != nil, method.repeated(request) == nil { try await replica.requireUnspent(act) }
+            try await RunningAct.with(act, body)
+        } catch {
+            throw RPCFailure(refusing: error) ?? error
+        }
+    }
+
+    private func handOn(_ act: Act, to verb: String, _ request: RPCRequest, _ method: MethodFacts) async throws {
+        _ = try request.decode(WireSignedRequest.self)
+        let (state, name) = (await replica.state, method.subject(request).name)
+        let command: AttributedCommand
+        if method.scope == .node {
+            let named = NodeID(rawValue: name)
+            guard named == node || state.node(named) != nil else { throw RPCFailure.noNode(name, state) }
+            command = .handedOn(act: act, subject: .node(name: named), what: "Asked to \(verb) node \(named).")
+        } else {
+            let job = try state.resolve(name)
+            try request.requireOwner(of: job)
+            command = .handedOn(
+                act: act,
+                subject: ActSubject(job),
+                what: "Asked to \(verb) job '\(job.specification.name)'."
+            )
+        }
+        if let refusal = try await replica.propose(.attributed(command)).refusal { throw refusal }
+    }
+}
+
+extension RPCRequest {
+    /// Checks that the caller may act on a job, and says who could.
+    package func requireOwner(of job: JobRecord) throws {
+        if case .user(_, let user, let right) = peer, right == .admin || user == job.submitter { return }
+        throw RPCFailure(
+            .forbidden,
+            "job '\(job.specification.name)' belongs to \(job.submitter); ask its owner or an administrator: "
+                + "to act on the jobs of others takes the right admin"
+        )
+    }
+}

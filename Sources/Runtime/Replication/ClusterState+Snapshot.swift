@@ -1,0 +1,43 @@
+import JobModel
+import ClusterState
+import Storage
+
+// The bytes of a snapshot: one JSON text, or for a large state packed parts, the first with all but the jobs.
+extension ClusterState {
+    private static let jobsPerPart = 256
+
+    /// Whether it has so many jobs that it is written in parts.
+    var isLarge: Bool { version >= 9 && jobCount > Self.jobsPerPart }
+
+    init(snapshot bytes: [UInt8]) throws {
+        guard var parts = PackedParts(reading: bytes), let rest = try parts.next(ClusterState.self) else {
+            self = bytes.isEmpty ? ClusterState() : try StateCoding.decode(ClusterState.self, from: bytes)
+            return
+        }
+        var jobs: [JobRecord] = []
+        while let part = try parts.next([JobRecord].self) { jobs += part }
+        self = rest.replacingJobs(by: jobs)
+    }
+
+    /// Reads away from the caller's actor.
+    @concurrent
+    static func reading(snapshot bytes: [UInt8]) async -> Result<ClusterState, any Error> {
+        Result { try ClusterState(snapshot: bytes) }
+    }
+
+    /// Writes away from the caller's actor, and leaves its thread to others between the parts.
+    @concurrent
+    func snapshot() async throws -> [UInt8] {
+        guard isLarge else { return try StateCoding.encode(self) }
+        var parts = PackedParts()
+        try parts.append(replacingJobs(by: []))
+        var mark: JobMark?
+        while case let part = Array(jobs(in: .all, after: mark).prefix(Self.jobsPerPart)), let last = part.last {
+            try Task.checkCancellation()
+            try parts.append(part)
+            mark = last.mark
+            await Task.yield()
+        }
+        return parts.bytes
+    }
+}

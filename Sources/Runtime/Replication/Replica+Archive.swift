@@ -1,0 +1,88 @@
+package import JobModel
+package import ClusterState
+import FoundationEssentials
+package import Storage
+
+// Finding a job wherever it is. The state is asked first: jobs go from there to the archive, and never back.
+extension Replica {
+    /// The archive, with all that has left the state so far unless the disk takes nothing.
+    package func archive() async -> any JobArchive {
+        if history.unwrittenJobCount > 0 {
+            try? await history.write()
+            await history.settled()
+        }
+        return store.archive
+    }
+
+    /// The record of a job; nil when it is forgotten.
+    package func job(_ id: JobID) async throws -> JobRecord? {
+        if let record = state.job(id) ?? state.unborn(id) { return record }
+        if let record = try await archived(.id(id)).first { return record }
+        // A task that was cancelled before it had a record.
+        guard let (parent, index) = id.lineage, let array = try await job(parent),
+            let task = try? array.task(at: array.position(ofTask: index))
+        else { return nil }
+        return task.id == id ? task : nil
+    }
+
+    /// The job that a user's submission with this idempotency key made.
+    package func job(submittedBy user: UserID, withKey key: String) async throws -> JobRecord? {
+        if let id = state.job(submittedBy: user, withKey: key) { return state.job(id) }
+        return try await archived(.submission(ArchivedJob.submission(by: user, key: key))).first
+    }
+
+    /// Finds a job as the state does; a whole name or identity in the archive comes before a beginning of one.
+    package func resolve(_ reference: String) async throws -> JobRecord {
+        var reference = reference
+        // Through the parent: an older one of its name may have had the same index.
+        if let (name, index) = splitIndex(reference) {
+            let parent = try await resolve(name)
+            if let turn = try parent.name(ofTurn: index) {
+                reference = turn
+            } else if let task = try parent.task(at: parent.position(ofTask: index)) {
+                return try await job(task.id) ?? task
+            }
+        }
+        let found = Result { try state.resolve(reference) }
+        let known = try? found.get()
+        if let known, known.specification.name == reference || known.id.rawValue == reference { return known }
+        for query in [ArchiveQuery.id(JobID(rawValue: reference)), .name(reference)] {
+            if let record = try await archived(query).first { return record }
+        }
+        guard case .failure(let error) = found, (error as? Refusal)?.code == .notFound else { return try found.get() }
+        if let task = try await job(JobID(rawValue: reference)) { return task }
+        let matches = try await archived(.idBeginning(reference), limit: 2)
+        guard matches.count < 2 else {
+            throw Refusal(.conflict, "'\(reference)' matches several jobs that have ended. Give more characters.")
+        }
+        return try matches.first ?? found.get()
+    }
+
+    private func archived(_ query: ArchiveQuery, limit: Int = 1) async throws -> [JobRecord] {
+        guard state.lastArchived > 0 else { return [] }
+        return try await archive().jobs(query, limit: limit).map {
+            try StateCoding.decode(JobRecord.self, from: Array($0.record))
+        }
+    }
+
+    /// The numbers of jobs that left the state in entries which a snapshot has replaced for this agent.
+    package func archiveGaps() async throws -> RangeSet<UInt64> {
+        guard state.lastArchived > 0 else { return RangeSet() }
+        let all = RangeSet(1..<state.lastArchived + 1)
+        return all.subtracting(try await archive().settledNumbers())
+    }
+}
+
+extension ArchivedJob {
+    fileprivate static func submission(by user: UserID, key: String) -> String { "\(user) \(key)" }
+
+    /// Nil for what no snapshot could hold either.
+    init?(_ archived: ArchivedRecord, summary: (JobRecord) -> [UInt8]) {
+        guard let job = archived.record as? JobRecord, let bytes = try? StateCoding.encode(job) else { return nil }
+        self.init(number: archived.number, id: job.id)
+        (name, state, submitted, ended) = (job.specification.name, job.state, job.submitted, job.ended ?? job.submitted)
+        array = job.isTask ? job.parent : nil
+        submission = job.idempotencyKey.map { Self.submission(by: job.submitter, key: $0) }
+        (self.summary, record) = (Data(summary(job)), Data(bytes))
+    }
+}

@@ -1,0 +1,116 @@
+package import JobModel
+import ClusterState
+import CoreMetrics
+package import Raft
+
+// How the group stands, and changes of its members and its leader.
+extension Replica {
+    /// Whether this member is the whole group, so that nobody else need be asked or can be.
+    package var isAlone: Bool { node.membership.isOnly(member) }
+
+    /// Which history of the cluster this log belongs to; nil while it is empty.
+    package var lineage: UInt64? { node.membership.isEmpty ? nil : state.lineage }
+
+    /// Who leads, as far as this member knows; cheap enough for every request, which ``status`` is not.
+    package var leader: RaftMemberID? { node.leader }
+
+    /// Whom to ask for the lease.
+    ///
+    /// A sole voter grants leases even while it cannot lead. A member that cannot write its log forgets the leader with
+    /// each failed write, and so asks the last one.
+    package var leaseGrantor: RaftMemberID? { node.leader ?? soleVoter ?? (lastFailure == nil ? nil : lastLeader) }
+
+    private var soleVoter: RaftMemberID? {
+        let membership = node.membership
+        return membership.voters.count == 1 && !membership.isJoint ? membership.voters.first : nil
+    }
+
+    /// The end of the log, if this is the only voter and its last write has failed; else nil.
+    ///
+    /// It elects itself again and again then, and loses each term when it cannot write it.
+    package var lastIndexOfStalledSoleVoter: LogIndex? {
+        lastFailure != nil && soleVoter == member && standstill == nil && !isClosed ? node.lastIndex : nil
+    }
+
+    /// The term that this member leads; nil when it does not lead.
+    package var leadingTerm: Term? { node.isLeader ? node.term : nil }
+
+    /// The last entry of this member's log, committed or not.
+    package var lastIndex: LogIndex { node.lastIndex }
+
+    /// How the group stands, as this member sees it.
+    package var status: ReplicaStatus {
+        let node = node
+        return ReplicaStatus(
+            member: member,
+            term: node.term,
+            leader: node.leader,
+            membership: node.membership,
+            isAlone: isAlone,
+            applied: applied,
+            committed: node.commitIndex,
+            lastIndex: node.lastIndex,
+            lastLeaderContact: [node.lastLeaderContact, ledUntil].compactMap(\.self).max(),
+            leaderHeardUntil: node.leaderHeardUntil,
+            peers: node.peers,
+            standstill: standstill
+        )
+    }
+
+    /// Takes messages of other members.
+    package func receive(_ messages: [Raft.Message]) {
+        guard standstill == nil, !isClosed else { return }
+        let now = clock()
+        for message in messages { node.receive(message, now: now) }
+        pump()
+    }
+
+    /// Takes note that a node has asked for its right to run, which at rest spares it its heartbeats.
+    package func wasAsked(by other: NodeID, pause: Duration) {
+        guard node.isResting, let record = state.node(other) else { return }
+        node.wasAsked(by: RaftMemberID(rawValue: record.member), pause: pause, now: clock())
+    }
+
+    /// Takes note that a member has renewed this node's right to run, and so leads.
+    package func wasAnswered(by leader: RaftMemberID, pause: Duration) {
+        node.wasAnswered(by: leader, pause: pause, now: clock())
+    }
+
+    /// Takes note that the connection to a node has ended, as it does when its agent is killed.
+    package func lostConnection(to other: NodeID) {
+        guard let record = state.node(other) else { return }
+        let member = RaftMemberID(rawValue: record.member)
+        if node.leader == member {
+            electionBackoff.leaderEnded()
+            // A pause ends with the connection, so the leader has to be asked again.
+            idleBackoff.stir(.jobs)
+        }
+        node.lostConnection(to: member, now: clock())
+        rearm()
+    }
+
+    /// Begins a change of the group's members; it is carried out when the entry of the returned index is committed.
+    ///
+    /// `term` is that of the leader that decided on it; in another one nothing is changed.
+    package func changeMembership(_ change: MembershipChange, in term: Term? = nil) throws(MembershipError) -> LogIndex
+    {
+        if let term, leadingTerm != term { throw .notLeader(node.leader) }
+        let index = try node.changeMembership(change, now: clock())
+        pump()
+        return index
+    }
+
+    /// Hands leadership to another voter, as before a planned stop; returns when it is handed over or cannot be.
+    package func handOver(to heir: RaftMemberID? = nil) async {
+        guard node.isLeader, node.membership.voters.count > 1 else { return }
+        do throws(TransferError) { try node.transferLeadership(to: heir, now: clock()) } catch { return }
+        pump()
+        let deadline = clock() + node.configuration.electionTimeout * 2
+        // A task of its own: in one that is cancelled a sleep is none, and the messages that hand it over would not be
+        // taken in.
+        let handing = Task(name: "replica.handover") {
+            while node.isLeader, clock() < deadline { try? await Task.sleep(for: .milliseconds(5)) }
+        }
+        await handing.value
+    }
+}

@@ -1,0 +1,243 @@
+package import JobModel
+package import ClusterState
+import CoreMetrics
+import Metrics
+import Raft
+import Storage
+import Telemetry
+
+// A command's way into the leader's log, and its outcome's way back.
+extension Replica {
+    /// Proposes one command; returns what became of it once that is durable and applied here.
+    @discardableResult
+    package func propose(_ command: Command, in term: Term? = nil) async throws -> Outcome {
+        try await propose([command], in: term)[0]
+    }
+
+    /// Proposes commands that are carried out together, in order; each is accepted or refused on its own.
+    ///
+    /// - Parameters:
+    ///   - commands: what is to be done.
+    ///   - samples: this node's own; they go to its store only.
+    ///   - term: of the leader that decided on the commands, from what it knew in its reign; nil when they hold whoever
+    ///     leads. They are put into the log by this member in that term or never: a later leader is not asked, and
+    ///     decides by itself.
+    /// - Returns: what became of each, once that is durable and applied here.
+    /// - Throws: `StorageError` when nothing was changed because of this node's disk; ``ReplicationError`` when a
+    ///   majority could not be asked, or when it is not known whether the change will be made.
+    @discardableResult
+    package func propose(
+        _ commands: [Command],
+        samples: [JobSample] = [],
+        in term: Term? = nil
+    ) async throws -> [Outcome] {
+        assert(term != nil || !commands.contains(where: \.isOfLeadership), "the next leader may know better")
+        history.add(samples)
+        guard !commands.isEmpty else {
+            try await history.write()
+            return []
+        }
+        // An older member would stand still at an entry that it cannot read, so none gets into the log.
+        let objections = commands.map(state.objection(to:))
+        let admitted = zip(commands, objections).filter { $0.1 == nil }.map(\.0)
+        var outcomes = admitted.isEmpty ? [] : try await log(admitted, in: term)[...]
+        return objections.map { $0.map(Outcome.refused) ?? outcomes.removeFirst() }
+    }
+
+    private func log(_ commands: [Command], in term: Term?) async throws -> [Outcome] {
+        guard proposalCount < queueLimit else {
+            throw StorageError(.failed, "\(queueLimit) changes wait for the disk; try again when it keeps up.")
+        }
+        proposalCount += 1
+        defer { proposalCount -= 1 }
+        let began = clock()
+        defer { metrics.commit.record(duration: began.duration(to: clock())) }
+        let numbers = proposals.takeNumbers(commands.count)
+        let encoded = try zip(numbers, commands).map { number, command in
+            try entry(of: RunningAct.current?.attributed(command) ?? command, number: number)
+        }
+        return try await hand(over: encoded, numbers: numbers, began: began, in: term)
+    }
+
+    /// Throws the `Refusal` that a proposal would get for its length, also with a user's signature added.
+    package func requireRoom(for command: Command) throws { _ = try entry(of: command, number: 0, spare: 16 << 10) }
+
+    private func entry(of command: Command, number: UInt64, spare: Int = 0) throws -> [UInt8] {
+        let mayPack = state.objection(toVersion: 10) == nil
+        let logged = LoggedCommand(proposer: member, number: number, command: command)
+        let bytes = try logged.encoded(mayPack: mayPack, spare: spare)
+        guard bytes.count + spare > raft.proposalByteLimit else { return bytes }
+        let limit = mayPack ? "4 MiB, and 1 MiB when compressed" : "1 MiB until all nodes are upgraded"
+        throw Refusal(
+            .invalid,
+            "The request is too large for one entry of the cluster's log, which holds \(limit). Put long scripts and "
+                + "texts into files that `files` names with `from`, make jobs that are alike an array, or split the workflow."
+        )
+    }
+
+    /// Brings proposals into the leader's log, as often as they are certainly not in it, and waits until they are
+    /// applied here.
+    private func hand(
+        over encoded: [[UInt8]],
+        numbers: Range<UInt64>,
+        began: ContinuousClock.Instant,
+        in term: Term?
+    ) async throws -> [Outcome] {
+        var done: [Outcome] = []
+        while true {
+            let rest = encoded.dropFirst(done.count).map { $0 }
+            let left = numbers.dropFirst(done.count)
+            if let standstill { throw ReplicationError(isUnknown: false, description: standstill) }
+            if isClosed {
+                throw ReplicationError(isUnknown: false, description: "This agent has stopped; ask another one.")
+            }
+            if let term, leadingTerm != term {
+                throw ReplicationError(
+                    isUnknown: false,
+                    description:
+                        "The change was not made: it was decided in term \(term), and this agent leads no more in that."
+                )
+            }
+            if !node.isLeader, isAlone {
+                node.tick(now: clock())
+                pump()
+                while isWorking { await withCheckedContinuation { workWaiters.append($0) } }
+                if !node.isLeader, let lastFailure { throw lastFailure }
+            }
+            if node.isLeader {
+                do {
+                    return try await done + append(rest, left, deadline(of: began))
+                } catch let lost as LostProposal {
+                    done += lost.outcomes
+                } catch let error as ProposalError {
+                    try await waitForLeader(until: deadline(of: began), else: "\(error)")
+                }
+            } else if let leader = node.leader {
+                do {
+                    return try await done + forward(rest, left, to: leader, deadline(of: began))
+                } catch let lost as LostProposal {
+                    done += lost.outcomes
+                } catch ForwardingError.notTaken(let reason) {
+                    try await waitForLeader(until: deadline(of: began), else: reason)
+                }
+            } else {
+                try await waitForLeader(until: deadline(of: began), else: "no leader is known")
+            }
+        }
+    }
+
+    private func append(
+        _ encoded: [[UInt8]],
+        _ numbers: Range<UInt64>,
+        _ deadline: ContinuousClock.Instant
+    ) async throws -> [Outcome] {
+        let receipt = try node.propose(encoded, now: clock())
+        guard case .appended(let term, let range) = receipt else { throw LostProposal(outcomes: []) }
+        return try await applied(numbers, deadline) { waiter in
+            waiter.place = LogPlace(term: term.rawValue, lastIndex: range.upperBound - 1)
+            pumpUnlessWriting()
+        }
+    }
+
+    private func forward(
+        _ encoded: [[UInt8]],
+        _ numbers: Range<UInt64>,
+        to leader: RaftMemberID,
+        _ deadline: ContinuousClock.Instant
+    ) async throws -> [Outcome] {
+        // Waits from before the leader is asked: the entries may be applied here before its answer comes.
+        try await applied(numbers, deadline) { waiter in
+            proposals.enqueue((encoded, waiter), for: leader)
+            passOn(to: leader)
+        }
+    }
+
+    private func passOn(to leader: RaftMemberID) {
+        let batch = proposals.takeBatch(for: leader)
+        guard !batch.isEmpty else { return }
+        Task(name: "replica.forward") {
+            do throws(ForwardingError) {
+                let place = try await link.propose(batch.flatMap(\.encoded), to: leader)
+                for (_, waiter) in batch { waiter.place = place }
+                proposals.endLost(appliedThrough: applied)
+            } catch {
+                if case .notTaken = error { for (_, waiter) in batch { proposals.end(waiter, with: .failure(error)) } }
+            }
+            proposals.callEnded(leader)
+            passOn(to: leader)
+        }
+    }
+
+    /// Waits for the outcomes; throws ``LostProposal`` when some were certainly lost.
+    private func applied(
+        _ numbers: Range<UInt64>,
+        _ deadline: ContinuousClock.Instant,
+        _ start: (ProposalWaiter) -> Void
+    ) async throws -> [Outcome] {
+        try await withCheckedThrowingContinuation { continuation in
+            let waiter = ProposalWaiter(numbers, deadline: deadline, continuation)
+            proposals.add(waiter)
+            rearm()
+            start(waiter)
+        }
+    }
+
+    /// Answers a forwarded proposal: appends it when this member leads.
+    package func take(_ proposals: [[UInt8]]) throws(ForwardingError) -> LogPlace {
+        do {
+            guard case .appended(let term, let range) = try node.propose(proposals, now: clock()) else {
+                throw ForwardingError.notTaken("this agent does not lead")
+            }
+            pumpUnlessWriting()
+            return LogPlace(term: term.rawValue, lastIndex: range.upperBound - 1)
+        } catch let error as ForwardingError {
+            throw error
+        } catch {
+            throw .notTaken("\(error)")
+        }
+    }
+
+    /// Lets changes take a second at most from now on, those under way too: this agent stops, and others may not reach
+    /// it any more.
+    package func hurry() {
+        guard !isAlone, hurried == nil else { return }
+        hurried = clock()
+        proposals.hurry(until: clock() + haste)
+        rearm()
+    }
+
+    /// When a change that was begun then is given up.
+    private func deadline(of began: ContinuousClock.Instant) -> ContinuousClock.Instant {
+        guard let hurried else { return began + patience }
+        return min(began + patience, max(began, hurried) + haste)
+    }
+
+    private func waitForLeader(until deadline: ContinuousClock.Instant, else reason: String) async throws {
+        let now = clock()
+        guard now < deadline else {
+            throw ReplicationError(
+                isUnknown: false,
+                description:
+                    "The change was not made: \(reason). Look at `godwit status`: a majority of the voters must answer."
+            )
+        }
+        nextLeaderWaiter += 1
+        let number = nextLeaderWaiter
+        let pause = min(now.duration(to: deadline), .milliseconds(100))
+        await withCheckedContinuation { continuation in
+            leaderWaiters[number] = continuation
+            Task(name: "replica.wait") {
+                try? await Task.sleep(for: pause)
+                endLeaderWait(number)
+            }
+        }
+    }
+
+    private func endLeaderWait(_ number: UInt64) { leaderWaiters.removeValue(forKey: number)?.resume() }
+}
+
+extension Command {
+    /// Whether it rests on what a leader heard in its reign: proposed without the term it could run a job twice, since
+    /// the next one may have renewed the node's right to run by then.
+    fileprivate var isOfLeadership: Bool { if case .node(.nodeLost) = self { true } else { false } }
+}

@@ -1,0 +1,56 @@
+import JobModel
+import CoreMetrics
+package import Raft
+
+// Making sure that the state here is not behind what others were told.
+extension Replica {
+    /// Returns when everything that was acknowledged to anybody before this call is applied here; false when this
+    /// member does not lead or has lost the lead.
+    ///
+    /// `isUnhurried`: in a group that rests it may take until the next heartbeat, and costs no message then.
+    package func isUpToDate(isUnhurried: Bool = false) async -> Bool {
+        guard node.isLeader else { return false }
+        if isAlone { return true }
+        nextRead += 1
+        let context = nextRead
+        let mode: ReadMode = isUnhurried ? .unhurried : .lease
+        do throws(ReadError) { try node.requestRead(context, mode: mode, now: clock()) } catch { return false }
+        return await withCheckedContinuation { continuation in
+            reads[context] = continuation
+            pump()
+        }
+    }
+
+    /// Waits until this member has heard from a leader and has applied all that it knows to be committed, and all that
+    /// the agent before this one can have known: a new leader tells only after its first entry how far the log is
+    /// committed, and by an older state what runs here would be a stranger's.
+    ///
+    /// It also waits for the entries `through` an index.
+    package func waitUntilReady(for limit: Duration, through index: LogIndex = 0) async -> Bool {
+        let deadline = clock() + limit
+        while clock() < deadline, !Task.isCancelled {
+            // What the leader has cut off was never committed.
+            let known = max(index, node.commitIndex, min(firstLastIndex, node.lastIndex))
+            if node.leader != nil, applied >= known, node.commitIndex > 0 { return true }
+            try? await Task.sleep(for: .milliseconds(10))
+        }
+        return false
+    }
+
+    func answerReads() {
+        waitingReads.removeAll { answer in
+            guard let index = answer.index else {
+                reads.removeValue(forKey: answer.context)?.resume(returning: false)
+                return true
+            }
+            guard index <= applied else { return false }
+            reads.removeValue(forKey: answer.context)?.resume(returning: true)
+            return true
+        }
+    }
+
+    func failReads() {
+        for read in reads.values { read.resume(returning: false) }
+        (reads, waitingReads) = ([:], [])
+    }
+}

@@ -1,0 +1,96 @@
+package import JobModel
+package import ClusterState
+package import Raft
+
+// How far other members are believed: voters in everything, since Raft lets them write any entry; the rest in little.
+extension Replica {
+    /// Whether a node has a vote, as far as this member knows.
+    package func votes(_ other: NodeID) -> Bool {
+        guard let record = state.node(other) else { return false }
+        return node.membership.isVoter(RaftMemberID(rawValue: record.member))
+    }
+
+    /// As the state says; asked for every act, and whoever holds a copy of the state makes the next change copy tables.
+    package var attributesCommands: Bool { state.attributesCommands }
+
+    /// Refuses an act whose signature has had its effect; here for the same reason.
+    package func requireUnspent(_ act: Act) throws(Refusal) { try state.requireUnspent(act) }
+
+    /// Appends what another node proposes; `site` and `role` are those of its certificate.
+    ///
+    /// - Returns: nil when this member does not lead.
+    /// - Throws: why that node may not propose one of them; none is taken then.
+    package func take(
+        _ proposals: [[UInt8]],
+        of other: NodeID,
+        site: SiteID,
+        role: NodeRole
+    ) throws(Refusal) -> LogPlace? {
+        guard node.isLeader else { return nil }
+        let isBelieved = !state.attributesCommands || votes(other)
+        let admitted = isBelieved ? proposals : try attributed(proposals, to: other, site, role)
+        return try? take(admitted)
+    }
+
+    private func attributed(
+        _ proposals: [[UInt8]],
+        to other: NodeID,
+        _ site: SiteID,
+        _ role: NodeRole
+    ) throws(Refusal) -> [[UInt8]] {
+        try proposals.map { (bytes) throws(Refusal) in
+            // Every member would stand still at an entry that it cannot read.
+            let unreadable = Refusal(
+                .invalid,
+                "node \(other) proposes what the leader cannot read; upgrade the older one"
+            )
+            guard var logged = try? LoggedCommand(decoding: bytes) else { throw unreadable }
+            if let objection = state.objection(to: logged.command) { throw objection }
+            guard let record = state.node(other), record.state != .left, record.member == logged.proposer.rawValue
+            else {
+                throw Refusal(
+                    .invalid,
+                    "node \(other) is not member \(logged.proposer) of this cluster; join with --join"
+                )
+            }
+            var isOwn = logged.command.mayCome(from: other)
+            if case .node(.registerNode(let told)) = logged.command {
+                isOwn = isOwn && (told.member, told.site, told.role) == (record.member, site, role)
+            }
+            guard isOwn else {
+                throw Refusal(
+                    .invalid,
+                    "node \(other) may not propose this: a node speaks for itself, as its certificate describes it, and "
+                        + "for the jobs that it holds. More takes a vote, which an administrator allows with `godwit access voters`"
+                )
+            }
+            logged.command = .attributed(.ofNode(node: other, command: logged.command))
+            guard let encoded = try? logged.encoded() else { throw unreadable }
+            return encoded
+        }
+    }
+
+    /// Takes the messages of one member, but those of a leader or a candidate only from a voter.
+    ///
+    /// `isVouchedFor`: others say that it votes, which a log that is behind does not show.
+    ///
+    /// - Returns: whether all were taken.
+    package func receive(_ messages: [Raft.Message], isVouchedFor: Bool) -> Bool {
+        let taken = isVouchedFor ? messages : messages.filter(isBelieved)
+        receive(taken)
+        return taken.count == messages.count
+    }
+
+    private func isBelieved(_ message: Raft.Message) -> Bool {
+        if node.membership.isVoter(message.from) { return true }
+        switch message.body {
+        case .appendResponse, .heartbeatResponse, .snapshotResponse, .voteResponse:
+            // A former voter may be a few terms ahead and must be able to say so, but not to use the numbers up.
+            return message.term <= node.term || message.term.rawValue - node.term.rawValue <= 1000
+        case .append, .heartbeat, .rest, .snapshotChunk, .timeoutNow:
+            // A leader that takes its own vote away leads until that is committed (thesis, section 4.2.2).
+            return message.from == node.leader && message.term == node.term
+        case .voteRequest, .proposals: return false
+        }
+    }
+}

@@ -1,0 +1,100 @@
+package import JobModel
+import ClusterState
+import CoreMetrics
+import Logging
+import Raft
+import Storage
+
+// What is stored beside the log: the history of decisions, and snapshots.
+extension Replica {
+    /// Writes what no write of the log has taken along a moment later.
+    func scheduleHistory() {
+        guard historyTimer == nil else { return }
+        historyTimer = Task(name: "replica.history") {
+            try? await Task.sleep(for: .milliseconds(200))
+            historyTimer = nil
+            if !Task.isCancelled { try? await history.write() }
+        }
+    }
+
+    /// The decisions about a job, or about all, that were made here so far; oldest first.
+    package func decisions(of job: JobID?, after sequence: UInt64 = 0, limit: Int) async throws -> [NumberedDecision] {
+        // A disk that takes nothing more still shows what it has.
+        try? await history.write()
+        await history.settled()
+        return try await store.decisions(of: job, after: sequence, limit: limit)
+    }
+
+    /// Replaces the log by a snapshot; a failure is logged and tried again later, since the log still holds everything.
+    package func saveSnapshot() async {
+        await snapshotting?.value
+        wantsSnapshot = true
+        pump()
+        while isWorking { await withCheckedContinuation { workWaiters.append($0) } }
+        await snapshotting?.value
+    }
+
+    /// Says so when the newest snapshot is larger than other members accept.
+    package var snapshotProblem: String? {
+        guard pace.byteCount.last > raft.snapshotByteLimit else { return nil }
+        let (size, limit) = (
+            ByteCount.bytes(Int64(pace.byteCount.last)), ByteCount.bytes(Int64(raft.snapshotByteLimit))
+        )
+        return "The snapshot of the cluster's state takes \(size), and nodes accept at most \(limit): a new or lagging "
+            + "node cannot catch up. Cancel waiting jobs, or lower limits.endedJobs."
+    }
+
+    /// Replaces a snapshot that is too large once jobs have left the state; the next regular one may be far off.
+    package func replaceOversizedSnapshot() async {
+        if snapshotProblem != nil, state.jobCount < snapshotJobCount { await saveSnapshot() }
+    }
+
+    /// Saves a snapshot for an agent that stops, unless that would take seconds.
+    package func saveLastSnapshot() async {
+        if state.jobCount <= 10_000 { await saveSnapshot() } else { try? await history.write() }
+    }
+
+    /// Leaves nothing in this node's files of the entries that are applied but the state that they gave, and notes
+    /// the number in the store.
+    package func eraseLog(noting number: Int) async throws {
+        forgetsThrough = applied
+        await saveSnapshot()
+        guard forgetsThrough == nil else { throw StorageError(.failed, "No snapshot could be written.") }
+        try await store.erase(noting: number)
+    }
+
+    /// Begins a snapshot of the state as it is; the log goes on meanwhile.
+    func takeSnapshot() {
+        wantsSnapshot = false
+        let (forgotten, state) = (forgetsThrough, state)
+        guard snapshotting == nil, applied > pace.index || forgotten != nil,
+            let metadata = node.snapshotMetadata(at: applied)
+        else { return }
+        snapshotting = Task(name: "replica.snapshot") {
+            await save(state, as: metadata, forgetting: forgotten)
+            snapshotting = nil
+        }
+    }
+
+    private func save(_ state: ClusterState, as metadata: SnapshotMetadata, forgetting forgotten: LogIndex?) async {
+        let keepsNothing = isAlone || forgotten != nil
+        do {
+            let snapshot = Raft.Snapshot(metadata: metadata, data: try await state.snapshot())
+            // In this order: what a write that is under way fails to write waits again.
+            await history.settled()
+            try await history.write()
+            try await store.save(ReplicaDisk.stored(snapshot), keeping: keepsNothing ? 0 : ReplicaDisk.keptEntries)
+            _ = node.compact(to: snapshot, keeping: keepsNothing ? 0 : ReplicaDisk.keptBytes)
+            pace.noteSaved(snapshot)
+            snapshotJobCount = state.jobCount
+            if let problem = snapshotProblem {
+                logger.error("state.snapshot.oversized", metadata: ["reason": "\(problem)"])
+            }
+            if forgetsThrough == forgotten { forgetsThrough = nil }
+        } catch {
+            guard !isClosed else { return }
+            pace.noteFailure(at: applied)
+            logger.warning("state.snapshot.failed", metadata: ["error": "\(error)"])
+        }
+    }
+}

@@ -1,0 +1,395 @@
+package import JobModel
+package import ClusterState
+import CoreMetrics
+package import Logging
+package import Raft
+package import Storage
+package import Telemetry
+
+/// This node's copy of the replicated state, and the only way to change it.
+///
+/// It drives one member of the Raft group of the cluster's agents. A change is in the logs of a majority, on their
+/// disks, before it is applied, visible and acknowledged: nothing that a caller saw can be lost by a crash, and a disk
+/// that is full leaves the state as it was. An agent that does not lead hands its changes to the leader and sees them
+/// applied here like everybody else. A cluster of one is its own majority and asks nobody.
+///
+/// What `RaftNode` wants done is done in its order: messages that promise nothing leave at once, everything else after
+/// what it promises is on disk. One writer takes all that waits in one transaction (group commit).
+package actor Replica {
+    /// The state after the last entry that was applied here.
+    package private(set) var state: ClusterState
+    /// ``state`` with the index of that entry, which never falls.
+    package var indexedState: (state: ClusterState, index: UInt64) { (state, applied) }
+    /// This log's number in the group.
+    package nonisolated let member: RaftMemberID
+
+    /// Lets those who look at this replica regularly do so less often while nothing happens.
+    package nonisolated let idleBackoff = IdleBackoff()
+
+    var node: RaftNode
+    let store: any StateStoring
+    let link: any RaftLink
+    /// Before it is fitted to the lines between sites.
+    package nonisolated let raft: RaftConfiguration
+    let metrics: AgentMetrics
+    let logger: Logger
+    /// By which ``status`` and everybody who keeps or measures a promise between members count.
+    package nonisolated let clock: @Sendable () -> ContinuousClock.Instant
+    private var listener: (@Sendable ([JobID]) -> Void)?
+
+    /// What is to be written, then sent and applied, oldest first.
+    private var work: [Ready] = []
+    var isWorking = false
+    let history: ReplicaHistory
+    var historyTimer: Task<Void, Never>?
+    var applied: LogIndex
+    var pace: SnapshotPace
+    var wantsSnapshot = false
+    /// Jobs in the last snapshot that this process wrote.
+    var snapshotJobCount = Int.max
+    /// Writes a snapshot while the log goes on.
+    var snapshotting: Task<Void, Never>?
+    /// Up to where the log is to go without a rest for members that lag; nil when that is done.
+    var forgetsThrough: LogIndex?
+    var workWaiters: [CheckedContinuation<Void, Never>] = []
+
+    var proposals: OpenProposals
+    var proposalCount = 0
+    var leaderWaiters: [UInt64: CheckedContinuation<Void, Never>] = [:]
+    var nextLeaderWaiter: UInt64 = 0
+    var reads: [UInt64: CheckedContinuation<Bool, Never>] = [:]
+    var waitingReads: [ReadAnswer] = []
+    var nextRead: UInt64 = 0
+    private var ticker: (task: Task<Void, Never>, at: ContinuousClock.Instant)?
+    /// Why the last write did not succeed; nil when it did.
+    package private(set) var lastFailure: (any Error)?
+    /// Set when an entry cannot be understood: this member then stands still rather than differ from the others.
+    package private(set) var standstill: String?
+    var isClosed = false
+    private var wasLeader = false
+    private var wasResting = false
+    private var knownLeader: RaftMemberID?
+    /// The last member that was seen to lead.
+    private(set) var lastLeader: RaftMemberID?
+    var electionBackoff = ElectionBackoff()
+    /// When a majority last answered this member as its leader: until then it knew everything.
+    var ledUntil: ContinuousClock.Instant?
+
+    /// The version of the state from which all agents know how a group rests.
+    private static let restVersion = 9
+    /// Proposals that may wait; more are refused at once.
+    let queueLimit = 10_000
+    /// The end of the log when this agent began; the one before it has acted on nothing beyond that.
+    let firstLastIndex: LogIndex
+    /// Changes of trust that the log held then, and that are neither applied nor cut off yet.
+    var unsettledTrust: [UnsettledTrust]
+    /// How long a change may take before its proposer is told that its fate is unknown.
+    let patience: Duration
+    /// How long it may take when this agent stops, and since when it does.
+    let haste: Duration = .seconds(1)
+    var hurried: ContinuousClock.Instant?
+
+    /// Reads what the store holds; throws when it cannot be read or was written by a newer version.
+    ///
+    /// An empty store begins a cluster of its own when `founds`, and else waits for a leader to make it a member;
+    /// `seed` is different at every start; `summary` is what lists show of an archived job.
+    package init(
+        store: any StateStoring,
+        link: any RaftLink = NoLink(),
+        founds: Bool = true,
+        raft: RaftConfiguration = RaftConfiguration(),
+        metrics: AgentMetrics,
+        logger: Logger,
+        snapshotInterval: Int = 2000,
+        patience: Duration = .seconds(15),
+        seed: UInt64 = .random(in: .min ... .max),
+        summary: @escaping @Sendable (JobRecord) -> [UInt8] = { _ in [] },
+        clock: @escaping @Sendable () -> ContinuousClock.Instant = { .now }
+    ) async throws {
+        let opened = try await ReplicaDisk.open(store, founds: founds)
+        member = opened.member
+        state = opened.state
+        applied = opened.persisted.snapshot.metadata.index
+        pace = SnapshotPace(interval: snapshotInterval, after: opened.persisted.snapshot)
+        node = try RaftNode(
+            id: opened.member,
+            configuration: raft,
+            persisted: opened.persisted,
+            seed: seed,
+            now: clock()
+        )
+        firstLastIndex = node.lastIndex
+        unsettledTrust = UnsettledTrust.all(in: opened.persisted)
+        proposals = OpenProposals(seed: seed)
+        self.store = store
+        history = ReplicaHistory(store: store, logger: logger, summary: summary)
+        self.link = link
+        self.raft = raft
+        self.metrics = metrics
+        self.logger = logger
+        self.patience = patience
+        self.clock = clock
+        await begin()
+    }
+
+    private func begin() async {
+        node.tick(now: clock())
+        pump()
+        while isWorking { await withCheckedContinuation { workWaiters.append($0) } }
+    }
+
+    /// Says who hears of every job that changed or was forgotten, after that is durable and before the proposer does.
+    package func listen(_ listener: @escaping @Sendable ([JobID]) -> Void) { self.listener = listener }
+
+    // MARK: Doing what the member wants done
+
+    /// Takes all that the member wants done and begins with it.
+    func pump() {
+        guard standstill == nil, !isClosed else { return }
+        let agreed = state.sites.electionTimeout
+        node.stretch(waiting: max(agreed.longer, restlessTimeout), leading: agreed.shorter)
+        node.yieldsToRivals = state.sites.firstJoined != nil
+        node.mayRest = state.version >= Self.restVersion
+        while let ready = node.ready() {
+            if !ready.prompt.isEmpty { link.send(ready.prompt) }
+            // A heartbeat is worth no task. To apply may take long, and must not hold up who brings the next message.
+            if isWorking || !work.isEmpty || ready.needsPersisting || !ready.committed.isEmpty || !ready.reads.isEmpty {
+                work.append(ready)
+            } else if !ready.messages.isEmpty {
+                link.send(ready.messages)
+            }
+        }
+        noteLeadership()
+        rearm()
+        guard !isWorking else { return }
+        guard !work.isEmpty || wantsSnapshot else {
+            if !history.isEmpty { scheduleHistory() }
+            return
+        }
+        isWorking = true
+        Task(name: "replica.work") { await carryOut() }
+    }
+
+    /// Leaves proposals that come during a write to the end of it, so that they are sent and written together.
+    func pumpUnlessWriting() {
+        if !isWorking { pump() }
+    }
+
+    private func carryOut() async {
+        while standstill == nil, !isClosed, !work.isEmpty || wantsSnapshot {
+            let taken = work
+            work = []
+            var batch = ReplicaDisk.batch(of: taken)
+            if taken.contains(where: \.needsPersisting) {
+                let riding = history.take()
+                batch.add(riding)
+                do {
+                    try await store.commit(batch)
+                    history.ended(riding, isWritten: true)
+                } catch {
+                    history.ended(riding, isWritten: false)
+                    // A sole voter elects itself again at once, and would spin on a disk that stays full.
+                    if lastFailure != nil { try? await Task.sleep(for: .milliseconds(100)) }
+                    await beginAgain(after: error)
+                    continue
+                }
+                lastFailure = nil
+            }
+            for ready in taken { await finish(ready) }
+            pump()
+            if wantsSnapshot
+                || pace.isDue(at: applied, packedJobs: state.isLarge ? state.jobCount : 0, member: member.rawValue)
+            {
+                takeSnapshot()
+            }
+        }
+        isWorking = false
+        if !history.isEmpty, !isClosed { scheduleHistory() }
+        let waiting = workWaiters
+        workWaiters = []
+        for waiter in waiting { waiter.resume() }
+        pump()
+    }
+
+    /// What comes after writing: say so, send, apply, answer.
+    private func finish(_ ready: Ready) async {
+        if ready.needsPersisting { node.persisted(ready.number, now: clock()) }
+        if !ready.messages.isEmpty { link.send(ready.messages) }
+        if let snapshot = ready.snapshot { await install(snapshot) }
+        apply(ready.committed)
+        waitingReads += ready.reads
+        answerReads()
+    }
+
+    private func install(_ snapshot: Raft.Snapshot) async {
+        do {
+            let before = state
+            state = try await ClusterState.reading(snapshot: snapshot.data).get()
+            applied = snapshot.metadata.index
+            pace.noteSaved(snapshot)
+            node.applied(through: applied)
+            idleBackoff.stir(.cluster)
+            listener?(state.changedJobs(since: before))
+            proposals.endLost(appliedThrough: applied)
+        } catch {
+            standStill("The leader's snapshot cannot be read: \(error)")
+        }
+    }
+
+    private func apply(_ entries: [Entry]) {
+        guard !entries.isEmpty, standstill == nil else { return }
+        for entry in entries {
+            if case .proposal(let bytes) = entry.payload {
+                do { apply(try LoggedCommand(decoding: bytes)) } catch {
+                    return standStill("Entry \(entry.index) of the replicated log cannot be read: \(error)")
+                }
+            } else {
+                idleBackoff.stir(.cluster)
+            }
+            applied = entry.index
+            pace.noteApplied(entry)
+        }
+        node.applied(through: applied)
+        proposals.endLost(appliedThrough: applied)
+    }
+
+    private func apply(_ logged: LoggedCommand) {
+        let outcome = state.apply(logged.command)
+        if let acceptance = outcome.acceptance {
+            history.add(acceptance)
+            idleBackoff.stir(logged.command.isOfJobs ? .jobs : .cluster)
+            listener?(acceptance.changed + acceptance.pruned)
+        }
+        if logged.proposer == member { proposals.applied(logged.number, outcome) }
+    }
+
+    /// Goes back to what is on disk after a write that failed, which left nothing there; as after a crash, nothing was
+    /// promised that is not.
+    private func beginAgain(after error: any Error) async {
+        logger.error("state.commit.failed", metadata: ["error": "\(error)"])
+        lastFailure = error
+        do {
+            let stored = try await store.load()
+            let persisted = try ReplicaDisk.persisted(stored)
+            node = try RaftNode(
+                id: member,
+                configuration: raft,
+                persisted: persisted,
+                applied: applied,
+                seed: .random(in: .min ... .max),
+                now: clock()
+            )
+            // What the member before wanted done, also while the store was read: none of it is on disk.
+            work = []
+        } catch {
+            return standStill("The log cannot be read again after a failed write: \(error)")
+        }
+        // Others may have what this member could not write.
+        let unknown = "It is not known whether the change was made: \(error)"
+        proposals.endAll(with: isAlone ? error : ReplicationError(isUnknown: true, description: unknown))
+        failReads()
+        noteLeadership()
+        rearm()
+    }
+
+    private func standStill(_ reason: String) {
+        standstill = reason
+        logger.critical("replica.standstill", metadata: ["reason": "\(reason)"])
+        proposals.endAll(with: ReplicationError(isUnknown: true, description: reason))
+        failReads()
+        ticker?.task.cancel()
+        ticker = nil
+    }
+
+    private var restlessTimeout: Duration { raft.electionTimeout * electionBackoff.factor(at: clock()) }
+
+    private func noteLeadership() {
+        // Each question to the stored member would copy all of it.
+        let node = node
+        if node.leader != knownLeader {
+            knownLeader = node.leader
+            idleBackoff.leaderChanged(isKnown: knownLeader != nil)
+        }
+        if let leader = node.leader {
+            lastLeader = leader
+            // A learner cannot tell a hand-over, and stands for no election.
+            if electionBackoff.hasLeader(in: node.term, at: clock(), isHandedOver: node.handedOverTerm == node.term),
+                !isAlone,
+                node.membership.isVoter(member)
+            {
+                logger.warning(
+                    "leader.unsteady",
+                    metadata: [
+                        "electionTimeout": "\(restlessTimeout.text)",
+                        "remedy": "if that happens often, give the voters more CPU time or faster disks",
+                    ]
+                )
+            }
+            proposals.leaderIs(leader)
+            let waiting = leaderWaiters
+            leaderWaiters = [:]
+            for waiter in waiting.values { waiter.resume() }
+        }
+        if node.isResting != wasResting {
+            wasResting = node.isResting
+            logger.debug(wasResting ? "leader.rests" : "leader.woke")
+        }
+        guard node.isLeader != wasLeader else { return }
+        wasLeader = node.isLeader
+        if !wasLeader { failReads() }
+        logger.notice(wasLeader ? "leader.elected" : "leader.lost", metadata: ["term": "\(node.term)"])
+    }
+
+    // MARK: Time
+
+    /// Wakes up when the member or somebody who waits has to be looked after; a group of one needs no heartbeat.
+    func rearm() {
+        let node = node
+        if node.isLeader { ledUntil = node.lastLeaderContact }
+        var next = node.isLeader && node.membership.isOnly(member) ? nil : node.deadline
+        if !proposals.isEmpty {
+            let sweep = clock() + .seconds(1)
+            next = min(next ?? sweep, sweep)
+        }
+        guard let next, standstill == nil, !isClosed else { return }
+        if let ticker, ticker.at <= next { return }
+        ticker?.task.cancel()
+        let task = Task(name: "replica.tick") {
+            try? await Task.sleep(for: clock().duration(to: next), tolerance: .milliseconds(1))
+            if !Task.isCancelled { tick() }
+        }
+        ticker = (task, next)
+    }
+
+    private func tick() {
+        ticker = nil
+        let now = clock()
+        node.tick(now: now)
+        proposals.endLate(
+            at: now,
+            with: ReplicationError(
+                isUnknown: true,
+                description:
+                    "It is not known whether the change was made: no majority of the voters has answered within "
+                    + "\((hurried == nil ? patience : haste).text). "
+                    + "Look at `godwit status`, and at what became of the change before you repeat it."
+            )
+        )
+        pump()
+    }
+
+    /// Ends the member: it takes nothing in, says nothing, and applies nothing any more.
+    package func close() {
+        isClosed = true
+        let unknown = ReplicationError(
+            isUnknown: true,
+            description: "It is not known whether the change was made: this agent stops. Ask another one."
+        )
+        proposals.endAll(with: unknown)
+        failReads()
+        ticker?.task.cancel()
+        ticker = nil
+        historyTimer?.cancel()
+        snapshotting?.cancel()
+    }
+}

@@ -1,0 +1,167 @@
+import ClusterModel
+import ClusterState
+package import Logging
+package import Replication
+import ServiceLifecycle
+
+/// Runs the duties of all capabilities, one at a time, while this member leads.
+///
+/// A duty decides by what was heard in this reign, so each step is bound to the term: the next leader may know better.
+package actor LeaderLoop: Service {
+    /// The time between two looks at what needs no event.
+    static let beat = Duration.milliseconds(500)
+
+    private struct Slot {
+        var controller: any LeaderController
+        var isDue = true
+        var isResting = false
+    }
+
+    private let controllers: [any LeaderController]
+    private let leadership: Leadership
+    private let replica: Replica
+    private let hub: ChangeHub
+    private let logger: Logger
+    private let wakes = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+    /// The duties with what they remember of `term`.
+    private var slots: [Slot]
+    private var term: Term?
+    private var beatCount = 0
+    private var lastTick: ContinuousClock.Instant?
+    private var isPassing = false
+
+    package init(
+        _ controllers: [any LeaderController],
+        leadership: Leadership,
+        replica: Replica,
+        hub: ChangeHub,
+        logger: Logger
+    ) {
+        (self.controllers, self.leadership, self.replica, self.hub, self.logger) = (
+            controllers, leadership, replica, hub, logger
+        )
+        slots = controllers.map { Slot(controller: $0) }
+    }
+
+    package nonisolated func run() async throws {
+        await cancelWhenGracefulShutdown { [self] in
+            await withDiscardingTaskGroup { group in
+                group.addTask(name: "leader.pass") { for await _ in self.wakes.stream { await self.passOverDue() } }
+                group.addTask(name: "leader.urged") {
+                    for await _ in self.leadership.urgings.stream { await self.pass() }
+                }
+                await hub.follow("leader", changed: { await self.note($0) }) { await self.tick() }
+            }
+        }
+    }
+
+    /// Gives every duty a look, due or not; right after the pass that is under way, if there is one.
+    func pass() async {
+        for index in slots.indices { (slots[index].isDue, slots[index].isResting) = (true, false) }
+        await passOverDue()
+    }
+
+    // MARK: What is due
+
+    private func tick() async {
+        let concern = await concern()
+        beatCount += 1
+        let isLate = lastTick.map { $0.duration(to: .now) > Self.beat * 2 } ?? false
+        lastTick = .now
+        wake { isLate || beatCount.isMultiple(of: max(1, Int($0.period / Self.beat))) }
+        try? await replica.idleBackoff.wait(Self.beat, minding: concern)
+    }
+
+    /// Nil when there is something to be watched by the clock: other nodes, machines, or what is to begin.
+    func concern() async -> IdleBackoff.Concern? {
+        guard await replica.leadingTerm != nil else { return .cluster }
+        let state = await replica.state
+        guard state.nodes.isEmpty, state.machines.classes.isEmpty else { return nil }
+        // Jobs that run are their node's to watch.
+        let allRun = state.count(of: .live) == state.jobCount(in: .running) && state.count(of: .scheduled) == 0
+        return allRun && (state.shares.reservations.isEmpty || state.count(of: .live) == 0) ? .jobs : nil
+    }
+
+    private func note(_ changed: [JobID]) async {
+        guard await replica.leadingTerm != nil else { return }
+        let state = await replica.state
+        wake { $0.isConcerned(by: changed, in: state) }
+    }
+
+    private func wake(_ isDue: (any LeaderController) -> Bool) {
+        for index in slots.indices where isDue(slots[index].controller) { slots[index].isDue = true }
+        if slots.contains(where: { $0.isDue && !$0.isResting }) { wakes.continuation.yield() }
+    }
+
+    private func rest(_ index: Int) {
+        let pause = slots[index].controller.pause
+        guard pause > .zero else { return }
+        slots[index].isResting = true
+        Task(name: "leader.rest") {
+            try? await Task.sleep(for: pause)
+            slots[index].isResting = false
+            wake { _ in false }
+        }
+    }
+
+    // MARK: Doing it
+
+    private func passOverDue() async {
+        guard !isPassing else { return }
+        isPassing = true
+        defer { isPassing = false }
+        guard let term = await leadership.follow(), await replica.isUpToDate(isUnhurried: true) else { return }
+        if term != self.term { (self.term, slots) = (term, controllers.map { Slot(controller: $0) }) }
+        var view = await leadership.view(in: term)
+        for index in slots.indices where slots[index].isDue && !slots[index].isResting {
+            guard let present = view else { return }
+            slots[index].isDue = false
+            rest(index)
+            if await look(index, at: present, in: term) { view = await leadership.view(in: term) }
+        }
+        wake { _ in false }
+    }
+
+    /// Lets one duty look and carries out its steps; true when the view may be out of date after that.
+    private func look(_ index: Int, at view: LeaderView, in term: Term) async -> Bool {
+        var controller = slots[index].controller
+        do {
+            let steps = try controller.steps(view)
+            if !steps.isEmpty { try await carryOut(steps, of: controller.name, in: term) }
+            slots[index].controller = controller
+            return !steps.isEmpty
+        } catch {
+            // What a reign that is over did not bring about is the next leader's to decide.
+            if await replica.leadingTerm == term {
+                logger.warning("leader.pass.failed", metadata: ["duty": "\(controller.name)", "error": "\(error)"])
+            }
+            return true
+        }
+    }
+
+    private func carryOut(_ steps: [LeaderStep], of controller: String, in term: Term) async throws {
+        var proposals: [(command: Command, notice: Logger.Message?, metadata: Logger.Metadata)] = []
+        for step in steps {
+            switch step {
+            case .propose(let command, let notice, let metadata): proposals.append((command, notice, metadata))
+            case .declareLost(let node): try await leadership.declareLost(node, in: term)
+            case .handOver(let heir): if await replica.leadingTerm == term { await replica.handOver(to: heir) }
+            case .changeMembers(let change, let reason):
+                do {
+                    _ = try await replica.changeMembership(change, in: term)
+                    logger.notice("\(controller).changed", metadata: ["reason": "\(reason)"])
+                } catch {
+                    logger.debug("\(controller).unchanged", metadata: ["reason": "\(error)"])
+                }
+            }
+        }
+        guard !proposals.isEmpty else { return }
+        for (proposal, outcome) in zip(proposals, try await replica.propose(proposals.map(\.command), in: term)) {
+            if let refusal = outcome.refusal {
+                if refusal.code != .stale { logger.info("\(controller).refused", metadata: ["reason": "\(refusal)"]) }
+            } else if let notice = proposal.notice {
+                logger.notice(notice, metadata: proposal.metadata)
+            }
+        }
+    }
+}

@@ -1,0 +1,294 @@
+import JobModel
+import ClusterState
+import Placement
+import Raft
+
+/// What bad luck does, and how it ends.
+extension ClusterSimulation {
+    private var millisecond: Int64 { 1_000_000 }
+
+    private func someLeader() -> Int? {
+        let leaders = agents.indices.filter { agents[$0].raft?.isLeader == true }
+        return leaders.isEmpty ? nil : leaders[draw(0..<leaders.count)]
+    }
+
+    private func someAgent() -> Int { draw(0..<agents.count) }
+
+    /// An agent whose node runs a container.
+    private func someBusy() -> Int {
+        let busy = agents.indices.filter { agents[$0].containers.contains { !$0.isGone } }
+        return busy.isEmpty ? someAgent() : busy[draw(0..<busy.count)]
+    }
+
+    func inflictFault() {
+        guard now >= quietUntil else { return }
+        // A group whose voter is cut off never rests.
+        let awaitsRest = profile.name == .rest && !agents.contains { $0.raft?.isResting == true }
+        let fault = awaitsRest ? .mend : profile.faults[draw(0..<profile.faults.count)]
+        statistics.faults[fault.rawValue, default: 0] += 1
+        // Half of the cuts last until a node is lost.
+        if profile.name == .rest, !awaitsRest { quietUntil = now + Int64(draw(0..<80_000)) * millisecond }
+        switch fault {
+        case .killAgent:
+            crash(draw(0..<2) == 0 ? someLeader() ?? someAgent() : someBusy(), losesPower: false, down: 1..<6000)
+        case .crashMachine:
+            crash(draw(0..<2) == 0 ? someLeader() ?? someAgent() : someBusy(), losesPower: true, down: 50..<6000)
+        case .powerFailure:
+            // Now and then everybody at once.
+            guard draw(0..<4) == 0 else { return }
+            for number in agents.indices { crash(number, losesPower: true, down: 50..<2000) }
+        case .cutHalves:
+            let side = agents.indices.map { _ in draw(0..<2) }
+            cut(isSymmetric: draw(0..<3) > 0) { side[$0] == 0 && side[$1] == 1 }
+        case .cutOne:
+            let alone = someAgent()
+            cut(isSymmetric: draw(0..<3) > 0) { from, _ in from == alone }
+        case .cutBusyNode:
+            let alone = someBusy()
+            switch draw(0..<3) {
+            case 0: cut(isSymmetric: false) { from, _ in from == alone }
+            case 1: cut(isSymmetric: false) { _, to in to == alone }
+            default: cut(isSymmetric: true) { from, _ in from == alone }
+            }
+        case .isolateLeader:
+            guard let leader = someLeader() else { return }
+            // Often with one follower that goes on listening to it.
+            let friend = draw(0..<2) == 0 ? someAgent() : leader
+            cut(isSymmetric: draw(0..<2) == 0) { from, to in
+                (from == leader || from == friend) && to != leader && to != friend
+            }
+        case .cutLinks:
+            cut = []
+            for from in agents.indices {
+                for to in agents.indices where from != to && draw(0..<4) == 0 { cut.insert([from, to]) }
+            }
+        case .mend: cut = []
+        case .pauseAgent: pause(draw(0..<2) == 0 ? someLeader() ?? someAgent() : someAgent(), for: 50..<1500)
+        case .pauseBusyNode: pause(someBusy(), for: 1500..<7000)
+        case .pauseLeader:
+            guard let leader = someLeader() else { return }
+            // Mostly cut off as well: it learns of nothing but what time it is when it goes on.
+            if draw(0..<4) > 0 { cut(isSymmetric: true) { from, _ in from == leader } }
+            pause(leader, for: 800..<1900)
+            quietUntil = now + 2000 * millisecond
+        case .pauseLeaderWithFriend:
+            guard let leader = someLeader() else { return }
+            let friend = someBusy()
+            cut(isSymmetric: true) { from, to in
+                (from == leader || from == friend) && to != leader && to != friend
+            }
+            pause(leader, for: 1400..<1950)
+            quietUntil = now + 3500 * millisecond
+        case .pauseAndMute: trap = .pauseAndMute(someBusy())
+        case .crashAtCreation: trap = .crashAtCreation
+        case .pauseLong: pause(someLeader() ?? someAgent(), for: 1500..<7000)
+        case .transfer:
+            guard let leader = someLeader(), agents[leader].busyUntil <= now else { return }
+            let target = agents[someAgent()].member
+            try? agents[leader].raft?.transferLeadership(to: target, now: agents[leader].now)
+            agents[leader].drain()
+        case .changeVoters: changeVoters()
+        case .starveAgent:
+            let number = draw(0..<2) == 0 ? someLeader() ?? someAgent() : someAgent()
+            let period = Int64(draw(50..<600)) * millisecond
+            agents[number].starvation = SimulatedAgent.Starvation(
+                until: now + Int64(draw(500..<6000)) * millisecond,
+                period: period,
+                share: period * Int64(draw(3..<40)) / 100
+            )
+        case .revokeNode: revokeNode()
+        case .cutSites:
+            let count = draw(2..<4)
+            let group = (0..<profile.siteCount).map { _ in draw(0..<count) }
+            cut(isSymmetric: draw(0..<4) > 0) { group[$0 % group.count] < group[$1 % group.count] }
+        case .cutBusySite: cutSite(of: someBusy())
+        case .cutLeadersSite: cutSite(of: someLeader() ?? someAgent())
+        case .raiseTimes:
+            cut = []
+            for site in Set(agents.filter { !$0.containers.isEmpty }.map(\.site)).sorted() {
+                setTime(of: site, to: .seconds(draw(4..<12)))
+            }
+            quietUntil = now + 2000 * millisecond
+        case .lowerAndCut:
+            let number = someBusy()
+            setTime(of: agents[number].site, to: .zero)
+            schedule(.cutSite(of: number), after: Int64(draw(0..<2) * draw(0..<1500)) * millisecond)
+            quietUntil = now + 1500 * millisecond
+        case .deposeAtLoss:
+            guard let leader = someLeader() else { return }
+            let busy = agents.indices.filter { $0 != leader && agents[$0].containers.contains { !$0.isGone } }
+            guard !busy.isEmpty else { return }
+            let alone = busy[draw(0..<busy.count)]
+            cut(isSymmetric: true) { from, _ in from == alone }
+            trap = .deposeAtLoss(alone)
+            quietUntil = now + fencing.lossDelay.nanoseconds + 1000 * millisecond
+        }
+    }
+
+    /// Cuts an agent's site off, for about as long as it takes to start its jobs elsewhere.
+    func cutSite(of number: Int) {
+        let sites = profile.siteCount
+        cut(isSymmetric: true) { $0 % sites == number % sites && $1 % sites != number % sites }
+        quietUntil = now + Int64(draw(2000..<6000)) * millisecond
+    }
+
+    private func setTime(of site: SiteID, to timeout: Duration) {
+        guard let leader = someLeader().map({ agents[$0] }), leader.busyUntil <= now else { return }
+        let change = SiteChange(site: site, partitionTimeout: timeout, by: Self.user, time: leader.wall)
+        leader.propose(.site(.setSite(change)), as: "set \(site)")
+        leader.drain()
+    }
+
+    /// One node in a run, of four or more: the others must do without it, for ever.
+    private func revokeNode() {
+        guard revoked == nil, agents.count >= 4 else { return }
+        revoked = draw(0..<3) == 0 ? someLeader() ?? someBusy() : someBusy()
+    }
+
+    /// What an administrator does who shuts a node out: waits until the voters can do without it, asks the leader, and
+    /// asks again until it is done.
+    func shutOut(at agent: SimulatedAgent) {
+        guard let revoked, let raft = agent.raft, raft.isLeader, let liveness = agent.liveness,
+            liveness.term == raft.term, !agent.machine.state.isRevoked(agents[revoked].identity)
+        else { return }
+        let others = raft.membership.voters.filter { id in
+            let other = agents[Int(id.rawValue) - 1]
+            let isSilent = liveness.silence(of: other.node, at: agent.now) > freshness
+            return other.number != revoked && (other.number == agent.number || !isSilent)
+        }
+        guard !raft.membership.isJoint, others.count > raft.membership.voters.count / 2 else { return }
+        agent.excluded = agents[revoked].member
+        let subject = Revocation.Subject.identity(agents[revoked].identity)
+        agent.propose(.trust(.revoke(Revocation(subject, by: Self.user, time: agent.wall))), as: "revoke \(revoked)")
+    }
+
+    private func crash(_ number: Int, losesPower: Bool, down: Range<Int>) {
+        guard agents[number].isUp else { return }
+        statistics.crashes += 1
+        agents[number].crash(losesPower: losesPower)
+        schedule(.restart(number), after: Int64(draw(down)) * millisecond)
+    }
+
+    /// The agent has just asked for authority.
+    func noteAsked(_ number: Int) {
+        guard trap == .pauseAndMute(number), now < faultsEnd else { return }
+        trap = nil
+        cut(isSymmetric: false) { from, _ in from == number }
+        pause(number, for: 600..<1950)
+        quietUntil = now + 3500 * millisecond
+    }
+
+    /// The agent has just begun a container.
+    func noteCreated(on number: Int) {
+        guard trap == .crashAtCreation, now < faultsEnd else { return }
+        trap = nil
+        schedule(.powerLoss(number), after: Int64(draw(0..<40)) * millisecond)
+    }
+
+    /// A leader is about to propose that a node is lost; nothing of that has been sent.
+    func noteDeclaringLost(_ node: NodeID, by leader: Int) {
+        guard case .deposeAtLoss(let alone) = trap, agents[alone].node == node, now < faultsEnd else { return }
+        trap = nil
+        // One member may still hear of it, and lead next.
+        let heir = someAgent()
+        cut(isSymmetric: true) { from, _ in from == leader }
+        if draw(0..<2) == 0 { cut.remove([leader, heir]) }
+        // Time for another leader, and for the node to begin something under it.
+        schedule(.reunion(stopping: alone), after: Int64(draw(1000..<2600)) * millisecond)
+        quietUntil = now + 5000 * millisecond
+    }
+
+    func reunite(stopping number: Int) {
+        cut = []
+        pause(number, for: 600..<1900)
+    }
+
+    func losePower(_ number: Int) { crash(number, losesPower: true, down: 2600..<6000) }
+
+    private func pause(_ number: Int, for time: Range<Int>) {
+        agents[number].busyUntil = max(agents[number].busyUntil, now + Int64(draw(time)) * millisecond)
+    }
+
+    /// Cuts the links that the condition names, and those the other way.
+    private func cut(isSymmetric: Bool, _ isCut: (Int, Int) -> Bool) {
+        cut = []
+        for from in agents.indices {
+            for to in agents.indices where from != to && isCut(from, to) {
+                cut.insert([from, to])
+                if isSymmetric { cut.insert([to, from]) }
+            }
+        }
+    }
+
+    /// A learner becomes a voter, or a voter a learner, or both.
+    private func changeVoters() {
+        guard let number = someLeader(), agents[number].busyUntil <= now, let raft = agents[number].raft,
+            agents.count > 3
+        else { return }
+        let membership = raft.membership
+        var steps: [MembershipChange.Step] = []
+        if let learner = membership.learners.first(where: { Int($0.rawValue) - 1 != revoked }) {
+            steps.append(.voter(learner))
+        }
+        if membership.voters.count > 3 || !steps.isEmpty {
+            steps.append(.learner(membership.voters[draw(0..<membership.voters.count)]))
+        }
+        guard !steps.isEmpty else { return }
+        _ = try? agents[number].raft?.changeMembership(MembershipChange(steps), now: agents[number].now)
+        agents[number].drain()
+    }
+
+    // MARK: After the faults
+
+    func heal() {
+        (cut, trap) = ([], nil)
+        for agent in agents {
+            agent.busyUntil = min(agent.busyUntil, now + millisecond)
+            agent.starvation = nil
+            agent.start()
+        }
+    }
+
+    /// Whether every job has ended, no container is left, all agents are where the one leader is, and as many vote as
+    /// should.
+    var isSettled: Bool {
+        let leaders = agents.filter { $0.raft?.isLeader == true && $0.number != revoked }
+        guard leaders.count == 1, let leader = leaders.first, let commit = leader.raft?.commitIndex,
+            clients.allSatisfy({ $0.pending == nil }), leader.machine.state.liveJobCount == 0
+        else { return false }
+        guard let membership = leader.raft?.membership, !membership.isJoint,
+            membership.voters.count == VoterPlan.wantedCount(at: agents.filter { $0.number != revoked }.map(\.site))
+        else { return false }
+        if let revoked, !leader.machine.state.isRevoked(agents[revoked].identity) { return false }
+        let sites = leader.machine.state.sites
+        guard sites.electionTimeout.isSettled,
+            sites.records.allSatisfy({ $0.cutOffSince == nil && $0.partitionTimeout.isSettled })
+        else { return false }
+        return agents.allSatisfy { agent in
+            if agent.number == revoked {
+                return agent.containers.allSatisfy(\.isStill) && !membership.isVoter(agent.member)
+            }
+            return agent.isUp && agent.containers.isEmpty && agent.machine.applied == commit
+        }
+    }
+
+    var standstill: String {
+        let lines = agents.map { agent in
+            guard let raft = agent.raft else { return "\(agent.number): down" }
+            return
+                "\(agent.number): \(raft.isLeader ? "leader" : "-") term \(raft.term) last \(raft.lastIndex) commit \(raft.commitIndex)"
+                + " applied \(agent.machine.applied) containers \(agent.containers.count)"
+                + " voters \(raft.membership.voters)\(agent.number == revoked ? " revoked" : "")"
+        }
+        let jobs =
+            agents.first { $0.isUp }?.machine.state.liveJobs.map { "\($0.id) \($0.state.rawValue): \($0.message)" }
+            ?? []
+        let open = clients.compactMap { $0.pending.map { "\($0.key) \($0.operation)" } }
+        return (lines + jobs + open).joined(separator: "; ")
+    }
+}
+
+extension ClusterState {
+    /// Whether a node's identity is shut out.
+    func isRevoked(_ identity: String) -> Bool { revocations.contains { $0.subject == .identity(identity) } }
+}

@@ -1,0 +1,157 @@
+import JobModel
+import ClusterState
+import Placement
+import Raft
+
+/// What the agent does while it leads.
+extension SimulatedAgent {
+    /// Declares silent nodes lost, lets the placement choose nodes for jobs, and the voter plan who votes.
+    func lead() {
+        guard let raft, raft.isLeader, let liveness, liveness.term == raft.term else { return }
+        if world.profile.siteCount > 1 {
+            // As the agent's loop: the times that it goes by include all that was committed.
+            guard machine.applied >= raft.commitIndex, raft.snapshotMetadata(at: machine.applied)?.term == raft.term
+            else { return }
+            lookAtSites(liveness, voters: raft.membership.voters)
+        }
+        let suspects = suspects(by: liveness)
+        for record in machine.state.nodes where record.state.isLive && mayDeclareLost(record, by: liveness) {
+            world.statistics.lost += 1
+            proposeHere(
+                .node(.nodeLost(node: record.node, reason: "It did not answer.", time: wall)),
+                as: "lost \(record.node)"
+            )
+            world.noteDeclaringLost(record.node, by: number)
+        }
+        if world.options.hasFlows {
+            let isNewLeadership = world.flowTerm.map { $0 < raft.term } ?? true
+            if isNewLeadership { world.flowTerm = raft.term }
+            for (what, command) in flowCommands(isNewLeadership: isNewLeadership) { proposeHere(command, as: what) }
+        }
+        if bugs.contains(.takesJobsOfSilentNode) { takeJobs(of: suspects) }
+        for command in Placement.plan(machine.state, suspects: suspects, now: wall) {
+            switch command {
+            case .job(.assign(let job, _, _, _)): proposeHere(command, as: "\(job) assign")
+            case .job(.unassign(let job, _, _)): proposeHere(command, as: "\(job) unassign")
+            case .job(.waiting(let job, _, _)): proposeHere(command, as: "\(job) waiting")
+            default: world.checkers.report("placement: proposes \(command)")
+            }
+        }
+        adjustVoters(liveness)
+    }
+
+    /// Nodes that have not been heard from for a moment: nothing new is placed there.
+    func suspects(by liveness: NodeLiveness) -> Set<NodeID> {
+        Set(machine.state.nodes.map(\.node).filter { liveness.silence(of: $0, at: now) > world.freshness })
+    }
+
+    private func takeJobs(of silent: Set<NodeID>) {
+        for job in machine.state.activeJobs where job.state.mayHaveContainer && job.node.map(silent.contains) ?? false {
+            let command = Command.job(
+                .exited(
+                    job: job.id,
+                    incarnation: job.incarnation,
+                    exit: .lost,
+                    consumed: nil,
+                    time: wall
+                )
+            )
+            proposeHere(command, as: "\(job.id) \(job.incarnation) taken")
+        }
+    }
+
+    private func lookAtSites(_ liveness: NodeLiveness, voters: [RaftMemberID]) {
+        let voters = voters.map(\.rawValue)
+        for command in sitePlan.commands(machine.state, liveness: liveness, voters: voters, at: now, now: wall) {
+            switch command {
+            case .site(.setCutOff(let site, let since, _)):
+                if since != nil { world.statistics.cutOff += 1 }
+                proposeHere(command, as: "\(site) cut off")
+            case .site(.settlePartitionTimeout(let site, _)):
+                world.statistics.settled += 1
+                proposeHere(command, as: "\(site) settled")
+            case .site: proposeHere(command, as: "timing settled")
+            default: proposeHere(command, as: "note")
+            }
+        }
+    }
+
+    private func mayDeclareLost(_ record: NodeRecord, by liveness: NodeLiveness) -> Bool {
+        let node = record.node
+        var timeout = bugs.contains(.ignoresTimeOfSite) ? .zero : machine.state.timeout(supposedOf: record)
+        if bugs.contains(.lowersAtOnce) { timeout = machine.state.sites[record.site].partitionTimeout.shorter }
+        if bugs.contains(.declaresLostEarly) {
+            return now - world.fencing.partitionTimeout / 2 >= liveness.lastContact(with: node)
+        }
+        return liveness.mayBeDeclaredLost(node, siteTimeout: timeout, at: now)
+    }
+
+    /// What a leader concludes holds in its reign only, so it is never sent on to another leader.
+    private func proposeHere(_ command: Command, as what: String) {
+        guard raft?.isLeader == true else { return }
+        propose(command, as: what, isHandedOn: bugs.contains(.handsDecisionsOn))
+    }
+
+    /// Hands on what certainly did not come into the log: the mistake ``ClusterBugs/handsDecisionsOn``.
+    func proposeAgain() {
+        let decisions = unmade
+        unmade = []
+        for decision in decisions where now < decision.until {
+            propose(decision.bytes, for: .decision(decision.bytes, until: decision.until))
+        }
+    }
+
+    // MARK: Voters
+
+    /// Takes note that a node asks, for the voter plan: since when it does so without a break.
+    func noteAnswering(_ node: NodeID) {
+        let silence = liveness?.silence(of: node, at: now) ?? .zero
+        if answeringSince[node] == nil || silence > world.freshness { answeringSince[node] = now }
+    }
+
+    private func adjustVoters(_ liveness: NodeLiveness) {
+        guard let raft, raft.isMembershipCommitted, !raft.membership.isJoint else { return }
+        let membership = raft.membership
+        let matches = Dictionary(uniqueKeysWithValues: raft.peers.map { ($0.id, $0.match) })
+        var silent: Set<RaftMemberID> = []
+        let members = membership.members.map { id in
+            let other = world.agents[Int(id.rawValue) - 1]
+            let silence = liveness.silence(of: other.node, at: now)
+            let isShutOut = id == excluded || machine.state.isRevoked(other.identity)
+            if silence > world.freshness || isShutOut, id != member { silent.insert(id) }
+            let standing: VoterMember.Standing =
+                isShutOut
+                ? .shutOut
+                : silence > world.freshness
+                    ? .silent(silence) : .live((answeringSince[other.node] ?? now).duration(to: now))
+            return VoterMember(
+                node: other.node,
+                member: id.rawValue,
+                site: other.site,
+                role: .worker,
+                isVoter: membership.isVoter(id),
+                standing: bugs.contains(.choosesVotersBlindly) ? .live(.seconds(60)) : standing,
+                isCaughtUp: matches[id].map { $0 + 20 >= raft.lastIndex } ?? true
+            )
+        }
+        let step = world.voterPlan.next(members, leader: member.rawValue).step
+        let far = TimingPlan.distant(members, from: member.rawValue, after: step)
+        let roundTrips = far.isEmpty ? [] : raft.peers.filter { far.contains($0.id.rawValue) }.map(\.roundTrip)
+        if let command = timing.command(machine.state, roundTrips: roundTrips, at: now, now: wall) {
+            return proposeHere(command, as: "timing")
+        }
+        let steps: [MembershipChange.Step]
+        switch step {
+        case .promote(let ids)?: steps = ids.map { .voter(RaftMemberID(rawValue: $0)) }
+        case .demote(let ids)?: steps = ids.map { .learner(RaftMemberID(rawValue: $0)) }
+        case .remove(let id)?: steps = [.remove(RaftMemberID(rawValue: id))]
+        case nil: return
+        }
+        if (try? self.raft?.changeMembership(MembershipChange(steps), now: now)) != nil {
+            world.statistics.voterChanges += 1
+            if let membership = self.raft?.membership {
+                world.checkers.noteVoters(membership, silent: silent, by: number)
+            }
+        }
+    }
+}

@@ -1,0 +1,123 @@
+import JobModel
+import ClusterState
+
+extension ClusterSimulation {
+    /// Makes a workflow of a client's job: an array, a schedule, and jobs after the array and after one of its tasks.
+    func workflow(_ submission: Submission) -> Command {
+        func job(_ name: String, _ change: (inout Submission) -> Void) -> Submission {
+            var job = submission
+            (job.id, job.idempotencyKey, job.flow) = (.random(using: &generator), nil, Flow())
+            job.specification.name += ".\(name)"
+            job.specification.retries.limit = draw(0..<2)
+            job.flow?.parent = submission.id
+            change(&job)
+            return job
+        }
+        let array = job("array") { $0.specification.array = .init(indices: .init(count: 8), atOnce: draw(2..<7)) }
+        let schedule = job("schedule") {
+            var schedule = JobSpecification.Schedule(when: "R\(FlowChecker.turnCount)//PT1S")
+            (schedule.missed, schedule.overlap) = (.all, draw(0..<2) == 0 ? .wait : .allow)
+            $0.specification.schedule = schedule
+            $0.flow?.turns = Turns(due: Timestamp(seconds: submission.time.seconds.rounded(.down)), zone: nil)
+        }
+        let dependents = [nil, 6].map { (index: Int?) in
+            job(index == nil ? "last" : "early") {
+                let awaited = Awaited(job: array.id, name: array.specification.name, index: index, on: .end)
+                $0.specification.after = [.init(job: awaited.reference, on: .end)]
+                $0.flow?.awaited = [awaited]
+            }
+        }
+        var (first, others) = (submission, [array, schedule])
+        others += dependents
+        first.flow = Flow()
+        first.flow?.steps = others.map { WorkflowStep(job: $0.id, name: $0.specification.name) }
+        return .flow(.submitTogether(first: first, others: others))
+    }
+}
+
+extension SimulatedAgent {
+    /// What a leader proposes for schedules, and by mistake for tasks, each with a name for its pause.
+    func flowCommands(isNewLeadership: Bool) -> [(String, Command)] {
+        var commands: [(String, Command)] = []
+        for case .flow(.takeTurn(let job, let due, var next, let time)) in machine.state.dueTurns(at: wall) {
+            if isNewLeadership, bugs.contains(.countsTurnsFromReign) { next = next.map { max($0, time) } }
+            commands.append(("\(job) \(due)", .flow(.takeTurn(job: job, due: due, next: next, time: time))))
+        }
+        for job in isNewLeadership ? machine.state.liveJobs : [] {
+            if bugs.contains(.beginsArraysAnew), job.tasks != nil {
+                let again = FlowCommand.restartTasks(
+                    job: job.id,
+                    index: nil,
+                    onlyFailed: false,
+                    by: job.submitter,
+                    time: wall
+                )
+                commands.append(("\(job.id) anew", .flow(again)))
+            }
+            if bugs.contains(.takesBegunTasksForDone), job.isTask, job.state.mayHaveContainer {
+                let done = JobCommand.exited(
+                    job: job.id,
+                    incarnation: job.incarnation,
+                    exit: .exited(code: 0),
+                    consumed: nil,
+                    time: wall
+                )
+                commands.append(("\(job.id) done", .job(done)))
+            }
+        }
+        return commands
+    }
+}
+
+/// No task or turn is lost, skipped or started twice: judged by what containers did, not by what parents count.
+struct FlowChecker {
+    static let turnCount = 5
+
+    /// The job that each piece of work became: a turn is known by its time, all else by its name.
+    private var jobs: [String: JobID] = [:]
+    private var ended: Set<String> = []
+    /// How containers ended that ran to their own end.
+    var exits: [JobID: [ContainerExit]] = [:]
+
+    private static func work(_ job: JobRecord) -> String {
+        let time = job.flow?.variables?.first { $0.name == "GODWIT_TURN_TIME" }
+        return time.map { "\(job.specification.name.prefix { $0 != "[" }) at \($0.value)" } ?? job.specification.name
+    }
+
+    /// What is wrong with a change that was committed.
+    mutating func violation(in job: JobRecord, _ state: ClusterState) -> String? {
+        let work = Self.work(job)
+        if jobs.updateValue(job.id, forKey: work) ?? job.id != job.id || ended.contains(work) && !job.state.isFinal {
+            return "started twice: \(work), now as \(job.id)"
+        }
+        if job.state.isFinal { ended.insert(work) }
+        if job.state == .completed, !job.isParent, exits[job.id]?.contains(where: \.isSuccess) != true {
+            return "lost: \(work) counts as done, and no container did it"
+        }
+        guard job.state.mayHaveContainer, let parent = job.parent.flatMap(state.job) else { return nil }
+        if let open = job.specification.after?.first(where: { !ended.contains($0.job) }) {
+            return "too early: \(work) runs before the end of \(open.job)"
+        }
+        let limit = parent.specification.schedule?.overlap == .wait ? 1 : parent.specification.array?.atOnce ?? .max
+        let count = state.activeJobs.count { $0.parent == parent.id && $0.state.mayHaveContainer }
+        return count > limit ? "too many: \(count) of \(parent.specification.name) run at once" : nil
+    }
+
+    /// What is missing of a parent after the run.
+    func violation(atEndOf parent: JobRecord, _ state: ClusterState) -> String? {
+        guard let counts = parent.counts, parent.state != .cancelled else { return nil }
+        let name = parent.specification.name
+        var expected = parent.flow?.steps?.map(\.name) ?? []
+        for index in 0..<(parent.specification.array?.indices.count ?? 0) { expected.append("\(name)[\(index)]") }
+        for turn in 0..<Self.turnCount where parent.specification.schedule != nil {
+            let due = parent.submitted + Duration.seconds(turn)
+            expected.append("\(name) at \(due.secondsText)")
+        }
+        let children = expected.map { jobs[$0].flatMap(state.job) }
+        for (work, child) in zip(expected, children) where child?.state != .completed && child?.state != .failed {
+            return "skipped: \(work)"
+        }
+        let done = children.count { $0?.state == .completed }
+        return counts.done == done && counts.failed == expected.count - done ? nil : "counts: \(name) says \(counts)"
+    }
+}

@@ -1,0 +1,167 @@
+import JobModel
+package import Elasticity
+import Queueing
+
+/// A class as the leader knows it, and what its provider really does.
+package struct SimulatedClass: Sendable, Equatable {
+    package var settings: MachineClass
+    /// Machines that are on at the beginning; the minimum at least.
+    package var initial = 0
+    /// A start takes up to so many seconds more or less than the settings say.
+    package var spread = 0.0
+    /// Seconds from the order to stop until a machine costs nothing.
+    package var shutdown = 0.0
+    /// The provider refuses more machines.
+    package var quota = Int.max
+    /// The share of starts that never join, and of orders to stop that are not heard.
+    package var failureRate = 0.0
+    /// Seconds after which a machine vanishes, on average; nil: none does.
+    package var lifetime: Double?
+
+    package init(_ settings: MachineClass) { self.settings = settings }
+}
+
+/// The classes of a cluster, from a table with one line for each.
+package struct ClassTable: Sendable {
+    /// Every column, with what it means; the first four are needed.
+    package static let columns: [(name: String, meaning: String)] = [
+        ("class", "a name of letters, digits, - and _"),
+        ("cpus", "vCPUs of a machine"),
+        ("maximum", "the most machines"),
+        ("boot", "until a new machine takes jobs, such as 90s or 10m"),
+        ("memory", "such as 64GiB; default: no limit"),
+        ("gpus", "default: 0"),
+        ("price", "of a machine for an hour"),
+        ("minimum", "machines that are always on"),
+        ("spare", "machines kept on beyond what the jobs need"),
+        ("spare_cpus", "the same in vCPUs"),
+        ("idle", "until an unused machine goes; default: boot or wake, or 1m"),
+        ("wake", "machines are suspended, not destroyed, and wake in so long"),
+        ("boot_limit", "until a start has failed; default: 3 times boot, or 10m"),
+        ("shutdown_limit", "until an order to stop is given again; default: 5m"),
+        ("pause", "after a failure; doubles up to 15m; default: 30s"),
+        ("budget_day", "for all machines of the class"),
+        ("budget_month", "the same for 30 days"),
+        ("on", "machines that are on at the beginning"),
+        ("spread", "a start takes up to so much more or less"),
+        ("shutdown", "how long stopping takes"),
+        ("quota", "the provider refuses more machines"),
+        ("failures", "the share of orders that fail without a word, 0 to 0.99"),
+        ("lifetime", "machines vanish after so long on average, with their jobs"),
+    ]
+    /// Of all classes together.
+    package static let machineLimit = 100_000
+
+    private var rows: [TextTable.Row] = []
+
+    init(rows: [TextTable.Row]) { self.rows = rows }
+
+    /// Reads the cells; ``classes()`` says what is wrong with them.
+    package init(text: String) throws(TableProblem) {
+        guard let table = TextTable(text, isHeader: { $0.contains("class") }) else {
+            throw TableProblem("no line names the columns; begin with class,cpus,maximum,boot.")
+        }
+        for column in table.columns where !["", "note", "notes", "comment", "remarks"].contains(column) {
+            try Self.require(column)
+        }
+        try table.forEachRow { rows.append($0) }
+        guard (1...100).contains(rows.count) else { throw TableProblem("write 1 to 100 classes below the header.") }
+    }
+
+    /// Changes one cell: `CLASS.COLUMN=VALUE`; `*` is every class, and `+2` adds to a count.
+    package mutating func set(_ change: String) throws(TableProblem) {
+        let sides = change.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+        let words = sides[0].split(separator: ".").map(String.init)
+        guard sides.count == 2, words.count == 2 else {
+            throw TableProblem("'\(change)' is no change; write it like large.maximum=4.")
+        }
+        try Self.require(words[1])
+        let chosen = rows.indices.filter { words[0] == "*" || rows[$0]["class"] == words[0] }
+        guard !chosen.isEmpty else {
+            let names = rows.compactMap { $0["class"] }.joined(separator: ", ")
+            throw TableProblem("'\(change)' names no class; there are \(names).")
+        }
+        for row in chosen {
+            var text = String(sides[1])
+            if text.hasPrefix("+"), let more = Double(text), let old = Double(rows[row][words[1]] ?? "0") {
+                text = (old + more).documentText
+            }
+            rows[row].columns[words[1]] = rows[row].cells.count
+            rows[row].cells.append(text)
+            rows[row].place += " with \(change)"
+        }
+    }
+
+    /// In the order of their lines.
+    package func classes() throws(TableProblem) -> [SimulatedClass] {
+        var classes: [SimulatedClass] = []
+        for row in rows {
+            let new = try Self.simulated(Self.settings(row), row)
+            guard !classes.contains(where: { $0.settings.name == new.settings.name }) else {
+                throw row.problem("class", "\(new.settings.name) is there already; give it another name")
+            }
+            classes.append(new)
+            guard classes.reduce(0, { $0 + $1.settings.maximum }) <= Self.machineLimit else {
+                throw row.problem(
+                    "maximum",
+                    "all classes together have \(Self.machineLimit) machines at most; lower it"
+                )
+            }
+        }
+        return classes
+    }
+
+    private static func require(_ column: String) throws(TableProblem) {
+        let names = columns.map(\.name)
+        guard !names.contains(column) else { return }
+        let remedy = closestText(to: column, among: names).map { "write \($0)" }
+        throw TableProblem(
+            "a class has no column '\(column)'; \(remedy ?? "there are " + names.joined(separator: ", "))."
+        )
+    }
+
+    private static func settings(_ row: TextTable.Row) throws(TableProblem) -> MachineClass {
+        guard let name = row["class"], name != "any", name.count <= 63,
+            name.allSatisfy({ $0.isLetter || $0.isNumber || $0 == "-" || $0 == "_" })
+        else { throw row.problem("class", "write up to 63 letters, digits, - and _, other than 'any'") }
+        guard let cpus = try row.number("cpus", in: 0.001...1e6) else { throw row.missing("cpus") }
+        guard let maximum = try row.count("maximum", limit: machineLimit) else { throw row.missing("maximum") }
+        guard let boot = try row.seconds("boot") else { throw row.missing("boot") }
+        if let bare = row["memory"], Double(bare).map({ $0 < 0x1p20 }) == true {
+            throw row.problem("memory", "'\(bare)' has no unit; write \(bare)GiB or \(bare)MiB")
+        }
+        let bytes = try row.number("memory", in: 1...0x1p44) { Double(try ByteCount(text: $0).rawValue) } ?? 0x1p44
+        let room = Room(
+            millis: Int64((cpus * 1000).rounded()),
+            bytes: Int64(bytes),
+            gpus: Int64(try row.count("gpus", limit: 1024) ?? 0),
+            // As `limits.containers` of an agent.
+            jobs: 1000
+        )
+        var settings = MachineClass(name: name, room: room, maximum: maximum, boot: boot)
+        settings.minimum = try row.count("minimum", limit: maximum) ?? 0
+        settings.spare = try row.count("spare", limit: maximum) ?? 0
+        settings.spareMillis = Int64(try row.number("spare_cpus", in: 0...1e9).map { $0 * 1000 } ?? 0)
+        (settings.idle, settings.wake) = (try row.seconds("idle"), try row.seconds("wake"))
+        settings.bootLimit = try row.seconds("boot_limit", least: 1)
+        settings.shutdownLimit = try row.seconds("shutdown_limit", least: 1) ?? settings.shutdownLimit
+        settings.pause = try row.seconds("pause", least: 1) ?? settings.pause
+        settings.price = try row.number("price", in: 0...1e9) ?? 0
+        for (column, days) in [("budget_day", 1.0), ("budget_month", 30)] {
+            guard let amount = try row.number(column, in: 0...1e12) else { continue }
+            settings.budgets.append(Budget(amount: amount, period: days * 86400))
+        }
+        return settings
+    }
+
+    private static func simulated(_ settings: MachineClass, _ row: TextTable.Row) throws(TableProblem) -> SimulatedClass
+    {
+        var simulated = SimulatedClass(settings)
+        simulated.initial = try row.count("on", limit: settings.maximum) ?? 0
+        (simulated.spread, simulated.shutdown) = (try row.seconds("spread") ?? 0, try row.seconds("shutdown") ?? 0)
+        simulated.quota = try row.count("quota", limit: machineLimit) ?? .max
+        simulated.failureRate = try row.number("failures", in: 0...0.99) ?? 0
+        simulated.lifetime = try row.seconds("lifetime", least: 1)
+        return simulated
+    }
+}

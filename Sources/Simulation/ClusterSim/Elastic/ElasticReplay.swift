@@ -1,0 +1,292 @@
+import JobModel
+import Elasticity
+import MachineRules
+import Queueing
+
+/// A trace of jobs on machines that come and go: the real line and the real fleet, over a simulated provider.
+package struct ElasticReplay {
+    private enum Event {
+        case submission
+        case end(job: Int, run: Int)
+        case answer(SimulatedProvider.Answer)
+        case look
+    }
+
+    /// When things last happened, or will.
+    private struct Times {
+        var charged = 0.0
+        var looked = -Double.infinity
+        var nextLook = Double.infinity
+        /// The end of a job.
+        var progress = 0.0
+        var submission = 0.0
+    }
+
+    private let policy: ScalingPolicy
+    private let setup: Double
+    private let longestRun: Double
+    private let poolsOfClass: [[Int]]
+    private let jobs: [ReplayJobs.Job]
+    private var fleet: Fleet
+    private var line = Line()
+    private var provider: SimulatedProvider
+    private var reactive: ReactivePolicy
+    private var events = EventQueue<Event>()
+    private var books: ReplayBooks
+    private var tell: ((Double, String) -> Void)?
+
+    private var now = 0.0
+    /// When each job was submitted, of those that are.
+    private var submissions: [Double] = []
+    /// The jobs that are known to come, the next one last.
+    private var scheduled: [Int]
+    /// By job.
+    private var runs: [(number: Int, machine: Int, start: Double)?]
+    /// By machine.
+    private var residents: [[Int]]
+    /// All that have begun, and those that have not ended.
+    private var (runCount, runningCount) = (0, 0)
+    /// By machine: whether it has had a job since it joined.
+    private var isSetUp: [Bool]
+    private var onCount = 0
+    private var times = Times()
+
+    /// Without `knowsLengths` no job says how long it runs; the seed draws what the providers do.
+    package init(
+        _ trace: JobTrace,
+        classes: [SimulatedClass],
+        policy: ScalingPolicy = .godwit,
+        knowsLengths: Bool = true,
+        seed: UInt64 = 1
+    ) throws(TableProblem) {
+        let classes = policy.applied(to: classes)
+        let prepared = try ReplayJobs(trace, classes: classes.map(\.settings), knowsLengths: knowsLengths)
+        (self.policy, setup, jobs) = (policy, trace.setup, prepared.jobs)
+        longestRun = trace.setup + prepared.jobs.reduce(0) { max($0, $1.length) }
+        poolsOfClass = classes.indices.map { kind in prepared.pools.indices.filter { prepared.pools[$0].contains(kind) }
+        }
+        scheduled = prepared.jobs.indices.filter { prepared.jobs[$0].isScheduled }.reversed()
+        runs = Array(repeating: nil, count: prepared.jobs.count)
+        submissions.reserveCapacity(prepared.jobs.count)
+        fleet = Fleet(classes.map(\.settings), now: 0)
+        provider = SimulatedProvider(classes, machineCount: fleet.machines.count, seed: seed)
+        reactive = ReactivePolicy(isSerial: policy == .serial)
+        (isSetUp, residents) = (fleet.machines.map { _ in false }, fleet.machines.map { _ in [] })
+        books = ReplayBooks(prepared, of: trace, classes: classes, machineCount: fleet.machines.count)
+
+        line.packs = true
+        for _ in 0..<prepared.accountCount { line.addAccount() }
+        for pool in prepared.pools.indices { line.setPool(pool, nodes: []) }
+        for (number, machine) in fleet.machines.enumerated() {
+            line.setNode(number, capacity: fleet.classes[machine.kind].room)
+            line.capacity += fleet.classes[machine.kind].room
+        }
+        for (kind, simulated) in classes.enumerated() {
+            let count = min(simulated.quota, max(simulated.initial, simulated.settings.minimum))
+            for machine in fleet.machines(of: kind).prefix(count) {
+                provider.make(machine, kind: kind, now: 0)
+                fleet.adopt(machine, now: 0)
+                welcome(machine)
+            }
+            books.report.classes[kind].peak = count
+        }
+    }
+
+    /// Runs until all jobs are done and the machines have gone that will go; `tell` hears each order and warning.
+    package consuming func run(tell: ((Double, String) -> Void)? = nil) -> ReplayReport {
+        self.tell = tell
+        expectSubmission()
+        wantLook(at: 0)
+        push(.look, at: 0)
+        while let first = events.firstTime, case let time = Double(bitPattern: UInt64(first)), !isOver(at: time) {
+            now = time
+            var hasChanged = false
+            while events.firstTime == first, let (_, event) = events.pop() { hasChanged = handle(event) || hasChanged }
+            if hasChanged {
+                pass()
+                if !fleet.isFixed { wantLook(at: now) }
+            }
+            if now >= times.nextLook { look() }
+            books.sample(waiting: line.waitingCount, running: runningCount, on: onCount, provider, now: now)
+        }
+        return books.close(provider)
+    }
+
+    /// Jobs before this one are submitted.
+    private var submitted: Int { submissions.count }
+    private var isDone: Bool { books.doneCount == jobs.count }
+
+    private func isOver(at time: Double) -> Bool {
+        time > max(times.progress, times.submission) + ReplayBooks.stuckAfter + longestRun
+    }
+
+    /// The bits of numbers from zero on are in the order of the numbers.
+    private mutating func push(_ event: Event, at time: Double) {
+        events.push(event, at: Int64(time.magnitude.bitPattern))
+    }
+
+    /// Returns whether anything has changed.
+    private mutating func handle(_ event: Event) -> Bool {
+        switch event {
+        case .look: return false
+        case .submission: submit()
+        case .end(let job, let number):
+            guard let run = runs[job], run.number == number else { return false }
+            release(job)
+            line.learn(now - run.start, of: jobs[job].ticket.account)
+            let isOnTime = jobs[job].deadline.map { now <= submissions[job] + $0 } ?? false
+            books.end(waited: run.start - submissions[job], meetsDeadline: isOnTime, now: now)
+            times.progress = now
+            if books.doneCount == submitted, !isDone, jobs[submitted].submitted == nil { expectSubmission() }
+        case .answer(let answer):
+            // What stays on for good would vanish and come back for ever.
+            guard !(isDone && answer.news == .lost) else { return false }
+            return hear(answer)
+        }
+        return true
+    }
+
+    // MARK: Jobs
+
+    private mutating func expectSubmission() {
+        guard submitted < jobs.count else { return }
+        times.submission = jobs[submitted].submitted ?? now + (jobs[submitted].pause ?? 0)
+        push(.submission, at: times.submission)
+    }
+
+    /// Submits the next job, or the next block.
+    private mutating func submit() {
+        let isBlock = jobs[submitted].submitted == nil
+        repeat {
+            line.add(ticket(of: submitted, at: now))
+            submissions.append(now)
+        } while isBlock && submitted < jobs.count && jobs[submitted].pause == nil
+        if !isBlock { expectSubmission() }
+    }
+
+    private func ticket(of job: Int, at time: Double) -> Ticket {
+        var ticket = jobs[job].ticket
+        if let deadline = jobs[job].deadline { ticket.deadline = time + deadline }
+        return ticket
+    }
+
+    private mutating func pass() {
+        // Shares fade over days.
+        if now >= times.charged + 60 {
+            line.charge(seconds: now - times.charged)
+            times.charged = now
+        }
+        var pass = line.beginPass(now: now)
+        while let offer = line.next(in: &pass) {
+            let (job, machine) = (offer.ticket.rank.index, offer.nodes[0])
+            line.run(offer.ticket, on: [machine], since: now)
+            books.arrive(on: machine, now: now)
+            fleet.hold(offer.ticket.size, on: machine, now: now)
+            (runCount, runningCount) = (runCount + 1, runningCount + 1)
+            runs[job] = (runCount, machine, now)
+            residents[machine].append(job)
+            push(.end(job: job, run: runCount), at: now + jobs[job].length + (isSetUp[machine] ? 0 : setup))
+            isSetUp[machine] = true
+        }
+        line.end(pass)
+    }
+
+    private mutating func release(_ job: Int) {
+        guard let machine = runs[job].take()?.machine else { return }
+        residents[machine].removeAll { $0 == job }
+        runningCount -= 1
+        line.remove(jobs[job].ticket.id)
+        fleet.hold(jobs[job].ticket.size, count: -1, on: machine, now: now)
+        books.leave(machine, kind: fleet.machines[machine].kind, now: now)
+    }
+
+    // MARK: Machines
+
+    private mutating func wantLook(at time: Double) {
+        let time = max(time, times.looked + fleet.pace)
+        guard time < times.nextLook else { return }
+        times.nextLook = time
+        if time > now { push(.look, at: time) }
+    }
+
+    private mutating func look() {
+        (times.looked, times.nextLook) = (now, .infinity)
+        while let next = scheduled.last, next < submitted { scheduled.removeLast() }
+        var (upcoming, later) = ([(ticket: Ticket, time: Double)](), Double.infinity)
+        for job in scheduled.reversed() {
+            let time = jobs[job].submitted ?? 0
+            guard time <= now + fleet.foresight else {
+                later = time - fleet.foresight
+                break
+            }
+            upcoming.append((ticket(of: job, at: time), time))
+        }
+        let demand = Demand(line: line, pools: poolsOfClass, upcoming: upcoming)
+        let plan =
+            policy == .reactive || policy == .serial
+            ? reactive.look(at: demand, &fleet, now: now) : fleet.look(at: demand, now: now)
+        for warning in plan.warnings { tell?(now, warning) }
+        for order in plan.orders { carryOut(order) }
+        if plan.orders.contains(where: { $0.action == .undrain }) { pass() }
+        // Once all is done, only the going of machines is still of interest.
+        guard !isDone || fleet.classes.indices.contains(where: hasSurplus) else { return }
+        wantLook(at: min(plan.deadline, later))
+    }
+
+    /// Whether a class has machines that will go when nothing happens.
+    private func hasSurplus(_ kind: Int) -> Bool {
+        provider.hasSurplus(kind, keepsSpare: policy == .godwit)
+            || fleet.machines(of: kind).contains { fleet.machines[$0].power == .stopping }
+    }
+
+    private mutating func carryOut(_ order: Order) {
+        let kind = fleet.machines[order.machine].kind
+        tell?(now, fleet.sentence(for: order))
+        switch order.action {
+        case .start, .wake: books.report.classes[kind].starts += 1
+        case .drain: line.close(order.machine)
+        case .undrain: line.open(order.machine, to: poolsOfClass[kind])
+        case .suspend, .destroy:
+            line.close(order.machine)
+            switch order.reason {
+            case .notStopped: break
+            case .notJoined: books.report.classes[kind].failures += 1
+            default: onCount -= 1
+            }
+        }
+        if let (answer, time) = provider.carryOut(order, kind: kind, now: now) { push(.answer(answer), at: time) }
+        books.count(provider, kind: kind)
+    }
+
+    private mutating func hear(_ answer: SimulatedProvider.Answer) -> Bool {
+        let (number, machine) = (answer.machine, fleet.machines[answer.machine])
+        let since = provider.paidSince[number]
+        guard provider.deliver(answer, kind: machine.kind, now: now) else { return false }
+        let order = fleet.receive(answer.news, of: number, now: now)
+        guard fleet.machines[number].power != machine.power else { return false }
+        switch answer.news {
+        case .joined: welcome(number)
+        case .stopped: if isDone { books.stopLate(kind: machine.kind, paidSince: since, now: now) }
+        case .failed: books.report.classes[machine.kind].failures += 1
+        case .refused:
+            books.report.classes[machine.kind].failures += 1
+            tell?(now, "The provider refuses \(machine.name).")
+        case .lost:
+            books.report.classes[machine.kind].failures += 1
+            for job in residents[number].sorted() {
+                release(job)
+                line.add(ticket(of: job, at: submissions[job]))
+                books.report.lostRuns += 1
+            }
+        }
+        if let order { carryOut(order) }
+        return true
+    }
+
+    private mutating func welcome(_ machine: Int) {
+        let kind = fleet.machines[machine].kind
+        line.open(machine, to: poolsOfClass[kind])
+        (isSetUp[machine], onCount) = (false, onCount + 1)
+        if let (answer, time) = provider.loss(of: machine, kind: kind, now: now) { push(.answer(answer), at: time) }
+    }
+}

@@ -1,0 +1,219 @@
+import JobModel
+import ClusterState
+import Elasticity
+import Placement
+import Queueing
+
+/// The machines of a ``LeaderReplay``, numbered class by class, with their provider and the plan that scales them.
+struct ReplayedMachines {
+    /// Leads and calls the provider; it takes no jobs.
+    static let leader = NodeID(rawValue: "leader")
+    static let site = SiteID(rawValue: "here")
+
+    let classes: [ClassSettings]
+    private(set) var names: [NodeID] = []
+    private(set) var kinds: [Int] = []
+    private(set) var numbers: [NodeID: Int] = [:]
+    var provider: SimulatedProvider
+    var (plan, observation) = (ScalingPlan(), MachineObservation())
+    /// By machine: the step for which the provider has its order.
+    var ordered: [Int: MachineStep] = [:]
+    /// Machines of classes that suspend, which have lost their disks.
+    var destroyed: Set<Int> = []
+    /// Machines that were asked for, and have not joined.
+    var unjoined: Set<Int> = []
+    var tokenCount = 0
+    var (lastLook, nextLook) = (-Double.infinity, 0.0)
+
+    /// `pools` are the sets of classes that jobs may use.
+    init(_ simulated: [SimulatedClass], pools: [[Int]], seed: UInt64) {
+        classes = simulated.enumerated().map { kind, simulated in
+            var settings = ClassSettings(simulated.settings)
+            settings.labels = pools.indices.filter { pools[$0].contains(kind) }.map(Self.label).sorted {
+                $0.key < $1.key
+            }
+            return settings
+        }
+        for (kind, settings) in classes.enumerated() {
+            names += (0..<settings.maximum).map(settings.machine)
+            kinds += Array(repeating: kind, count: settings.maximum)
+        }
+        for (number, name) in names.enumerated() { numbers[name] = number }
+        provider = SimulatedProvider(simulated, machineCount: names.count, seed: seed)
+    }
+
+    static func label(pool: Int) -> Label { .init(key: "pool-\(pool)", value: "yes") }
+
+    /// A leader looks once a second at most.
+    mutating func wantLook(at time: Double) { nextLook = min(nextLook, max(time, lastLook + 1)) }
+}
+
+extension ClassSettings {
+    /// What an administrator would set for a line of the table.
+    fileprivate init(_ line: MachineClass) {
+        self.init(name: String(line.name.lowercased().map { $0 == "_" ? "-" : $0 }), site: ReplayedMachines.site)
+        (provider, via, gpus) = ("simulated", [ReplayedMachines.leader], Int(line.room.gpus))
+        (vcpus, memory) = (VCPUCount(Double(line.room.millis) / 1000), .init(rawValue: min(line.room.bytes, 1 << 50)))
+        (minimum, maximum, spare) = (line.minimum, line.maximum, line.spare)
+        (spareVCPUs, idle) = (VCPUCount(Double(line.spareMillis) / 1000), line.idle.map { .seconds($0) })
+        (boot, suspends) = (.seconds(max(1, line.wake ?? line.boot)), line.wake != nil)
+        (bootLimit, shutdownLimit) = (.seconds(line.effectiveBootLimit), .seconds(line.shutdownLimit))
+        (pause, price) = (.seconds(max(1, line.pause)), line.price)
+        for budget in line.budgets where price > 0 {
+            if budget.period == 86400 { dayBudget = budget.amount } else { monthBudget = budget.amount }
+        }
+    }
+}
+
+// What leader, provider and agents do about machines.
+extension LeaderReplay {
+    /// Whether machines will go when nothing happens.
+    var hasSurplus: Bool {
+        machines.classes.indices.contains { machines.provider.hasSurplus($0, keepsSpare: true) }
+            || state.machines.all.contains { $0.power == .stopping }
+    }
+
+    /// Makes the cluster, with the machines that are on at the beginning.
+    mutating func found() throws(Refusal) {
+        let labels = [NodeRecord.issuerLabel, NodeRecord.label(provider: "simulated")]
+        try register(ReplayedMachines.leader, vcpus: 1, memory: .gibibytes(1)) {
+            ($0.takesJobs, $0.labels) = (false, labels)
+        }
+        let (cluster, user) = (ClusterID(rawValue: "replay"), UserID(rawValue: "root"))
+        for settings in machines.classes {
+            try apply(.machine(.setClass(settings, cluster: cluster, draw: "0", by: user, time: now)))
+        }
+        guard Set(machines.classes.map(\.name)).count == machines.classes.count else {
+            throw Refusal(.conflict, "The names of two classes differ only in case, or in - and _.")
+        }
+        var decision = MachineDecision(revision: state.machines.revision, time: now)
+        for (kind, simulated) in machines.provider.classes.enumerated() {
+            let (settings, wanted) = (machines.classes[kind], max(simulated.initial, simulated.settings.minimum))
+            for name in (0..<min(wanted, simulated.quota, settings.maximum)).map(settings.machine) {
+                var record = state.machines.record(name, of: settings, at: now)
+                (record.power, record.token) = (.on, "first")
+                decision.machines.append(record)
+            }
+        }
+        try apply(.machine(.decideMachines(decision)))
+        for number in decision.machines.compactMap({ machines.numbers[$0.name] }) {
+            machines.provider.make(number, kind: machines.kinds[number], now: 0)
+            books.count(machines.provider, kind: machines.kinds[number])
+            try join(number)
+        }
+    }
+
+    /// Lets the leader look, if it has a reason or has not for 10 s, and the provider carry out what comes of it.
+    mutating func scale() throws(Refusal) {
+        guard seconds >= min(machines.nextLook, machines.lastLook + 10) else { return }
+        machines.observation.silences = Dictionary(uniqueKeysWithValues: nodes.keys.map { (machines.names[$0], .zero) })
+        var count = machines.tokenCount
+        let outcome = machines.plan.look(at: state, machines.observation, now: now) {
+            count += 1
+            return "t\(count)"
+        }
+        (machines.tokenCount, machines.lastLook, machines.nextLook) = (count, seconds, .infinity)
+        machines.wantLook(at: outcome.commands.isEmpty ? outcome.nextLook - Self.origin.seconds : seconds)
+        for command in outcome.commands {
+            try apply(command)
+            guard case .machine(.decideMachines(let decision)) = command else { continue }
+            for sentence in decision.sentences { tell?(seconds, sentence) }
+        }
+        for record in state.machines.all { try provide(record) }
+    }
+
+    private mutating func provide(_ record: MachineRecord) throws(Refusal) {
+        guard let number = machines.numbers[record.name] else { return }
+        let (step, kind) = (MachineStep(record), machines.kinds[number])
+        if let old = machines.ordered[number], old != step { machines.observation.reports[old] = nil }
+        if record.power == .draining, machines.observation.reports[step] == nil, state.jobsLeft(on: record.name).isEmpty
+        {
+            machines.observation.reports[step] = .emptied(keeper: ReplayedMachines.leader)
+            machines.wantLook(at: seconds)
+        }
+        guard machines.ordered.updateValue(step, forKey: number) != step else { return }
+        let action: Order.Action
+        switch record.power {
+        case .booting:
+            action = machines.classes[kind].suspends && machines.destroyed.remove(number) == nil ? .wake : .start
+            books.report.classes[kind].starts += 1
+        case .stopping:
+            action = record.suspends ? .suspend : .destroy
+            if action == .destroy { machines.destroyed.insert(number) }
+            if machines.unjoined.remove(number) != nil { books.report.classes[kind].failures += 1 }
+            try silence(number)
+        case .off, .suspended, .on, .draining: return
+        }
+        if record.power == .booting { machines.unjoined.insert(number) }
+        let order = Order(machine: number, action: action, reason: .asked)
+        if let (answer, time) = machines.provider.carryOut(order, kind: kind, now: seconds) {
+            push(.answer(answer), at: time)
+        }
+        books.count(machines.provider, kind: kind)
+    }
+
+    mutating func hear(_ answer: SimulatedProvider.Answer) throws(Refusal) {
+        let (number, kind) = (answer.machine, machines.kinds[answer.machine])
+        let since = machines.provider.paidSince[number]
+        // What stays on for good would vanish and come back for ever.
+        guard !(isDone && answer.news == .lost), let record = state.machines[machines.names[number]],
+            machines.provider.deliver(answer, kind: kind, now: seconds)
+        else { return }
+        switch (answer.news, record.power) {
+        case (.joined, .booting): try join(number)
+        case (.refused, .booting):
+            machines.observation.reports[MachineStep(record)] = .refused("its quota is used up")
+            machines.unjoined.remove(number)
+            books.report.classes[kind].failures += 1
+        case (.stopped, .stopping):
+            machines.observation.reports[MachineStep(record)] = record.suspends ? .suspended : .gone
+            if isDone { books.stopLate(kind: kind, paidSince: since, now: seconds) }
+        case (.lost, _) where nodes[number] != nil:
+            books.report.classes[kind].failures += 1
+            try silence(number)
+        default: return
+        }
+        machines.wantLook(at: seconds)
+    }
+
+    private mutating func join(_ number: Int) throws(Refusal) {
+        let (name, kind) = (machines.names[number], machines.kinds[number])
+        let settings = machines.classes[kind]
+        if let record = state.machines[name], record.power == .booting, !record.suspends {
+            try apply(.machine(.enrol(name, token: record.token, key: record.token, time: now)))
+        }
+        try register(name, vcpus: settings.vcpus, memory: settings.memory) { $0.deviceCount = settings.gpus }
+        nodes[number] = ReplayedNode(vcpus: settings.vcpus.rawValue)
+        machines.unjoined.remove(number)
+        if let (answer, time) = machines.provider.loss(of: number, kind: kind, now: seconds) {
+            push(.answer(answer), at: time)
+        }
+    }
+
+    private mutating func register(
+        _ name: NodeID,
+        vcpus: VCPUCount,
+        memory: ByteCount,
+        _ change: (inout NodeRegistration) -> Void
+    ) throws(Refusal) {
+        var node = NodeRegistration(
+            node: name,
+            member: state.node(name).flatMap { $0.state == .left ? nil : $0.member } ?? state.nextMember,
+            site: ReplayedMachines.site,
+            address: "\(name):7420",
+            vcpus: vcpus,
+            memory: memory,
+            time: now
+        )
+        change(&node)
+        try apply(.node(.registerNode(node)))
+    }
+
+    /// The agent of a machine ends, and the leader knows that at once.
+    private mutating func silence(_ number: Int) throws(Refusal) {
+        loseJobs(on: number)
+        nodes[number] = nil
+        guard state.node(machines.names[number])?.state.isLive == true else { return }
+        try apply(.node(.nodeLost(node: machines.names[number], reason: "It is silent.", time: now)))
+    }
+}

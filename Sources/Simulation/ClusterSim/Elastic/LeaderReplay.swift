@@ -1,0 +1,310 @@
+import JobModel
+import ClusterState
+import Elasticity
+import Placement
+import QoS
+import Queueing
+
+/// A trace of jobs through all that decides in a cluster: the replicated state, admission, the scheduler, the plans for
+/// rescue and scaling, and a QoS controller on each node.
+package struct LeaderReplay {
+    enum Event {
+        case answer(SimulatedProvider.Answer)
+        /// A job that moves goes on.
+        case arrival(NodeSimulator.Resident)
+    }
+
+    /// A job from its start on.
+    private struct Run {
+        var start: Double
+        /// CPU seconds that earlier containers have used.
+        var before = 0.0
+    }
+
+    /// More would take minutes.
+    static var jobLimit: Int { 50_000 }
+    /// Seconds that a timestamp can be after the origin.
+    private static var timeLimit: Double { 7e9 }
+    /// The beginning of a month, where budgets begin.
+    static let origin = Timestamp(seconds: 1_798_761_600)
+
+    var state = ClusterState()
+    var machines: ReplayedMachines
+    var books: ReplayBooks
+    var events = EventQueue<Event>()
+    /// By the number of the machine, while that is on.
+    var nodes: [Int: ReplayedNode] = [:]
+    var tell: ((Double, String) -> Void)?
+    private(set) var seconds = 0.0
+
+    private var (scheduler, rescue) = (Scheduler(), RescuePlan())
+    private let jobs: [ReplayJobs.Job]
+    private var submitted = 0
+    private var runs: [JobID: Run] = [:]
+    /// When a job came or ended last.
+    private var progress = 0.0
+
+    var now: Timestamp { Self.origin + .seconds(seconds) }
+    var isDone: Bool { submitted == jobs.count && state.count(of: .live) == 0 }
+
+    /// Refuses what no cluster could be.
+    init(_ prepared: ReplayJobs, of trace: JobTrace, classes: [SimulatedClass], seed: UInt64) throws(Refusal) {
+        guard prepared.jobs.count <= Self.jobLimit, prepared.jobs.allSatisfy({ $0.submitted != nil }) else {
+            throw Refusal(.exhausted, "That is replayed for up to \(Self.jobLimit) jobs with times of submission.")
+        }
+        jobs = prepared.jobs
+        let span = jobs.reduce(jobs.last?.submitted ?? 0) { $0 + $1.length } + (jobs.compactMap(\.deadline).max() ?? 0)
+        guard span < Self.timeLimit / 2 else { throw Refusal(.exhausted, "The jobs may take more than a century.") }
+        machines = ReplayedMachines(classes, pools: prepared.pools, seed: seed)
+        books = ReplayBooks(prepared, of: trace, classes: classes, machineCount: machines.names.count)
+        if jobs.contains(where: \.isScheduled) {
+            books.report.notes.append("In a trace with deadlines, scheduled jobs come unannounced.")
+        }
+        var limits = state.limits
+        limits.liveJobs = Self.jobLimit
+        try apply(.job(.configure(limits)))
+        try found()
+    }
+
+    /// The same for any trace, also one without deadlines.
+    package init(_ trace: JobTrace, classes: [SimulatedClass], seed: UInt64 = 1) throws {
+        let prepared = try ReplayJobs(trace, classes: classes.map(\.settings), knowsLengths: true)
+        try self.init(prepared, of: trace, classes: classes, seed: seed)
+    }
+
+    /// Runs until all jobs are done and the machines have gone that will go; `tell` hears each decision.
+    package consuming func run(tell: ((Double, String) -> Void)? = nil) throws(TableProblem) -> ReplayReport {
+        self.tell = tell
+        // Only a budget makes a job wait for weeks and yet start.
+        let hasBudget = machines.classes.contains { $0.dayBudget != nil || $0.monthBudget != nil }
+        let patience = (hasBudget ? ReplayBooks.stuckAfter : 7 * 86400) + (jobs.map(\.length).max() ?? 0)
+        do throws(Refusal) {
+            while true {
+                try act()
+                guard !isDone || hasSurplus else { break }
+                let next = nextMoment()
+                guard next < min(Self.timeLimit, submitted < jobs.count ? .infinity : progress + patience) else {
+                    break
+                }
+                try advance(to: next)
+            }
+        } catch { throw TableProblem("after \(Int(seconds)) s the replay cannot go on; please report this. \(error)") }
+        return books.close(machines.provider)
+    }
+
+    mutating func apply(_ command: Command) throws(Refusal) {
+        if let refusal = state.apply(command).refusal { throw refusal }
+    }
+
+    mutating func push(_ event: Event, at time: Double) { events.push(event, at: Int64(time.magnitude.bitPattern)) }
+
+    private var nextEvent: Double { events.firstTime.map { Double(bitPattern: UInt64($0)) } ?? .infinity }
+
+    // MARK: Time
+
+    /// Does all that is due now.
+    private mutating func act() throws(Refusal) {
+        while nextEvent <= seconds, let (_, event) = events.pop() {
+            switch event {
+            case .answer(let answer): try hear(answer)
+            case .arrival(let resident): try arrive(resident)
+            }
+        }
+        try startJobs()
+        while submitted < jobs.count, jobs[submitted].submitted ?? 0 <= seconds {
+            try submit(jobs[submitted], as: JobID(rawValue: "\(submitted)"))
+            (submitted, progress) = (submitted + 1, seconds)
+            try startJobs()
+        }
+        if nodes.values.contains(where: \.hasDeadlines) {
+            for step in rescue.steps(state, now: now) { try move(step) }
+        }
+        try scale()
+        try startJobs()
+        let moment = now
+        for number in nodes.keys { nodes[number]?.decide(now: moment) }
+        let waiting = state.count(of: .live) - runs.count
+        books.sample(waiting: waiting, running: runs.count, on: nodes.count, machines.provider, now: seconds)
+    }
+
+    private func nextMoment() -> Double {
+        var next = min(
+            nextEvent,
+            machines.nextLook,
+            submitted < jobs.count ? jobs[submitted].submitted ?? 0 : .infinity
+        )
+        for node in nodes.values { next = min(next, seconds + node.nextEnd) }
+        for job in state.activeJobs + state.jobs(in: .waitingDeadline).prefix(100) {
+            if let pauseEnd = job.notBefore, pauseEnd > now { next = min(next, seconds + (pauseEnd - now).inSeconds) }
+            guard let deadline = job.deadline, deadline > now else { continue }
+            // Agents decide once a second; a twentieth of the time that is left is nearly as good, and far quicker.
+            next = min(next, seconds + max(1, (deadline - now).inSeconds / 20))
+        }
+        return max(next, seconds + 1e-3)
+    }
+
+    private mutating func advance(to moment: Double) throws(Refusal) {
+        let step = moment - seconds
+        for number in nodes.keys { nodes[number]?.advance(step) }
+        seconds = moment
+        var (readings, ended) = ([LedgerReading](), [(machine: Int, job: JobID)]())
+        for (number, node) in nodes.sorted(by: { $0.key < $1.key }) {
+            for resident in node.residents {
+                let id = resident.job.declared.id
+                if resident.ended != nil { ended.append((number, id)) }
+                guard resident.job.declared.objective != nil, let record = state.job(id) else { continue }
+                readings.append(
+                    LedgerReading(job: id, incarnation: record.incarnation, consumed: counter(of: resident))
+                )
+            }
+        }
+        try apply(.job(.ledger(readings: readings, time: now)))
+        // A machine is idle from the last look at which it had a job.
+        if !ended.isEmpty { try scale() }
+        for (machine, id) in ended { try end(id, on: machine) }
+    }
+
+    /// What the counter of a job's container shows.
+    private func counter(of resident: NodeSimulator.Resident) -> Duration {
+        .seconds(resident.consumed - (runs[resident.job.declared.id]?.before ?? 0))
+    }
+
+    // MARK: Jobs
+
+    private func traced(_ id: JobID) -> ReplayJobs.Job { jobs[Int(id.rawValue) ?? 0] }
+
+    private mutating func submit(_ traced: ReplayJobs.Job, as id: JobID) throws(Refusal) {
+        let (ticket, cpus) = (traced.ticket, Double(traced.ticket.size.millis) / 1000)
+        var job = JobSpecification(name: ticket.id.rawValue, kind: .batch, image: .rootFolder(path: "/"))
+        (job.resources.cpus, job.resources.gpus) = (VCPUCount(cpus), Int(ticket.size.gpus))
+        job.resources.memory = ticket.size.bytes > 0 ? ByteCount(rawValue: ticket.size.bytes) : nil
+        (job.constraints.labels, job.checkpoint.recovery) = ([ReplayedMachines.label(pool: ticket.pool)], .restart)
+        let user = UserID(rawValue: "u\(ticket.account)")
+        job.terms.account = AccountID(rawValue: user.rawValue)
+        var admission: AdmissionSummary?
+        if let frame = traced.deadline {
+            job.objective = .cpuTime(amount: .seconds(traced.length * cpus), frame: .seconds(frame))
+            admission = admit(job, by: user)
+            if admission?.verdict.isPromise != true { books.report.deadlinesRefused += 1 }
+            tell?(seconds, "\(job.name): \(admission?.reason ?? "")")
+        } else if ticket.length != Ticket.unknownLength {
+            job.terms.longestRun = .seconds(ticket.length)
+        }
+        try apply(
+            .job(.submit(Submission(id: id, specification: job, submitter: user, time: now, admission: admission)))
+        )
+        machines.wantLook(at: seconds)
+    }
+
+    private mutating func admit(_ job: JobSpecification, by user: UserID) -> AdmissionSummary {
+        let prospect = scheduler.prospect(of: job, by: user, limit: Scheduler.submissionLimit)
+        let place = (prospect.start?.node ?? prospect.later).flatMap(state.node)
+        let present = place.flatMap { machines.numbers[$0.node] }.flatMap { nodes[$0]?.views } ?? []
+        let answer = QoSController().admit(
+            JobView(id: JobID(rawValue: "candidate"), specification: job, submitted: now),
+            among: present + prospect.rivals.map(view),
+            capacity: place?.vcpus ?? job.resources.cpus,
+            now: now
+        )
+        var forecast = SubmissionForecast(AdmissionSummary(answer), prospect)
+        forecast.complete(for: job, by: user, in: state, suspects: [], now: now)
+        return forecast.admission
+    }
+
+    private func view(_ record: JobRecord) -> JobView {
+        var view = JobView(id: record.id, specification: record.specification, submitted: record.submitted)
+        (view.started, view.hasNoPromise) = (record.firstStarted, record.admission.map { !$0.verdict.isPromise })
+        return view
+    }
+
+    /// Carries out the scheduler's plans until it has none.
+    private mutating func startJobs() throws(Refusal) {
+        while true {
+            scheduler.look(at: state, now: now)
+            let commands = scheduler.plan()
+            guard !commands.isEmpty else { return }
+            for command in commands {
+                try apply(command)
+                if case .job(.assign(let job, let node, _, _)) = command { try start(job, on: node) }
+            }
+        }
+    }
+
+    private mutating func start(_ id: JobID, on node: NodeID) throws(Refusal) {
+        try apply(.job(.begin(job: id, node: node, time: now)))
+        guard let incarnation = state.job(id)?.incarnation, let machine = machines.numbers[node] else { return }
+        try apply(.job(.started(job: id, incarnation: incarnation, time: now)))
+        guard let record = state.job(id) else { return }
+        let cpus = record.specification.resources.cpus.rawValue
+        let work = SimulatedJob.Segment.compute(cpuSeconds: traced(id).length * cpus, width: cpus)
+        let job = SimulatedJob(declared: view(record), segments: [work])
+        nodes[machine]?.add(job)
+        runs[id] = Run(start: seconds)
+        books.arrive(on: machine, now: seconds)
+    }
+
+    private mutating func end(_ id: JobID, on machine: Int) throws(Refusal) {
+        guard let record = state.job(id), let resident = take(id, from: machine), let run = runs[id] else { return }
+        let (incarnation, consumed) = (record.incarnation, counter(of: resident))
+        try apply(
+            .job(.exited(job: id, incarnation: incarnation, exit: .exited(code: 0), consumed: consumed, time: now))
+        )
+        let isOnTime = record.deadline.map { now <= $0 + .milliseconds(1) } ?? false
+        books.end(waited: run.start - (traced(id).submitted ?? 0), meetsDeadline: isOnTime, now: seconds)
+        (runs[id], progress) = (nil, seconds)
+        machines.wantLook(at: seconds)
+    }
+
+    private mutating func take(_ id: JobID, from machine: Int) -> NodeSimulator.Resident? {
+        guard let resident = nodes[machine]?.remove(id) else { return nil }
+        books.leave(machine, kind: machines.kinds[machine], now: seconds)
+        return resident
+    }
+
+    /// What the jobs of a machine have done vanishes with it.
+    mutating func loseJobs(on machine: Int) {
+        for resident in nodes[machine]?.residents ?? [] {
+            _ = take(resident.job.declared.id, from: machine)
+            runs[resident.job.declared.id] = nil
+            books.report.lostRuns += 1
+        }
+    }
+
+    // MARK: Moves
+
+    /// The job stands still for as long as the plan assumes while it has timed no move.
+    private mutating func move(_ step: RescuePlan.Step) throws(Refusal) {
+        guard case .move = step.way, let source = state.job(step.job)?.node.flatMap({ machines.numbers[$0] }) else {
+            return
+        }
+        for command in RescuePlan.commands([step], now: now) { try apply(command) }
+        guard let record = state.job(step.job), let number = record.migration?.number,
+            let resident = take(step.job, from: source)
+        else { return }
+        let bytes = record.memoryLimit ?? rescue.assumedSize
+        let pause = rescue.pause + .seconds(Double(bytes.rawValue) / Double(rescue.bytesPerSecond))
+        let handover = Migration.Handover(frozen: now, stoodStill: .zero, bytes: bytes, consumed: counter(of: resident))
+        try apply(.migration(.migrationPrepared(job: step.job, number: number, time: now)))
+        try apply(.migration(.handOver(job: step.job, number: number, handover: handover, time: now)))
+        push(.arrival(resident), at: seconds + pause.inSeconds)
+        books.report.moves += 1
+        tell?(seconds, "\(record.specification.name): \(step.reason)")
+    }
+
+    /// It goes on at its destination, or at its source when that was lost meanwhile, unless both were.
+    private mutating func arrive(_ resident: NodeSimulator.Resident) throws(Refusal) {
+        let id = resident.job.declared.id
+        guard let record = state.job(id), record.state.mayHaveContainer, let node = record.node,
+            let machine = machines.numbers[node]
+        else { return runs[id] = nil }
+        guard nodes[machine]?.residents.contains(where: { $0.job.declared.id == id }) == false else { return }
+        if let migration = record.migration {
+            try apply(.job(.started(job: id, incarnation: record.incarnation, time: now)))
+            try apply(.migration(.migrationDrained(job: id, number: migration.number, sent: .zero, time: now)))
+            runs[id]?.before = resident.consumed
+        }
+        nodes[machine]?.insert(resident)
+        books.arrive(on: machine, now: seconds)
+        machines.wantLook(at: seconds)
+    }
+}

@@ -1,0 +1,93 @@
+import JobModel
+import Elasticity
+import Queueing
+
+/// The jobs of a trace, made fit for the classes that there are.
+struct ReplayJobs {
+    struct Job {
+        /// Its rank's index is its number here.
+        var ticket: Ticket
+        /// Seconds that it really takes.
+        var length: Double
+        var submitted: Double?
+        var pause: Double?
+        var deadline: Double?
+        var isScheduled: Bool
+    }
+
+    private(set) var jobs: [Job] = []
+    /// For each pool its classes.
+    private(set) var pools: [[Int]] = []
+    private(set) var accountCount = 0
+    private(set) var notes: [String] = []
+
+    /// Without `knowsLengths` no job says how long it runs.
+    init(_ trace: JobTrace, classes: [MachineClass], knowsLengths: Bool) throws(TableProblem) {
+        var (accounts, unfit, changed) = ([String: Int](), [String](), 0)
+        var pause: Double?
+        let (usable, names) = (classes.indices.filter { classes[$0].maximum > 0 }, classes.map(\.name))
+        jobs.reserveCapacity(trace.jobs.count)
+        for traced in trace.jobs {
+            pause = traced.pause.map { $0 + (pause ?? 0) } ?? pause
+            let isBound = names.contains(traced.nodeClass)
+            guard isBound || traced.nodeClass == "any" || trace.isOfBatchSystem else {
+                throw TableProblem(
+                    "job \(traced.name) needs the class '\(traced.nodeClass)', and there are only "
+                        + "\(names.joined(separator: ", ")); add a line for it to the classes."
+                )
+            }
+            var kinds = isBound ? usable.filter { names[$0] == traced.nodeClass } : usable
+            let wanted = traced.cpus.map { Int64(($0 * 1000).rounded(.up)) }
+            var size = Room(bytes: Int64(min(traced.megabytes * 0x1p20, 0x1p60)), gpus: Int64(traced.gpus), jobs: 1)
+            var parts: Int64 = 1
+            if trace.isOfBatchSystem, let wanted, let widest = kinds.lazy.map({ classes[$0].room.millis }).max() {
+                parts = (wanted + widest - 1) / widest
+                size.bytes /= parts
+            }
+            kinds.removeAll { !classes[$0].holds(size) }
+            guard let widest = kinds.lazy.map({ classes[$0].room.millis }).max() else {
+                unfit.append(traced.name)
+                continue
+            }
+            size.millis = min(widest, wanted.map { $0 / parts } ?? widest)
+            if wanted != nil { kinds.removeAll { classes[$0].room.millis < size.millis } }
+            let stretch = wanted.map { max(1, Double($0 / parts) / Double(size.millis)) } ?? 1
+            if parts > 1 || stretch > 1 { changed += 1 }
+            guard Int64(jobs.count) + parts <= JobTrace.jobLimit else {
+                throw TableProblem("with job \(traced.name) there are too many parts; give the classes more cpus.")
+            }
+
+            var ticket = Ticket(id: JobID(rawValue: traced.name), size: size)
+            ticket.pool = pools.firstIndex(of: kinds) ?? pools.count
+            if ticket.pool == pools.count { pools.append(kinds) }
+            ticket.account = accounts[traced.account] ?? accounts.count
+            if ticket.account == accounts.count { accounts[traced.account] = ticket.account }
+            if knowsLengths {
+                ticket.expected = max(1, (traced.declared ?? traced.length) * stretch)
+                ticket.length = ticket.expected + trace.setup
+            }
+            for part in 0..<parts {
+                if parts > 1 { ticket.id = JobID(rawValue: "\(traced.name) part \(part + 1)") }
+                ticket.rank.index = jobs.count
+                jobs.append(
+                    Job(
+                        ticket: ticket,
+                        length: traced.length * stretch,
+                        submitted: traced.submitted,
+                        pause: pause.take(),
+                        deadline: traced.deadline,
+                        isScheduled: traced.isScheduled
+                    )
+                )
+            }
+        }
+        accountCount = accounts.count
+        if changed > 0 {
+            let how = trace.isOfBatchSystem ? "run in parts that do not wait for each other" : "take that much longer"
+            notes.append("Jobs with more vCPUs than a machine \(how): \(changed).")
+        }
+        if let first = unfit.first {
+            notes.append("Jobs that fit no machine are left out: \(unfit.count), such as \(first).")
+        }
+    }
+}

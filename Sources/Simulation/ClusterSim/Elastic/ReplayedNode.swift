@@ -1,0 +1,48 @@
+import JobModel
+import QoS
+
+/// A node of a ``LeaderReplay``: its vCPUs, and the controller that shares them out.
+struct ReplayedNode {
+    private var cpus: NodeSimulator
+    private var controller = QoSController()
+    /// Seconds of the last step.
+    private var step = 0.0
+    /// So many of the residents, the first ones, were there during that step.
+    private var measuredCount = 0
+
+    init(vcpus: Double) { cpus = NodeSimulator(capacity: vcpus) }
+
+    var residents: [NodeSimulator.Resident] { cpus.residents }
+    var hasDeadlines: Bool { cpus.residents.contains { $0.job.declared.objective != nil } }
+    /// Seconds until a job ends, while the allocations stay.
+    var nextEnd: Double { cpus.nextChange }
+
+    /// What its agent knows of its jobs.
+    var views: [JobView] {
+        cpus.residents.indices.map { cpus.view($0, step: $0 < measuredCount ? step : nil, tellsPressure: true) }
+    }
+
+    mutating func add(_ job: SimulatedJob) { cpus.add(job, allocation: job.declared.parallelism.rawValue) }
+
+    mutating func insert(_ resident: NodeSimulator.Resident) { cpus.insert(resident) }
+
+    mutating func remove(_ job: JobID) -> NodeSimulator.Resident? {
+        guard let index = cpus.residents.firstIndex(where: { $0.job.declared.id == job }) else { return nil }
+        if index < measuredCount { measuredCount -= 1 }
+        return cpus.remove(index)
+    }
+
+    /// Sets the allocations; jobs without deadlines have all that they asked for as long as they are alone.
+    mutating func decide(now: Timestamp) {
+        guard hasDeadlines else { return }
+        let allocations = controller.decide(jobs: views, capacity: VCPUCount(cpus.capacity), now: now)
+        for (index, allocation) in allocations.enumerated() {
+            cpus.set(allocation: allocation.allocation.rawValue, of: index)
+        }
+    }
+
+    mutating func advance(_ seconds: Double) {
+        cpus.advance(seconds)
+        (step, measuredCount) = (seconds, cpus.residents.count)
+    }
+}

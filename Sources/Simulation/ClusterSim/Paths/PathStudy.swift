@@ -1,0 +1,81 @@
+import JobModel
+
+/// Random gateways and lines, and one silent failure after the other on paths that are in use.
+package struct PathStudy: Sendable, Encodable {
+    /// Replays the run.
+    package let seed: UInt64
+    /// Moments at which a packet could have gone in a circle.
+    package private(set) var loopCount = 0
+    /// From each failure until packets arrive again wherever lines lead; ``patience`` if they did not.
+    package private(set) var healingMilliseconds: [Int] = []
+    /// Each path's length over that of the shortest, before each failure.
+    ///
+    /// A hop counts its round trip and 3 ms.
+    package private(set) var stretches: [Double] = []
+
+    /// Milliseconds after which healing has failed.
+    package static let patience = 10_000
+
+    /// Watches `pairs` of a gateway and a site; `pause` is the milliseconds between healing and the next failure.
+    package init(gateways count: Int, pairs pairCount: Int, failures: Int, pause: Int, seed: UInt64) {
+        self.seed = seed
+        var (world, generator) = (SimulatedGateways(count: count, seed: seed), SeededGenerator(seed: ~seed))
+        func draw(_ bound: Int) -> Int { Int(generator.next() % UInt64(bound)) }
+        for one in 1..<count {
+            for _ in 0...draw(3) { world.connect(one, draw(one), milliseconds: 1 + draw(20), loss: 0.01) }
+        }
+        world.run(milliseconds: 300)
+        let pairs = (0..<pairCount).map { _ in draw(count) }.map { (from: $0, to: ($0 + 2 + draw(count - 3)) % count) }
+        for (from, to) in pairs { world.openTunnels(from: from, toSiteOf: to) }
+        _ = Self.heal(&world, pairs)
+        let whole = world.lines
+        for turn in 0..<failures {
+            if turn % 4 == 0 { (world.lines, world.dead) = (whole, []) }
+            world.run(milliseconds: pause)
+            let paths = pairs.compactMap { world.path(from: $0.from, toSiteOf: $0.to) }
+            for path in paths {
+                let length = zip(path, path.dropFirst()).compactMap(world.length).reduce(0, +)
+                stretches.append(Double(length) / Double(world.distance(path[0], path[path.count - 1]) ?? length))
+            }
+            guard !paths.isEmpty else { continue }
+            let path = paths[draw(paths.count)]
+            let place = 1 + draw(path.count - 1)
+            if turn % 3 == 0 { world.dead.insert(path[place]) } else { world.lines[path[place - 1]][path[place]] = nil }
+            if turn % 3 == 2 { world.lines[path[place]][path[place - 1]] = nil }
+            healingMilliseconds.append(Self.heal(&world, pairs))
+        }
+        loopCount = world.loopCount
+    }
+
+    private static func heal(_ world: inout SimulatedGateways, _ pairs: [(from: Int, to: Int)]) -> Int {
+        let (start, possible) = (world.milliseconds, pairs.filter { world.distance($0.from, $0.to) != nil })
+        while world.milliseconds - start < patience,
+            possible.contains(where: { world.path(from: $0.from, toSiteOf: $0.to) == nil })
+        {
+            world.run(milliseconds: 5)
+        }
+        return world.milliseconds - start
+    }
+}
+
+extension SimulatedGateways {
+    fileprivate func length(_ one: Int, _ other: Int) -> Int? {
+        guard let there = lines[one][other], let back = lines[other][one], dead.isDisjoint(with: [one, other]) else {
+            return nil
+        }
+        return there.milliseconds + back.milliseconds + 3
+    }
+
+    /// To the site of `other`: from the lines themselves, and by another algorithm than the gateways'.
+    fileprivate func distance(_ one: Int, _ other: Int) -> Int? {
+        var (best, waiting) = ([one: 0], [one][...])
+        while let from = waiting.popFirst(), let reached = best[from] {
+            for to in lines.indices {
+                guard let step = length(from, to), reached + step < best[to] ?? .max else { continue }
+                best[to] = reached + step
+                waiting.append(to)
+            }
+        }
+        return [best[other], best[other ^ 1]].compactMap(\.self).min()
+    }
+}

@@ -1,0 +1,144 @@
+package import JobModel
+package import ClusterState
+package import Placement
+
+/// The real state and scheduler in virtual time, with nodes that begin at once what they are given.
+package struct QueueSimulation: Sendable {
+    private static let origin = Timestamp(seconds: 1_700_000_000)
+
+    package private(set) var state = ClusterState()
+    package var scheduler = Scheduler()
+    /// Since the beginning.
+    package private(set) var seconds = 0.0
+    /// In the order in which they happened.
+    package private(set) var starts: [(name: String, node: NodeID, seconds: Double)] = []
+    private var lengths: [JobID: Double] = [:]
+    /// The next one last.
+    private var ends: [(seconds: Double, job: JobID)] = []
+
+    /// The present.
+    package var now: Timestamp { Self.origin + .seconds(seconds) }
+
+    /// Numbered nodes of one size, each with its `class` as a label.
+    package init(classes: [String], vcpus: Double, memory: ByteCount) throws(Refusal) {
+        for (number, name) in zip(UInt64(1)..., classes) {
+            let registration = NodeRegistration(
+                node: NodeID(rawValue: "n\(number)"),
+                member: number,
+                site: SiteID(rawValue: "here"),
+                address: "n\(number):7420",
+                vcpus: VCPUCount(vcpus),
+                memory: memory,
+                labels: [.init(key: "class", value: name)],
+                time: now
+            )
+            try apply(.node(.registerNode(registration)))
+        }
+        var limits = state.limits
+        limits.liveJobs = 200_000
+        try apply(.job(.configure(limits)))
+    }
+
+    /// Changes the state.
+    package mutating func apply(_ command: Command) throws(Refusal) {
+        if let refusal = state.apply(command).refusal { throw refusal }
+    }
+
+    /// Submits a job that will run so long; its name is its identity.
+    package mutating func submit(_ job: JobSpecification, by user: UserID, runs length: Double) throws(Refusal) {
+        let id = JobID(rawValue: job.name)
+        lengths[id] = length
+        // No two at one moment, as in life.
+        let time = now + .nanoseconds(lengths.count)
+        try apply(.job(.submit(Submission(id: id, specification: job, submitter: user, time: time))))
+    }
+
+    /// What the leader computes for one pass.
+    package mutating func plan() -> [Command] {
+        scheduler.look(at: state, now: now)
+        return scheduler.plan()
+    }
+
+    /// Carries out a plan, and all that follow from it.
+    package mutating func settle(_ first: [Command]? = nil) throws(Refusal) {
+        var commands = first ?? plan()
+        while !commands.isEmpty {
+            for command in commands {
+                try apply(command)
+                guard case .job(.assign(let job, let node, _, _)) = command else { continue }
+                try apply(.job(.begin(job: job, node: node, time: now)))
+                try apply(.job(.started(job: job, incarnation: Incarnation(rawValue: 1), time: now)))
+                let end = seconds + (lengths[job] ?? 0)
+                ends.insert((end, job), at: ends.firstSortedIndex { $0.seconds <= end })
+                starts.append((job.rawValue, node, seconds))
+            }
+            commands = plan()
+        }
+    }
+
+    /// Goes to the end of the next job, and ends it.
+    package mutating func endNext() throws(Refusal) {
+        guard let (end, job) = ends.popLast() else { return }
+        seconds = end
+        try apply(
+            .job(
+                .exited(
+                    job: job,
+                    incarnation: Incarnation(rawValue: 1),
+                    exit: .exited(code: 0),
+                    consumed: nil,
+                    time: now
+                )
+            )
+        )
+    }
+
+    /// Runs up to a moment, or until nothing runs.
+    package mutating func run(until moment: Double? = nil) throws(Refusal) {
+        while let next = ends.last, next.seconds <= moment ?? .infinity {
+            try endNext()
+            try settle()
+        }
+        seconds = max(seconds, moment ?? 0)
+    }
+}
+
+// MARK: A random load
+
+extension QueueSimulation {
+    /// Busy nodes of 16 vCPUs and 64 GiB, with so many random jobs waiting; every fifth account has a quota.
+    package init(nodes: Int, waiting: Int, accounts: Int, using random: inout SeededGenerator) throws(Refusal) {
+        try self.init(classes: Array(repeating: "any", count: nodes), vcpus: 16, memory: .gibibytes(64))
+        for number in 0..<accounts {
+            let quota = Quota(vcpus: number % 5 == 4 ? VCPUCount(Double(max(16, 24 * nodes / accounts))) : nil)
+            let account = ShareAccount(
+                name: AccountID(rawValue: "u\(number)"),
+                weight: Double(1 + number % 3),
+                quota: quota
+            )
+            try apply(.share(.setAccountShare(account, by: UserID(rawValue: "root"), time: now)))
+        }
+        while state.waitingJobCount < waiting {
+            for _ in state.waitingJobCount..<waiting {
+                let (job, user, length) = randomJob(accounts: accounts, using: &random)
+                try submit(job, by: user, runs: length)
+            }
+            try settle()
+        }
+    }
+
+    /// 1 to 16 vCPUs with 1 to 4 GiB each, for 1 min to over 4 h, which it says; one in ten has another priority.
+    package func randomJob(
+        accounts: Int,
+        using random: inout SeededGenerator
+    ) -> (job: JobSpecification, user: UserID, length: Double) {
+        func below(_ bound: Int) -> Int { Int(random.next() % UInt64(bound)) }
+        var job = JobSpecification(name: "j\(lengths.count)", kind: .batch, image: .rootFolder(path: "/r"))
+        let (cpus, length) = (
+            [1, 1, 1, 2, 2, 4, 4, 8, 16][below(9)], Double((60_000 + below(60_000)) << below(8)) / 1000
+        )
+        (job.resources.cpus, job.resources.memory) = (VCPUCount(Double(cpus)), .gibibytes(Int64(cpus * (1 + below(4)))))
+        (job.terms.longestRun, job.terms.priority) = (.seconds(length), below(10) == 0 ? 2 * below(2) - 1 : 0)
+        return (job, UserID(rawValue: "u\(below(accounts))"), length)
+    }
+}

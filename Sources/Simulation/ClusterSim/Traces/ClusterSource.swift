@@ -1,0 +1,101 @@
+import JobModel
+
+/// A real cluster, as the program `godwit` tells of it with `--output json`.
+package protocol ClusterSource {
+    /// What `godwit` prints for these arguments; nil when what they name is not known any more.
+    func answer(to words: [String]) throws -> [UInt8]?
+    /// Reads JSON, which this pure module cannot.
+    func decode<Value: Decodable>(_ type: Value.Type, from json: [UInt8]) throws -> Value
+}
+
+extension ClusterSource {
+    func find<Reply: Decodable>(_ words: String...) throws -> Reply? {
+        try answer(to: words).map { try read($0, of: words) }
+    }
+
+    func ask<Reply: Decodable>(_ words: String...) throws -> Reply {
+        guard let json = try answer(to: words) else {
+            throw TableProblem("`godwit \(words.joined(separator: " "))` finds nothing; run it to see why.")
+        }
+        return try read(json, of: words)
+    }
+
+    func read<Reply: Decodable>(_ json: [UInt8], of words: [String]) throws(TableProblem) -> Reply {
+        do { return try decode(Reply.self, from: json) } catch {
+            throw TableProblem(
+                "What `godwit \(words.joined(separator: " "))` prints cannot be read; use godwit and godwit-sim of "
+                    + "one release. (\("\(error)".prefix(300)))"
+            )
+        }
+    }
+}
+
+/// The parts of `proto/control.proto` and `proto/machines.proto` that a replay needs; JSON leaves out what is zero.
+enum Listed {
+    struct Jobs: Decodable { var jobs: [Job]? }
+
+    struct Job: Decodable {
+        var id, name: String
+        var parentId, node, user, account: String?
+        var submittedUnixSeconds: Double
+        var startedUnixSeconds, endedUnixSeconds, deadlineUnixSeconds: Double?
+        var consumedCpuSeconds, longestRunSeconds, runSeconds: Double?
+        /// Only of an array, a schedule or a workflow, which do not run themselves.
+        var counts: Counts?
+    }
+
+    struct Counts: Decodable { var done, failed, left: UInt32? }
+
+    struct Shown: Decodable { var specificationJson: String }
+
+    struct Specification: Decodable {
+        var resources: Resources?
+        var schedule: Anything?
+    }
+
+    struct Resources: Decodable { var cpus, memory, gpus: Amount? }
+
+    struct Anything: Decodable {}
+
+    struct Nodes: Decodable { var nodes: [Node]? }
+
+    struct Node: Decodable {
+        var name: String
+        var role, state: String?
+        var capacityVcpus: Double?
+        var memoryBytes: Amount?
+        var gpus: [Anything]?
+    }
+
+    struct Scale: Decodable {
+        var classes: [Class]?
+        var machines: [Machine]?
+    }
+
+    struct Class: Decodable {
+        var name: String
+        var vcpus, memoryBytes, gpus, minimum, maximum, spare, spareVcpus, price, dayBudget, monthBudget: Double?
+        var idleSeconds, bootSeconds, timedBootSeconds, timedWakeSeconds: Double?
+        var bootLimitSeconds, shutdownLimitSeconds, pauseSeconds: Double?
+        var suspends: Bool?
+    }
+
+    struct Machine: Decodable { var name: String }
+
+    /// A number, a text such as `64MiB` or `1024`, or GPUs with a `count`.
+    struct Amount: Decodable {
+        private struct Devices: Decodable { var count: Amount? }
+
+        let value: Double
+
+        init(from decoder: any Decoder) throws {
+            let single = try decoder.singleValueContainer()
+            if let text = try? single.decode(String.self) {
+                value = try Double(text) ?? Double(ByteCount(text: text).rawValue)
+            } else {
+                value = try (try? single.decode(Double.self)) ?? single.decode(Devices.self).count?.value ?? 1
+            }
+            guard (0...0x1p63).contains(value) else { throw TableProblem("\(value) is no amount") }
+        }
+    }
+}

@@ -1,0 +1,104 @@
+import JobModel
+
+// The logs of other batch systems.
+extension JobTrace {
+    // MARK: Slurm
+
+    static func isAccounting(_ columns: [String]) -> Bool { columns.contains("jobid") || columns.contains("jobidraw") }
+
+    /// Reads what `sacct --parsable2` prints; steps, and jobs that have not run, are left out.
+    mutating func readAccounting(_ table: TextTable) throws(TableProblem) {
+        for names in [["submit"], ["elapsed", "elapsedraw"], ["alloccpus", "ncpus", "reqcpus"]]
+        where !names.contains(where: table.columns.contains) {
+            throw TableProblem(
+                "the column \(names[0]) is missing; call sacct with "
+                    + "--parsable2 --format JobID,Submit,Elapsed,AllocCPUS,NNodes,ReqMem,Timelimit,Partition,Account."
+            )
+        }
+        var idle = 0
+        try table.forEachRow { row throws(TableProblem) in
+            guard let name = row["jobid", "jobidraw"] else { throw row.missing("jobid") }
+            if name.contains(".") { return }
+            let length = try row.number("elapsed", "elapsedraw", in: 0...3.2e8, unit: Self.slurmSeconds) ?? 0
+            let cpus = try row.number("alloccpus", "ncpus", "reqcpus", in: 0...1e7) ?? 0
+            guard length > 0, cpus > 0 else { return idle += 1 }
+            guard let moment = row["submit"].flatMap({ WrittenMoment(text: $0)?.clock.seconds ?? Double($0) }),
+                (0...1e10).contains(moment)
+            else { throw row.problem("submit", "write it like 2027-01-31T12:00:00; unset SLURM_TIME_FORMAT for sacct") }
+            var job = Job(name: name, submitted: moment, cpus: cpus, length: length)
+            // UNLIMITED and Partition_Limit say nothing.
+            if row["timelimit"]?.first?.isNumber == true {
+                job.declared = try row.number("timelimit", in: 0...3.2e8, unit: Self.slurmSeconds)
+            }
+            let nodes = try row.number("nnodes", in: 0...1e7) ?? 1
+            job.megabytes =
+                try row.number("reqmem", in: 0...1e12) { try Self.slurmMebibytes($0, cpus: cpus, nodes: nodes) } ?? 0
+            (job.nodeClass, job.account) = (row["partition"] ?? "any", row["account", "user"] ?? "")
+            try add(job, at: row.place)
+        }
+        finishBatchSystem(leftOut: idle)
+    }
+
+    /// sacct(1): `[DD-[HH:]]MM:SS`.
+    private static func slurmSeconds(_ text: String) throws -> Double {
+        try Duration(text: text.count { $0 == ":" } == 1 && !text.contains("-") ? "0:" + text : text).inSeconds
+    }
+
+    /// `4G` for the whole job; before Slurm 21.08 `4Gc` for each CPU and `4Gn` for each node.
+    private static func slurmMebibytes(_ text: String, cpus: Double, nodes: Double) throws -> Double {
+        var rest = text[...]
+        let times = rest.last == "c" ? cpus : rest.last == "n" ? nodes : 1
+        if let last = rest.last, "cn?".contains(last) { rest.removeLast() }
+        let units: [Character: Double] = ["K": 0x1p-10, "M": 1, "G": 0x1p10, "T": 0x1p20]
+        let factor = rest.last.flatMap { units[$0] }
+        guard let number = Double(factor == nil ? rest : rest.dropLast()) else {
+            throw QuantityTextError("'\(text)' is no amount of memory; write it like 4G or 500Mc")
+        }
+        return number * (factor ?? 1) * times
+    }
+
+    // MARK: The Parallel Workloads Archive
+
+    /// Whether its first line that is no comment has numbers between spaces.
+    static func isStandardWorkload(_ text: String) -> Bool {
+        var line = WorkloadLine(text)
+        return line.advance() && line.fieldCount >= 12 && (1...5).allSatisfy { line.value($0) != nil }
+    }
+
+    /// Reads the Standard Workload Format: 18 numbers for each job, -1 for what is not known.
+    mutating func readStandardWorkload(_ text: String) throws(TableProblem) {
+        var (line, idle) = (WorkloadLine(text), 0)
+        func number(_ field: Int, limit: Double) throws(TableProblem) -> Double? {
+            guard line.fieldCount >= 12, let value = line.value(field), value <= limit else {
+                throw TableProblem(
+                    "line \(line.number), field \(field): write 18 numbers between spaces, this one up to "
+                        + "\(limit.documentText)."
+                )
+            }
+            return value > 0 ? value : nil
+        }
+        // No line of 18 numbers is shorter, and room that stays empty is never touched.
+        jobs.reserveCapacity(min(Self.jobLimit, text.utf8.count / 36))
+        while line.advance() {
+            // The states 2 to 4 mark parts of a job, which has a line of its own as well.
+            if let state = try number(11, limit: 1e9), (2...4).contains(state) { continue }
+            let (given, wanted) = (try number(5, limit: 1e7), try number(8, limit: 1e7))
+            guard let length = try number(4, limit: 3.2e8), let cpus = given ?? wanted else {
+                idle += 1
+                continue
+            }
+            var job = Job(name: line.text(1), cpus: cpus, length: length)
+            (job.submitted, job.declared) = (try number(2, limit: 1e10) ?? 0, try number(9, limit: 1e10))
+            // KiB for each processor.
+            let (asked, used) = (try number(10, limit: 1e12), try number(7, limit: 1e12))
+            (job.megabytes, job.account) = ((asked ?? used ?? 0) * cpus / 1024, line.text(12))
+            try add(job, at: "line \(line.number)")
+        }
+        finishBatchSystem(leftOut: idle)
+    }
+
+    private mutating func finishBatchSystem(leftOut count: Int) {
+        isOfBatchSystem = true
+        if count > 0 { notes.append("Jobs that never ran are left out: \(count).") }
+    }
+}

@@ -1,0 +1,141 @@
+import JobModel
+
+// The jobs that a real cluster remembers.
+extension JobTrace {
+    /// The most arrays whose tasks are listed, and the most jobs whose resources are asked for: each takes a process.
+    package static let questionLimit = 1000
+
+    /// Takes the jobs that were submitted in the last `seconds` before `now`, and have ended.
+    package init(
+        of cluster: some ClusterSource,
+        last seconds: Double,
+        before now: Double,
+        questionLimit: Int = questionLimit
+    ) throws {
+        jobs = []
+        let listed = try withTasks(of: cluster, since: now - seconds, limit: questionLimit)
+        let ran = listed.filter { $0.length != nil }
+        let (needs, nodes) = (try Needs(of: ran, in: cluster, limit: questionLimit), try cluster.nodes())
+        let widths = Dictionary(nodes.map { ($0.name, $0.capacityVcpus) }) { first, _ in first }
+        var (borrowed, guessed) = (0, 0)
+        for entry in ran {
+            let (submitted, length) = (entry.submittedUnixSeconds, entry.length ?? 0)
+            guard (0...1e10).contains(submitted), length <= 3.2e8 else {
+                throw TableProblem("job \(entry.name) has impossible times; see `godwit job show \(entry.id)`.")
+            }
+            let own = needs.byOrigin[entry.origin]
+            let need = own ?? needs.byFamily[entry.family]
+            if need == nil { guessed += 1 } else if own == nil { borrowed += 1 }
+            let cpus = need.map { $0.resources?.cpus?.value ?? 1 } ?? (entry.consumedCpuSeconds ?? 0) / length
+            // Its time is that on its node: with more vCPUs than that has, the replay would stretch it once more.
+            let width = min(entry.node.flatMap { widths[$0] ?? nil } ?? .infinity, 4096)
+            var job = Job(name: entry.name, submitted: submitted, cpus: max(0.01, min(cpus, width)), length: length)
+            job.megabytes = (need?.resources?.memory?.value ?? 0) / 0x1p20
+            job.gpus = Int(min(need?.resources?.gpus?.value ?? 0, 1024))
+            (job.declared, job.deadline) = (entry.longestRunSeconds, entry.deadlineUnixSeconds.map { $0 - submitted })
+            (job.account, job.isScheduled) = (entry.account ?? entry.user ?? "", need?.schedule != nil)
+            try add(job, at: "job \(entry.name)")
+        }
+        guard let first = ran.map(\.submittedUnixSeconds).min() else {
+            throw TableProblem(
+                "No job of the last \(Duration.seconds(seconds).text) has run and ended; give a longer --since, "
+                    + "or look at `godwit job list --all`."
+            )
+        }
+        note("Jobs that never ran are left out", listed.count { $0.endedUnixSeconds != nil && $0.length == nil })
+        note("Jobs that are taken to need what another of their name and user does", borrowed)
+        note("Jobs that are taken to need the vCPUs that they used, and no memory or GPU", guessed)
+        if now - first < 0.9 * seconds {
+            notes.append(
+                "The oldest job came \(Duration.seconds(max(1, now - first).rounded()).text) ago; "
+                    + "limits.endedRetention and limits.archivedJobs say how many a cluster remembers."
+            )
+        }
+        order()
+    }
+
+    /// All jobs from a moment on that run themselves; the list of all has no tasks that have ended.
+    private mutating func withTasks(
+        of cluster: some ClusterSource,
+        since: Double,
+        limit: Int
+    ) throws -> [Listed.Job] {
+        let reply: Listed.Jobs = try cluster.ask("job", "list", "--all")
+        var all = (reply.jobs ?? []).filter { $0.submittedUnixSeconds >= since }
+        var (known, endedChildren) = (Set(all.map(\.id)), [String: Int]())
+        func count(_ job: Listed.Job) {
+            if let parent = job.parentId, job.endedUnixSeconds != nil { endedChildren[parent, default: 0] += 1 }
+        }
+        func missing(_ parent: Listed.Job) -> Int {
+            max(
+                0,
+                Int(parent.counts?.done ?? 0) + Int(parent.counts?.failed ?? 0) - endedChildren[parent.id, default: 0]
+            )
+        }
+        all.forEach(count)
+        let parents = all.filter { $0.counts != nil }
+        let arrays = parents.filter { missing($0) > 0 }.sorted { missing($0) > missing($1) }
+        for array in arrays.prefix(limit) where all.count < Self.jobLimit {
+            let tasks: Listed.Jobs? = try cluster.find("job", "list", "--all", "--tasks-of=\(array.id)")
+            for task in tasks?.jobs ?? [] where known.insert(task.id).inserted {
+                count(task)
+                all.append(task)
+            }
+        }
+        // A parent counts the children that are left, listed or not.
+        var left = Dictionary(parents.map { ($0.id, Int($0.counts?.left ?? 0)) }) { first, _ in first }
+        for job in all where job.endedUnixSeconds == nil { if let parent = job.parentId { left[parent]? -= 1 } }
+        all.removeAll { $0.counts != nil }
+        let open = left.values.reduce(all.count { $0.endedUnixSeconds == nil }) { $0 + max(0, $1) }
+        note("Jobs that still wait or run are left out", open)
+        note("Tasks that never began or are not listed any more are left out", parents.map(missing).reduce(0, +))
+        note("Arrays beyond the \(limit) largest are among these", arrays.count - limit)
+        return all
+    }
+
+    private mutating func note(_ words: String, _ count: Int) {
+        if count > 0 { notes.append("\(words): \(count).") }
+    }
+}
+
+/// What jobs asked for, which no list tells.
+private struct Needs {
+    private(set) var byOrigin: [Substring: Listed.Specification] = [:]
+    private(set) var byFamily: [[Substring]: Listed.Specification] = [:]
+
+    /// Asks about one job of each name first, then about the others; of both, those that ran longest.
+    init(of jobs: [Listed.Job], in cluster: some ClusterSource, limit: Int) throws {
+        var origins: [Substring: (family: [Substring], seconds: Double)] = [:]
+        var families: [[Substring]: Double] = [:]
+        for job in jobs {
+            origins[job.origin, default: (job.family, 0)].seconds += job.length ?? 0
+            families[job.family, default: 0] += job.length ?? 0
+        }
+        let ranked = origins.sorted { ($0.value.seconds, $0.key) > ($1.value.seconds, $1.key) }
+            .map { (id: $0.key, family: $0.value.family, weight: families.removeValue(forKey: $0.value.family) ?? 0) }
+            .sorted { $0.weight > $1.weight }
+        for (id, family, _) in ranked.prefix(limit) {
+            guard let shown: Listed.Shown = try cluster.find("job", "show", String(id)) else { continue }
+            let json = Array(shown.specificationJson.utf8)
+            let need: Listed.Specification = try cluster.read(json, of: ["job", "show", String(id)])
+            (byOrigin[id], byFamily[family]) = (need, byFamily[family] ?? need)
+        }
+    }
+}
+
+extension Listed.Job {
+    /// What was submitted: tasks and turns have its identity before a `-`, and its resources.
+    fileprivate var origin: Substring { id.prefix { $0 != "-" } }
+
+    fileprivate var family: [Substring] { [(user ?? "")[...], name.prefix { $0 != "[" }] }
+
+    /// Nil unless it has run and ended; only a job with a limit tells its time without the pauses.
+    fileprivate var length: Double? {
+        guard let startedUnixSeconds, let endedUnixSeconds else { return nil }
+        return max(0.001, runSeconds ?? endedUnixSeconds - startedUnixSeconds)
+    }
+}
+
+extension ClusterSource {
+    func nodes() throws -> [Listed.Node] { try (ask("node", "list") as Listed.Nodes).nodes ?? [] }
+}

@@ -1,0 +1,146 @@
+import JobModel
+
+/// Jobs as somebody once submitted them: from a table of jobs or of blocks, from `sacct`, or in the Standard Workload
+/// Format.
+package struct JobTrace: Sendable {
+    /// One of them; times are seconds.
+    package struct Job: Sendable, Equatable {
+        /// Unique in its trace.
+        package var name: String
+        /// From the beginning; nil for a job of a block.
+        package var submitted: Double?
+        /// Of the first job of a block: it comes so long after all before it are done.
+        package var pause: Double?
+        /// Of the nodes that it needs, or `any`.
+        package var nodeClass = "any"
+        /// Nil for a whole node.
+        package var cpus: Double?
+        /// MiB of memory; 0 when the trace does not say.
+        package var megabytes = 0.0
+        /// Whole devices.
+        package var gpus = 0
+        /// How long it runs with all of its vCPUs.
+        package var length: Double
+        /// How long it was said to run; nil when the trace does not tell.
+        package var declared: Double?
+        /// After its submission.
+        package var deadline: Double?
+        /// Whose share it counts to.
+        package var account = ""
+        /// Whether it was known to come, as the turn of a schedule is.
+        package var isScheduled = false
+
+        package init(name: String, submitted: Double? = nil, cpus: Double? = nil, length: Double) {
+            (self.name, self.submitted, self.cpus, self.length) = (name, submitted, cpus, length)
+        }
+    }
+
+    /// The most jobs of a trace.
+    package static let jobLimit = 5_000_000
+
+    /// In the order of their submission.
+    package var jobs: [Job]
+    /// Seconds that the first job on each node takes longer.
+    package var setup = 0.0
+    /// Whether it comes from a system whose jobs span nodes, and whose partitions need not be classes here.
+    package var isOfBatchSystem = false
+    /// Sentences on what was left out.
+    package var notes: [String] = []
+
+    package init(jobs: [Job]) { self.jobs = jobs }
+
+    /// Tells the format by the text; the seed draws the lengths of the jobs of blocks.
+    package init(text: String, seed: UInt64) throws(TableProblem) {
+        jobs = []
+        if let table = TextTable(text, isHeader: { $0.contains("submit_s") }) {
+            try readJobs(table)
+        } else if let table = TextTable(text, isHeader: { $0.contains("block") && $0.contains("jobs") }) {
+            try readBlocks(table, seed: seed)
+        } else if let table = TextTable(text, isHeader: Self.isAccounting) {
+            try readAccounting(table)
+        } else if Self.isStandardWorkload(text) {
+            try readStandardWorkload(text)
+        } else {
+            throw TableProblem(
+                "no line names the columns of a trace, such as job,submit_s,cpus,run_s. "
+                    + "`godwit-sim help replay trace` lists the formats; call sacct with --parsable2."
+            )
+        }
+        guard !jobs.isEmpty else { throw TableProblem("there is no job that has run; add one below the header.") }
+        order()
+    }
+
+    mutating func add(_ job: Job, at place: @autoclosure () -> String) throws(TableProblem) {
+        guard jobs.count < Self.jobLimit else {
+            throw TableProblem("\(place()): a trace has \(Self.jobLimit) jobs at most; split it.")
+        }
+        jobs.append(job)
+    }
+
+    /// Sorts the jobs, lets their times begin at zero unless they do so roughly, and tells equal names apart.
+    mutating func order() {
+        if zip(jobs, jobs.dropFirst()).contains(where: { $0.submitted ?? 0 > $1.submitted ?? 0 }) {
+            jobs.sort { $0.submitted ?? 0 < $1.submitted ?? 0 }
+        }
+        let origin = jobs[0].submitted.flatMap { $0 > 86400 ? $0 : nil } ?? 0
+        var names = Set<String>(minimumCapacity: jobs.count)
+        for index in jobs.indices {
+            jobs[index].submitted? -= origin
+            while !names.insert(jobs[index].name).inserted { jobs[index].name += "#\(index + 1)" }
+        }
+    }
+
+    // MARK: Tables
+
+    private mutating func readJobs(_ table: TextTable) throws(TableProblem) {
+        let length = table.columns.contains("run_s_at_full_cpus") ? "run_s_at_full_cpus" : "run_s"
+        guard table.columns.contains(length) else { throw TableProblem("the column run_s is missing; add it.") }
+        note(table, beside: "job submit_s class cpus memory_mb gpus limit_s deadline_s account scheduled \(length)")
+        try table.forEachRow { row throws(TableProblem) in
+            let moment = row["submit_s"].flatMap { WrittenMoment(text: $0) }.map { ($0.moment ?? $0.clock).seconds }
+            guard !["total", "sum"].contains(row["job"]?.lowercased()) else {
+                throw row.problem("job", "this looks like a row of sums; remove it, or rename the job")
+            }
+            let submitted = moment == nil ? try row.seconds("submit_s", most: 1e10) : moment
+            guard let submitted else { throw row.missing("submit_s") }
+            guard let seconds = try row.seconds(length) else { throw row.missing(length) }
+            var job = Job(name: row["job"] ?? "job-\(jobs.count + 1)", submitted: submitted, length: seconds)
+            job.cpus = try row.number("cpus", in: 0.001...1e6) ?? 1
+            job.megabytes = try row.number("memory_mb", in: 0...1e9) ?? 0
+            job.gpus = try row.count("gpus", limit: 1024) ?? 0
+            (job.declared, job.deadline) = (try row.seconds("limit_s"), try row.seconds("deadline_s"))
+            (job.nodeClass, job.account) = (row["class"] ?? "any", row["account"] ?? "")
+            switch row["scheduled"]?.lowercased() {
+            case "yes", "true", "1": job.isScheduled = true
+            case "no", "false", "0", nil: break
+            case let other?: throw row.problem("scheduled", "it is '\(other)'; write yes or no")
+            }
+            try add(job, at: row.place)
+        }
+    }
+
+    private mutating func readBlocks(_ table: TextTable, seed: UInt64) throws(TableProblem) {
+        note(table, beside: "block jobs delay_after_block_s run_s_min run_s_max first_job_on_a_node_extra_s")
+        var (random, pause) = (SeededGenerator(seed: seed), 0.0)
+        try table.forEachRow { row throws(TableProblem) in
+            guard let count = try row.count("jobs", limit: Self.jobLimit) else { throw row.missing("jobs") }
+            guard let least = try row.seconds("run_s_min") else { throw row.missing("run_s_min") }
+            guard let most = try row.seconds("run_s_max", least: least) else { throw row.missing("run_s_max") }
+            setup = max(setup, try row.seconds("first_job_on_a_node_extra_s") ?? 0)
+            for index in 0..<count {
+                let length = least + (most - least) * Double(random.next() % 1001) / 1000
+                var job = Job(name: "block\(row["block"] ?? "")-\(index + 1)", length: length)
+                job.declared = most
+                if index == 0 { (job.pause, pause) = (pause, 0) }
+                try add(job, at: row.place)
+            }
+            pause += try row.seconds("delay_after_block_s") ?? 0
+        }
+    }
+
+    /// Says which columns mean nothing here: one may be mistyped.
+    private mutating func note(_ table: TextTable, beside known: String) {
+        let others = table.columns.filter { !$0.isEmpty && !known.split(separator: " ").contains($0[...]) }
+        if !others.isEmpty { notes.append("These columns are not read: \(others.joined(separator: ", ")).") }
+    }
+}

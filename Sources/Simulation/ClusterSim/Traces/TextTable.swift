@@ -1,0 +1,154 @@
+import JobModel
+
+/// What is wrong with a file of the simulator, where, and what to write instead.
+package struct TableProblem: Error, CustomStringConvertible {
+    package var description: String
+
+    package init(_ description: String) { self.description = escapingControls(description) }
+}
+
+/// A table as programs and spreadsheets save it: with commas, semicolons, tabs or bars, below a title or not.
+struct TextTable {
+    /// One line; a cell is found by the name of its column.
+    struct Row {
+        /// From 1; for messages.
+        var place: String
+        var columns: [String: Int]
+        var cells: [String]
+        /// Whether a comma in a number may be its decimal point.
+        var hasDecimalComma = false
+
+        /// The first of these columns that is there and not empty.
+        func cell(_ names: [String]) -> (name: String, text: String)? {
+            for name in names {
+                if let index = columns[name], index < cells.count, !cells[index].isEmpty { return (name, cells[index]) }
+            }
+            return nil
+        }
+
+        subscript(names: String...) -> String? { cell(names)?.text }
+
+        func problem(_ column: String, _ message: String) -> TableProblem {
+            TableProblem("\(place), \(column): \(message).")
+        }
+
+        func missing(_ column: String) -> TableProblem { problem(column, "it is empty; fill it in") }
+
+        /// A number within a range, or what `unit` makes of another text; nil for an empty cell.
+        func number(
+            _ names: String...,
+            in range: ClosedRange<Double>,
+            unit: ((String) throws -> Double)? = nil
+        ) throws(TableProblem) -> Double? {
+            guard let (name, written) = cell(names) else { return nil }
+            var text = written
+            if hasDecimalComma, let mark = text.lastIndex(where: { $0 == "," || $0 == "." }) {
+                // Three digits behind the mark may be thousands.
+                guard
+                    text[mark...].count != 4 || text.hasPrefix("0") || !text[mark...].dropFirst().allSatisfy(\.isNumber)
+                else {
+                    let (whole, part) = (text.filter(\.isNumber), text.replacing(",", with: ".") + "0")
+                    throw problem(name, "'\(written)' can mean two things; write \(whole) or \(part)")
+                }
+                text = text.replacing(",", with: ".")
+            }
+            var value = Double(text)
+            if value == nil, let unit {
+                do { value = try unit(text) } catch { throw problem(name, "\(error)") }
+            }
+            guard let value, range.contains(value) else {
+                let (least, most) = (range.lowerBound.documentText, range.upperBound.documentText)
+                throw problem(name, "it is '\(written)'; write a number from \(least) to \(most)")
+            }
+            return value
+        }
+
+        /// A whole number from 0 on; nil for an empty cell.
+        func count(_ name: String, limit: Int) throws(TableProblem) -> Int? {
+            guard let value = try number(name, in: 0...Double(limit)) else { return nil }
+            guard value == value.rounded() else { throw problem(name, "it is \(value); write a whole number") }
+            return Int(value)
+        }
+
+        /// Seconds, or a length with units, by default of ten years at most; nil for an empty cell.
+        func seconds(_ name: String, least: Double = 0, most: Double = 3.2e8) throws(TableProblem) -> Double? {
+            try number(name, in: least...most) { try Duration(text: $0).inSeconds }
+        }
+    }
+
+    /// In small letters, with `_` for spaces.
+    let columns: [String]
+    private let separator: UInt8
+    private let lines: ArraySlice<Substring.UTF8View>
+
+    /// Takes the first of fifty lines whose names are those of a header; nil when there is none.
+    init?(_ text: String, isHeader: ([String]) -> Bool) {
+        for (index, line) in text.lines(limit: 50).enumerated() {
+            for separator in ",;\t|".utf8 {
+                let names = Self.cells(of: line, separator).map { String($0.lowercased().map { $0 == " " ? "_" : $0 }) }
+                guard isHeader(names) else { continue }
+                (columns, self.separator, self.lines) = (names, separator, text.lines()[(index + 1)...])
+                return
+            }
+        }
+        return nil
+    }
+
+    /// Goes through all rows but empty ones and comments.
+    func forEachRow(_ body: (Row) throws(TableProblem) -> Void) throws(TableProblem) {
+        var numbers: [String: Int] = [:]
+        for (index, name) in columns.enumerated() where !name.isEmpty {
+            guard numbers.updateValue(index, forKey: name) == nil else {
+                throw TableProblem("line \(lines.startIndex) has the column \(name) twice; remove one.")
+            }
+        }
+        for index in lines.indices where lines[index].first != UInt8(ascii: "#") {
+            let cells = Self.cells(of: lines[index], separator)
+            guard let last = cells.lastIndex(where: { !$0.isEmpty }) else { continue }
+            guard last < columns.count else {
+                throw TableProblem(
+                    "line \(index + 1) has \(last + 1) cells, and the header \(columns.count); put a cell that has a "
+                        + "'\(Character(Unicode.Scalar(separator)))' in it between double quotes."
+                )
+            }
+            let hasDecimalComma = separator == UInt8(ascii: ";")
+            try body(Row(place: "line \(index + 1)", columns: numbers, cells: cells, hasDecimalComma: hasDecimalComma))
+        }
+    }
+
+    /// Quotes as in RFC 4180, within one line; `sacct`, which writes bars, knows none.
+    private static func cells(of line: Substring.UTF8View, _ separator: UInt8) -> [String] {
+        let (quote, space) = (UInt8(ascii: "\""), UInt8(ascii: " "))
+        var (cells, cell, isQuoted, before) = ([String](), [UInt8](), false, UInt8(0))
+        func finish() {
+            while cell.last == space { cell.removeLast() }
+            cells.append(String(decoding: cell, as: UTF8.self))
+            cell.removeAll(keepingCapacity: true)
+        }
+        for byte in line {
+            defer { before = byte }
+            if byte == quote, separator != UInt8(ascii: "|"), isQuoted || cell.isEmpty || before == quote {
+                if !isQuoted, before == quote { cell.append(quote) }
+                isQuoted.toggle()
+            } else if byte == separator, !isQuoted {
+                finish()
+            } else if byte != space || !cell.isEmpty {
+                cell.append(byte)
+            }
+        }
+        finish()
+        return cells
+    }
+}
+
+extension String {
+    /// Its first lines, empty ones too; by bytes, since a trace may have millions.
+    func lines(limit: Int = .max) -> [Substring.UTF8View] {
+        let lines = self[...].utf8.split(
+            separator: UInt8(ascii: "\n"),
+            maxSplits: limit,
+            omittingEmptySubsequences: false
+        )
+        return Array(lines.prefix(limit))
+    }
+}

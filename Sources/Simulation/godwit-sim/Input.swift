@@ -1,0 +1,21 @@
+import JobModel
+import FoundationEssentials
+
+/// A failure that is no mistake in the arguments, so that no usage is printed with it.
+struct InputError: Error, CustomStringConvertible {
+    var description: String
+}
+
+/// Reads a text file however it was saved; what `parse` throws is told with the file's name.
+func readFile<Value>(_ path: String, _ parse: (String) throws -> Value) throws -> Value {
+    let name = escapingControls(path)
+    guard let data = FileManager.default.contents(atPath: path) else {
+        throw InputError(description: "Cannot read \(name): check that it is a file, and readable.")
+    }
+    guard !data.starts(with: [0x1F, 0x8B]) else { throw InputError(description: "\(name) is packed; gunzip it first.") }
+    do {
+        return try parse(SavedText.read(Array(data)))
+    } catch {
+        throw InputError(description: "\(name): \(error)")
+    }
+}

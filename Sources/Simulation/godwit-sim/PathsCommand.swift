@@ -1,0 +1,56 @@
+import ArgumentParser
+import JobModel
+import ClusterSim
+
+/// How gateways find their paths.
+struct PathsCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "paths",
+        abstract: "Fail gateways and lines; count loops, and measure paths and the time to heal.",
+        discussion: """
+            Random lines of 1 to 20 ms each way that lose 1 %. A gateway, a line or one direction of a line that is in use \
+            falls silent; after four such all is mended. Stretch is a path's length over that of the shortest. Fails if \
+            there was a loop, or no healing.
+            """
+    )
+
+    @Option(help: "One seed or a range: each is a run.")
+    var seeds = "1..10"
+    @Option(help: "Gateways, 4 to 500; as many paths are watched.")
+    var gateways = 100
+    @Option(help: "Failures in a run, 1 to 1000.")
+    var failures = 12
+    @Option(name: .shortAndLong, help: "table or json.")
+    var output = OutputFormat.table
+
+    func run() throws {
+        guard let range = ClusterCommand.range(seeds) else {
+            throw ValidationError("--seeds is a number or a range such as 1..20.")
+        }
+        guard (4...500).contains(gateways) else { throw ValidationError("--gateways must be 4 to 500.") }
+        guard (1...1000).contains(failures) else { throw ValidationError("--failures must be 1 to 1000.") }
+        let studies = range.map {
+            PathStudy(gateways: gateways, pairs: gateways, failures: failures, pause: 9000, seed: $0)
+        }
+        let (times, loops) = (studies.flatMap(\.healingMilliseconds), studies.map(\.loopCount).reduce(0, +))
+        func row(_ name: String, _ values: [Double], decimals: Int) -> [String] {
+            let sorted = values.sorted()
+            return [name, "\(sorted.count)"]
+                + [50, 99, 100].map {
+                    sorted.isEmpty ? "-" : sorted[(sorted.count - 1) * $0 / 100].text(decimals: decimals)
+                }
+        }
+        switch output {
+        case .json: try printJSON(studies)
+        case .table:
+            printTable(
+                ["measure", "count", "median", "p99", "worst"],
+                [
+                    row("healing, ms", times.map { Double($0) }, decimals: 0),
+                    row("stretch", studies.flatMap(\.stretches), decimals: 2), ["loops", "\(loops)", "-", "-", "-"],
+                ]
+            )
+        }
+        if loops > 0 || times.contains(PathStudy.patience) { throw ExitCode.failure }
+    }
+}

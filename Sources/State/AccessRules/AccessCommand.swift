@@ -1,0 +1,36 @@
+package import JobModel
+import StateCore
+
+/// Changes what administrators allow.
+package enum AccessCommand: SubsystemCommand {
+    /// Closes gates, or opens them again; `by` is nil when a new cluster begins closed.
+    case setGates([AccessGate], closed: Bool, by: UserID?, time: Timestamp)
+    /// Allows a path, instead of what was said of it for the same user.
+    case allowPath(AllowedPath, by: UserID, time: Timestamp)
+    /// Takes back what was said of a path for one user, or for all.
+    case withdrawPath(String, user: UserID?, by: UserID, time: Timestamp)
+    /// Says which account a user's name stands for; nil for none.
+    case setAccount(Account?, user: UserID, by: UserID, time: Timestamp)
+    /// Opens an address for forwarding, or closes it again.
+    case setAddress(OpenAddress, isOpen: Bool, by: UserID, time: Timestamp)
+    /// Says which nodes may vote; empty for any.
+    case allowVoters([NodeID], by: UserID, time: Timestamp)
+    /// Says where files run that name no image.
+    case setScripts(ScriptRules, by: UserID, time: Timestamp)
+
+    /// The names in the stored form.
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case setGates, allowPath, withdrawPath, setAccount, setAddress, allowVoters, setScripts
+    }
+
+    package var requiredVersion: Int { if case .setScripts = self { 9 } else { 8 } }
+
+    package var time: Timestamp? {
+        switch self {
+        case .setGates(_, _, _, let time), .allowPath(_, _, let time), .withdrawPath(_, _, _, let time),
+            .setAccount(_, _, _, let time), .setAddress(_, _, _, let time), .allowVoters(_, _, let time),
+            .setScripts(_, _, let time):
+            time
+        }
+    }
+}

@@ -1,0 +1,168 @@
+package import JobModel
+package import StateCore
+
+/// Something that earlier releases allowed, and that an upgraded cluster allows until an administrator closes it.
+package enum AccessGate: String, Sendable, Codable, CaseIterable {
+    /// A user's act that reaches the leader without a signature, on the word of the agent that passed it on.
+    case unsignedActs
+    /// Any path of a node, for any job.
+    case paths
+
+    /// What administrators call it.
+    package var name: String {
+        switch self {
+        case .unsignedActs: "unsigned-acts"
+        case .paths: "paths"
+        }
+    }
+}
+
+/// Where files of other systems run that name no image.
+package struct ScriptRules: Sendable, Codable, Equatable {
+    /// What `image:` takes, or a folder with a root file system if it ends with a slash; nil for none.
+    package var image: String?
+    /// Whether jobs may run among the node's own programs.
+    package var runsOnNodes: Bool
+
+    package init(image: String? = nil, runsOnNodes: Bool = false) {
+        (self.image, self.runsOnNodes) = (image, runsOnNodes)
+    }
+}
+
+/// What administrators allow.
+package struct AccessPolicy: Sendable, Codable, Equatable {
+    /// In the order of their declaration.
+    package private(set) var closedGates: [AccessGate] = []
+    /// Sorted by path, then by user.
+    package private(set) var paths: [AllowedPath] = []
+    /// By the names of users.
+    package private(set) var accounts: [String: Account] = [:]
+    /// The nodes that may vote, sorted; empty when any may.
+    package private(set) var voters: [NodeID] = []
+    /// Left out of the stored form until one is opened.
+    private var addresses: [OpenAddress]?
+    /// Nil until an administrator says something.
+    package private(set) var scripts: ScriptRules?
+
+    /// Most paths, most accounts, and most addresses.
+    package static let entryLimit = 2048
+    /// Most bytes of a path.
+    package static let pathLimit = 1024
+
+    /// Allows what earlier releases allowed.
+    package init() {}
+
+    /// Whether what a gate stands for is refused.
+    package func isClosed(_ gate: AccessGate) -> Bool { closedGates.contains(gate) }
+
+    /// The account that a user's name stands for.
+    package func account(of user: UserID) -> Account? { accounts[user.rawValue] }
+
+    /// Where users may forward to, the oldest first.
+    package var openAddresses: [OpenAddress] { addresses ?? [] }
+
+    /// Whether administrators let a node vote.
+    package func mayVote(_ node: NodeID) -> Bool { voters.isEmpty || voters.contains(node) }
+
+    /// Carries a command out, or refuses it and changes nothing.
+    package mutating func apply(_ command: AccessCommand, audit: inout AuditLog) throws(Refusal) -> Acceptance {
+        switch command {
+        case .setGates(let gates, let closed, let user, let time):
+            for gate in gates where isClosed(gate) != closed {
+                audit.add(
+                    "Gate \(gate.name) is \(closed ? "closed" : "open").",
+                    by: user?.rawValue ?? "leader",
+                    at: time
+                )
+            }
+            closedGates = AccessGate.allCases.filter { gates.contains($0) ? closed : isClosed($0) }
+        case .allowPath(let allowed, let by, let time):
+            audit.add(try allow(allowed), by: by.rawValue, at: time)
+        case .withdrawPath(let path, let user, let by, let time):
+            audit.add(try withdraw(path, from: user), by: by.rawValue, at: time)
+        case .setAccount(let account, let user, let by, let time):
+            audit.add(try set(account, of: user), by: by.rawValue, at: time)
+        case .setAddress(let address, let isOpen, let by, let time):
+            audit.add(try set(address, isOpen: isOpen), by: by.rawValue, at: time)
+        case .setScripts(let rules, let by, let time):
+            scripts = rules == ScriptRules() ? nil : rules
+            let image = rules.image.map { "The default image is \($0)" } ?? "There is no default image"
+            audit.add(
+                "\(image); jobs may \(rules.runsOnNodes ? "" : "not ")use the nodes' own programs.",
+                by: by.rawValue,
+                at: time
+            )
+        case .allowVoters(let nodes, let by, let time):
+            voters = Set(nodes).sorted()
+            let who = voters.isEmpty ? "Any node" : "Only " + voters.map(\.rawValue).joined(separator: ", ")
+            audit.add("\(who) may vote.", by: by.rawValue, at: time)
+        }
+        return Acceptance()
+    }
+
+    // MARK: Changes, each with its sentence for the audit
+
+    private mutating func allow(_ wanted: AllowedPath) throws(Refusal) -> String {
+        let (path, bytes) = (NodePath(wanted.path), wanted.path.utf8)
+        guard bytes.first == UInt8(ascii: "/"), path.isDirect, bytes.count <= Self.pathLimit,
+            bytes.allSatisfy({ $0 >= 0x20 })
+        else {
+            throw Refusal(
+                .invalid,
+                "Write the path from the root, without '.', '..' and control characters, in \(Self.pathLimit) bytes."
+            )
+        }
+        let others = paths.filter { $0.user != wanted.user || NodePath($0.path) != path }
+        guard others.count < Self.entryLimit else {
+            throw Refusal(.exhausted, "\(Self.entryLimit) paths are allowed already; allow a folder above several.")
+        }
+        paths = others + [AllowedPath(path.text, isWritable: wanted.isWritable, user: wanted.user)]
+        paths.sort { ($0.path, $0.user?.rawValue ?? "") < ($1.path, $1.user?.rawValue ?? "") }
+        return "Jobs of \(Self.name(wanted.user)) may \(wanted.isWritable ? "read and write" : "read") \(path.text)."
+    }
+
+    private mutating func withdraw(_ path: String, from user: UserID?) throws(Refusal) -> String {
+        guard let index = paths.firstIndex(where: { $0.user == user && NodePath($0.path) == NodePath(path) }) else {
+            throw Refusal(.notFound, "\(path) is not listed for \(Self.name(user)); `godwit access show` has the list.")
+        }
+        return "Path \(paths.remove(at: index).path) is no longer listed for \(Self.name(user))."
+    }
+
+    private mutating func set(_ account: Account?, of user: UserID) throws(Refusal) -> String {
+        guard let account else {
+            guard accounts.removeValue(forKey: user.rawValue) != nil else {
+                throw Refusal(.notFound, "User \(user) has no account; `godwit access show` has the list.")
+            }
+            return "User \(user) stands for no account any more."
+        }
+        guard account.isValid else {
+            throw Refusal(
+                .invalid,
+                "An account has numbers up to \(Int32.max), and at most \(Account.groupLimit) further groups."
+            )
+        }
+        guard accounts.count < Self.entryLimit || self.account(of: user) != nil else {
+            throw Refusal(.exhausted, "\(Self.entryLimit) users have accounts already; remove one first.")
+        }
+        accounts[user.rawValue] = account
+        let groups = account.groups.map { ", group \($0)" }.joined()
+        return "User \(user) stands for the account \(account)\(groups)."
+    }
+
+    private mutating func set(_ address: OpenAddress, isOpen: Bool) throws(Refusal) -> String {
+        let others = openAddresses.filter { $0 != address }
+        guard isOpen || others.count < openAddresses.count else {
+            throw Refusal(.notFound, "\(address) is not listed; `godwit access show` has the list.")
+        }
+        guard others.count < Self.entryLimit else {
+            throw Refusal(
+                .exhausted,
+                "\(Self.entryLimit) addresses are open already; open a network in place of several."
+            )
+        }
+        addresses = others + (isOpen ? [address] : [])
+        return "Users may \(isOpen ? "" : "no longer ")forward to \(address)."
+    }
+
+    private static func name(_ user: UserID?) -> String { user?.rawValue ?? "all users" }
+}

@@ -1,0 +1,38 @@
+package import JobModel
+
+/// A file or folder of the nodes that jobs may use, with all that is below it.
+package struct AllowedPath: Sendable, Codable, Hashable {
+    /// Absolute, without `.`, `..` and needless slashes.
+    package let path: String
+    /// Whether a job may mount it for writing.
+    package let isWritable: Bool
+    /// Whose jobs; nil means those of every user who has an account.
+    package let user: UserID?
+
+    /// Takes the values as they are; the policy checks them.
+    package init(_ path: String, isWritable: Bool = false, user: UserID? = nil) {
+        (self.path, self.isWritable, self.user) = (path, isWritable, user)
+    }
+}
+
+/// A path as the kernel compares it: name by name and byte by byte.
+///
+/// Strings would take two spellings of one letter for equal, and a slash with an accent for no slash.
+package struct NodePath: Sendable, Equatable {
+    /// From the root.
+    package var names: [[UInt8]]
+
+    /// Cuts a path at its slashes.
+    package init(_ path: String) { names = path.utf8.split(separator: UInt8(ascii: "/")).map(Array.init) }
+
+    /// Whether the other is this one, or below it by names alone.
+    package func contains(_ other: NodePath) -> Bool { other.isDirect && other.names.starts(with: names) }
+
+    /// Whether one of the two contains the other.
+    package func overlaps(_ other: NodePath) -> Bool { contains(other) || other.contains(self) }
+
+    /// Absolute, without needless slashes.
+    package var text: String { "/" + String(decoding: Array(names.joined(separator: "/".utf8)), as: UTF8.self) }
+
+    var isDirect: Bool { !names.contains { $0.elementsEqual(".".utf8) || $0.elementsEqual("..".utf8) } }
+}

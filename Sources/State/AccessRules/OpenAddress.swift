@@ -1,0 +1,26 @@
+package import JobModel
+
+/// A TCP port in the nodes' networks to which users who are no administrators may forward connections.
+package struct OpenAddress: Sendable, Codable, Hashable, CustomStringConvertible {
+    /// By its first address.
+    package let network: IPv4Prefix
+    /// A TCP port.
+    package let port: UInt16
+    /// The node that connects, since one address can be another machine in each site; nil means any.
+    package let node: NodeID?
+
+    /// Takes any address of the network.
+    package init(_ network: IPv4Prefix, port: UInt16, node: NodeID? = nil) {
+        (self.network, self.port, self.node) = (network.network, port, node)
+    }
+
+    /// Whether it lets a node connect there.
+    ///
+    /// Services on a loopback trust whoever reaches them, so no wider network opens that by the way.
+    package func covers(_ address: IPv4Address, port: UInt16, from node: NodeID) -> Bool {
+        port == self.port && self.node ?? node == node && network.contains(address)
+            && (address.isForInterfaces || network.length >= 8)
+    }
+
+    package var description: String { "\(network):\(port) from \(node.map { "node \($0)" } ?? "any node")" }
+}

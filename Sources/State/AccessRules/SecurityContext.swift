@@ -1,0 +1,161 @@
+package import JobModel
+
+/// What of a node one job may use, and with whose rights; the leader and the job's node both judge by it.
+package struct SecurityContext: Sendable, Hashable {
+    /// Who submitted the job.
+    package let user: UserID
+    package let account: Account
+    let paths: [AllowedPath]
+    /// Whether the user's name has come to stand for another account, or none, since the job was accepted.
+    var isOutdated = false
+    /// Whether administrators let jobs run among the node's own programs.
+    var mayRunOnNodeFiles = false
+
+    /// `paths` are those that are allowed to this user.
+    package init(user: UserID, account: Account, paths: [AllowedPath]) {
+        (self.user, self.account, self.paths) = (user, account, paths)
+    }
+
+    /// Refuses a job that names a path which is not allowed, or wants to be another than the account.
+    package func check(_ job: JobSpecification) throws(AccessDenial) {
+        guard !isOutdated else {
+            let groups = account.groups.map { " --group \($0)" }.joined() + (account.isRoot ? " --allow-root" : "")
+            throw AccessDenial(
+                "The job was accepted for the account \(account), which \(user) does not stand for any more.",
+                remedy: "Submit it anew, or ask an administrator for "
+                    + "`godwit access accounts set \(user) \(account)\(groups)`."
+            )
+        }
+        if job.runsOnNodeFiles, !mayRunOnNodeFiles || account.isRoot {
+            throw AccessDenial(
+                "Jobs of \(user) may not run among the node's own programs.",
+                remedy:
+                    "Name an image. An administrator allows it with `godwit access scripts --on-nodes`, while the gate "
+                    + "paths is closed, and to accounts without the number 0."
+            )
+        }
+        if let folder = job.outputFolder { try check(folder, isWritten: true) }
+        for mount in job.mounts { try check(mount.source, isWritten: !mount.isReadOnly) }
+        for path in job.pathsOnNode { try check(path, isWritten: false) }
+        if job.seesNode, let wanted = job.container.furtherCapabilities.first {
+            throw AccessDenial(
+                "A job of \(user) with a mount or root file system of the node has no capabilities, so not \(wanted).",
+                remedy: "Leave `capabilities.add` out, or ask an administrator for the right admin."
+            )
+        }
+        if job.seesNode, let wanted = job.user, !["\(account.uid)", "\(account)"].contains(wanted) {
+            throw AccessDenial(
+                "A job of \(user) with a mount or root file system of the node runs as \(account), not as '\(wanted)'.",
+                remedy: "Leave `user` out, or ask an administrator for another account or the right admin."
+            )
+        }
+    }
+
+    /// What a job among the node's own programs sees besides its mounts: all that is open to its user.
+    package func openFolders(beside mounts: [JobSpecification.Mount]) -> [JobSpecification.Mount] {
+        var open: [JobSpecification.Mount] = []
+        for path in Set(paths.map(\.path)).sorted() where path != "/" && !mounts.contains(where: { $0.target == path })
+        {
+            let isWritable = (try? check(path, isWritten: true)) != nil
+            open.append(.init(source: path, target: path, isReadOnly: !isWritable))
+        }
+        return open
+    }
+
+    /// Refuses a path that is not allowed; it is judged by its names, so a node asks again when it has followed links.
+    package func check(_ path: String, isWritten: Bool) throws(AccessDenial) {
+        let wanted = NodePath(path)
+        let covering = paths.filter { NodePath($0.path).contains(wanted) }
+        if covering.contains(where: { $0.isWritable || !isWritten }) { return }
+        let command = "`godwit access paths add \(Self.quoted(path)) --user \(user)\(isWritten ? " --writable" : "")`"
+        guard covering.isEmpty else {
+            throw AccessDenial(
+                "Jobs of \(user) may read \(path) but not write it.",
+                remedy: "Set `mounts.readOnly` if it is a mount, or ask an administrator for \(command)."
+            )
+        }
+        throw AccessDenial(
+            "Jobs of \(user) may not use \(path).",
+            remedy: "An administrator allows it with \(command)."
+        )
+    }
+
+    /// An administrator will paste it into a shell, and it is the user who chose it.
+    private static func quoted(_ path: String) -> String {
+        if path.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "/._-".contains($0)) }) { return path }
+        return "'" + path.unicodeScalars.map { $0 == "'" ? #"'\''"# : String($0) }.joined() + "'"
+    }
+}
+
+/// Something that administrators have not allowed.
+package struct AccessDenial: Error, Equatable, CustomStringConvertible {
+    /// What is missing, as a sentence.
+    package let reason: String
+    /// Who can give it and how, as a sentence.
+    package let remedy: String
+
+    init(_ reason: String, remedy: String) { (self.reason, self.remedy) = (reason, remedy) }
+
+    package var description: String { "\(reason) \(remedy)" }
+}
+
+extension JobSpecification {
+    /// Whether files of the node show in its container, rather than a copy that was unpacked.
+    fileprivate var seesNode: Bool {
+        if case .rootFolder = image { true } else { !mounts.isEmpty }
+    }
+}
+
+extension AccessPolicy {
+    /// Judges the job of a user who is no administrator.
+    ///
+    /// - Returns: the account that the job is bound to for its life; nil when it needs none.
+    package func admit(_ job: JobSpecification, of user: UserID) throws(AccessDenial) -> Account? {
+        guard isClosed(.paths) || job.runsOnNodeFiles else { return nil }
+        // With every other transport skopeo reads files or stores of the node, as root.
+        if case .registry(let reference) = job.image, !reference.hasPrefix("docker://") {
+            throw AccessDenial(
+                "The image \(reference) would be read with the node's rights, which takes the right admin.",
+                remedy:
+                    "Name a registry (`docker://`), `image.ociLayout` or `image.ociArchive`, or ask an administrator."
+            )
+        }
+        guard let path = job.runsOnNodeFiles ? "the node's own programs" : job.pathsOnNode.first ?? job.outputFolder
+        else { return nil }
+        guard let account = account(of: user) else {
+            throw AccessDenial(
+                "The job uses \(path), and \(user) has no account on the nodes.",
+                remedy: "An administrator gives one with `godwit access accounts set \(user) UID:GID`."
+            )
+        }
+        try securityContext(of: user, boundTo: account).check(job)
+        return account
+    }
+
+    /// Judges the import of a checkpoint by a user who is no administrator.
+    package func admitImport(by user: UserID) throws(AccessDenial) {
+        guard isClosed(.paths) else { return }
+        throw AccessDenial(
+            "A checkpoint can name any account and any path, so its import takes the right admin, which \(user) lacks.",
+            remedy: "Ask an administrator who trusts the file to import it."
+        )
+    }
+
+    /// What holds now for a job that was bound to an account.
+    package func securityContext(of user: UserID, boundTo account: Account) -> SecurityContext {
+        guard isClosed(.paths) else {
+            return SecurityContext(user: user, account: account, paths: [AllowedPath("/", isWritable: true)])
+        }
+        var securityContext = SecurityContext(
+            user: user,
+            account: account,
+            paths: paths.filter { $0.user ?? user == user }
+        )
+        securityContext.mayRunOnNodeFiles = scripts?.runsOnNodes == true
+        let present = self.account(of: user)
+        securityContext.isOutdated =
+            present?.uid != account.uid || present?.gid != account.gid
+            || !Set(account.groups).isSubset(of: present?.groups ?? [])
+        return securityContext
+    }
+}

@@ -1,0 +1,23 @@
+package import JobModel
+
+// What can be read of arrays and schedules.
+extension ClusterState {
+    /// The tasks without a record that may start now, in their order; a command that names one gives it its record.
+    package func upcomingTasks(of array: JobID, limit: Int) -> [JobID] {
+        jobTable.upcomingTasks(of: array, limit: limit)
+    }
+
+    /// The record that a task will get; nil for any other identity.
+    package func unborn(_ id: JobID) -> JobRecord? { jobTable.unborn(id) }
+
+    /// What a leader proposes for the schedules that are due; `zone` reads its own files.
+    package func dueTurns(at now: Timestamp, zone: (String) -> ZoneRules? = { _ in nil }) -> [Command] {
+        jobTable.dueTurns(at: now, in: context, zone: zone).map(Command.flow)
+    }
+
+    /// The records that a run of a schedule is copied from: the schedule, or the jobs of its workflow.
+    package func templates(of schedule: JobRecord) -> [JobRecord] { jobTable.templates(of: schedule) }
+
+    /// What an agent that is alone proposes before it relies on the rules of version 10; nil when there is no need.
+    package var versionRaise: Command? { nodeTable.all.isEmpty && version < 10 ? .flow(.raiseVersion) : nil }
+}

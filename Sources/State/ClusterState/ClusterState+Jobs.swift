@@ -1,0 +1,122 @@
+package import JobModel
+
+// What can be read of jobs.
+extension ClusterState {
+    var context: JobContext { JobContext(nodes: nodeTable, version: version) }
+
+    /// The same state with these records in the place of its own: a large one is stored in parts.
+    package func replacingJobs(by jobs: [JobRecord]) -> ClusterState {
+        var state = self
+        state.jobTable.replaceJobs(by: jobs)
+        return state
+    }
+
+    /// The bounds of the state.
+    package var limits: StateLimits { jobTable.limits }
+
+    /// The number of the newest decision.
+    package var lastDecision: UInt64 { jobTable.lastDecision }
+
+    /// Every job, by rising submission time; copies them all.
+    package var jobs: [JobRecord] { jobTable.jobs }
+
+    /// Jobs that have not ended, by rising submission time; copies them all.
+    package var liveJobs: [JobRecord] { jobTable.liveJobs }
+
+    /// Live jobs without those that only wait, by rising submission time.
+    package var activeJobs: [JobRecord] { jobTable.activeJobs }
+
+    /// Live jobs that a node runs, ran last, is to begin, or takes part in the move of.
+    package func activeJobs(on node: NodeID) -> [JobRecord] { Array(jobs(in: .on(node))) }
+
+    /// Jobs that only wait, by rising submission time.
+    package var waitingJobs: JobSequence { jobs(in: .waiting) }
+
+    /// Those of them that have an objective.
+    package var waitingDeadlineJobs: [JobRecord] { Array(jobs(in: .waitingDeadline)) }
+
+    /// How many jobs only wait.
+    package var waitingJobCount: Int { count(of: .waiting) }
+
+    /// The jobs of a group by rising submission time, all or those after a mark.
+    package func jobs(in group: JobGroup, after mark: JobMark? = nil) -> JobSequence {
+        jobTable.jobs(in: group, after: mark)
+    }
+
+    /// How many jobs a group has.
+    package func count(of group: JobGroup) -> Int { jobTable.count(of: group) }
+
+    /// How many jobs are in a state.
+    package func jobCount(in state: JobState) -> Int { jobTable.jobCount(in: state) }
+
+    /// The jobs that were stored or removed between two states, sorted; takes time for those, not for all.
+    package func changedJobs(since older: ClusterState) -> [JobID] { jobTable.changedJobs(since: older.jobTable) }
+
+    /// The job of that name that has not ended.
+    package func liveJob(named name: String) -> JobRecord? { jobTable.liveJob(named: name) }
+
+    /// The number of the newest job that left for the archive.
+    package var lastArchived: UInt64 { jobTable.lastArchived }
+
+    /// How many more ended jobs the state has than it is to keep.
+    package var surplusJobCount: Int { jobTable.surplusJobCount }
+
+    /// How many jobs have not ended.
+    package var liveJobCount: Int { jobTable.liveJobCount }
+
+    /// How many jobs are known.
+    package var jobCount: Int { jobTable.jobCount }
+
+    /// Checkpoints whose files are to be deleted.
+    package var retiringCheckpoints: [(job: JobID, generation: CheckpointGeneration)] { jobTable.retiringCheckpoints }
+
+    /// Every address that a job has or has asked for, and that nobody else may have.
+    package var usedAddresses: Set<IPv4Address> { jobTable.usedAddresses }
+
+    /// What of a node a job may use now; nil for one that is bound to no account.
+    package func securityContext(of job: JobRecord) -> SecurityContext? {
+        job.account.map { access.securityContext(of: job.submitter, boundTo: $0) }
+    }
+
+    /// Says so when no node allows the capabilities of a job; `labels` are those of an agent that is alone.
+    package func refusal(ofCapabilitiesOf job: JobSpecification, alone labels: [Label]) -> String? {
+        let wanted = job.container.furtherCapabilities
+        guard !wanted.isEmpty else { return nil }
+        let offers = nodes.isEmpty ? [labels] : nodes.map(\.labels)
+        guard offers.allSatisfy({ job.container.capability(refusedBy: $0) != nil }) else { return nil }
+        return "No node allows a job to add \(wanted.joined(separator: " and ")). Ask for less in `capabilities.add`, "
+            + "or ask an administrator to extend `limits.capabilities` of an agent."
+    }
+
+    /// The longest grace that a job or one of its children names; nil when none names any.
+    package func ownGrace(of job: JobRecord) -> Duration? {
+        // Tasks and turns are as their parent.
+        let steps = job.flow?.steps == nil ? [] : Array(jobs(in: .children(of: job.id)))
+        return ([job] + steps).compactMap(\.specification.container.stopGrace).max()
+    }
+
+    /// The record of a job.
+    package func job(_ id: JobID) -> JobRecord? { jobTable.job(id) }
+
+    /// The job that a user's submission with this idempotency key made, while it is remembered.
+    package func job(submittedBy user: UserID, withKey key: String) -> JobID? {
+        jobTable.job(submittedBy: user, withKey: key)
+    }
+
+    /// Finds a job by the name of one that has not ended, by its identity, by the name of the newest ended one, or by
+    /// an identity's unambiguous beginning, in this order.
+    package func resolve(_ reference: String) throws(Refusal) -> JobRecord { try jobTable.resolve(reference) }
+
+    /// Jobs with a container on a node, or about to have one, by rising submission time: what a drain waits for.
+    package func jobsLeft(on node: NodeID) -> [JobRecord] { jobTable.jobsLeft(on: node) }
+
+    /// The nodes that alone have the checkpoint with which a queued job waits; empty when one of them is there, or it
+    /// waits with none.
+    package func absentHolders(for job: JobRecord) -> [NodeID] { jobTable.absentHolders(for: job, in: context) }
+
+    /// Why a job that has an address of its own cannot begin on a node that offers this; nil when it can, and for all
+    /// other jobs.
+    package func addressObstacle(to record: JobRecord, on network: NodeNetwork?) -> String? {
+        jobTable.addressObstacle(to: record, on: network)
+    }
+}

@@ -1,0 +1,130 @@
+package import JobModel
+
+// What the power of a machine means for its node.
+extension ClusterState {
+    /// The same state with these nodes in the place of those of their names, to ask what jobs would do with them.
+    package func supposing(_ supposed: [(node: NodeRegistration, settings: ClassSettings)]) -> ClusterState {
+        var copy = self
+        let names = Set(supposed.map(\.node.node))
+        let records = nodes.filter { !names.contains($0.node) } + supposed.map { NodeRecord($0.node) }
+        copy.nodeTable = NodeTable(records.sorted { $0.node < $1.node }, lastMember: nodeTable.lastMember)
+        for (registration, settings) in supposed { _ = copy.bind(registration.node, to: settings) }
+        return copy
+    }
+
+    /// Whether a node is a machine that nobody expects an answer of.
+    package func isMeantToBeAway(_ node: NodeID) -> Bool {
+        machines[node].map { $0.power != .on && $0.power != .draining } ?? false
+    }
+
+    mutating func accept(_ command: MachineCommand) throws(Refusal) -> Acceptance {
+        // A refusal may come after the first change.
+        var next = self
+        let acceptance = try next.carryOut(command)
+        self = next
+        return acceptance
+    }
+
+    private mutating func carryOut(_ command: MachineCommand) throws(Refusal) -> Acceptance {
+        var acceptance = Acceptance()
+        let before = machines
+        switch command {
+        case .setClass(let settings, let cluster, let draw, let user, let time):
+            let present = nodes.filter { $0.state != .left }.map(\.node)
+            try machines.set(settings, cluster: cluster, draw: draw, beside: present)
+            auditLog.add(
+                "Class \(settings.name) is set: \(settings.minimum) to \(settings.maximum) machines of provider "
+                    + "\(settings.provider) at site \(settings.site), \(settings.money(settings.price)) an hour.",
+                by: user.rawValue,
+                at: time
+            )
+        case .removeClass(let name, let user, let time):
+            try machines.remove(name)
+            auditLog.add("Class \(name) is removed.", by: user.rawValue, at: time)
+        case .scale(let verb, let name, let count, let user, let time):
+            auditLog.add(try machines.scale(verb, name, count: count, at: time), by: user.rawValue, at: time)
+        case .decideMachines(let decision):
+            try machines.take(decision)
+            for sentence in decision.sentences { auditLog.add(sentence, by: MachineTable.author, at: decision.time) }
+        case .enrol(let name, let token, let key, let time):
+            guard try machines.enrol(name, token: token, key: key) else { break }
+            auditLog.add("Machine \(name) gets its certificate.", by: MachineTable.author, at: time)
+        case .reclaim(let name, let time):
+            guard machines.reclaim(name, at: time) else { break }
+            auditLog.add(machines[name]?.reason ?? "", by: MachineTable.author, at: time)
+        case .withdrawPromise(let job, let sentence, let end, let time):
+            return try jobTable.withdrawPromise(to: job, sentence, end: end, at: time, in: context)
+        case .admitDeadline(let job, let sentence, let end, let time):
+            return try jobTable.admitDeadline(of: job, sentence, end: end, at: time, in: context)
+        }
+        let changed = machines.changed(since: before)
+        for name in changed {
+            try follow(name, from: before[name], at: command.time ?? .epoch, into: &acceptance)
+        }
+        // Every agent applies several commands for each machine that starts, so these must not visit every node.
+        let concerned = before.classes == machines.classes ? changed.filter { node($0) != nil } : nodes.map(\.node)
+        acceptance.changedNodes = Set(acceptance.changedNodes + concerned.filter { bind($0) }).sorted()
+        assert(isBound, "earlier releases bind every node here, and all members must come to the same state")
+        acceptance.changed = Set(acceptance.changed).sorted()
+        return acceptance
+    }
+
+    /// Whether each node's record has the labels, queues and rank that it would be given now.
+    private var isBound: Bool {
+        var copy = self
+        return !nodes.contains { copy.bind($0.node) }
+    }
+
+    private mutating func follow(
+        _ name: NodeID,
+        from old: MachineRecord?,
+        at time: Timestamp,
+        into acceptance: inout Acceptance
+    ) throws(Refusal) {
+        let (new, author) = (machines[name], UserID(rawValue: "leader"))
+        guard old?.power != new?.power || old?.suspends != new?.suspends else { return }
+        let isThere = node(name).map { $0.state != .left } ?? false
+        if new?.power == .stopping, node(name)?.state == .active, !jobsLeft(on: name).isEmpty {
+            throw Refusal(.stale, "Machine \(name) has a job again.")
+        }
+        let isGone = new?.token != old?.token || new?.power == .stopping && new?.suspends == false
+        if isGone, old?.key != nil, let settings = machines.settings(of: name) {
+            guard old?.power != .stopping || old?.suspends == true else { return }
+            if isThere {
+                let departure = NodeDeparture(node: name, by: author, abandonsCheckpoints: true, time: time)
+                acceptance.add(try accept(.nodeLeft(departure)))
+            }
+            let identity = "spiffe://\(machines.cluster)/site/\(settings.site)/node/\(name)"
+            let revocation = Revocation(.identity(identity), by: author, time: time, reason: "its machine has gone")
+            do {
+                acceptance.add(
+                    try trustRecords.apply(.revoke(revocation), keys: &keys, neededKeys: { [] }, audit: &auditLog)
+                )
+            } catch {
+                // A full list must not keep all machines on.
+                auditLog.add("The certificate of \(name) is not revoked. \(error)", by: MachineTable.author, at: time)
+            }
+            return
+        }
+        guard isThere else { return }
+        switch new?.power {
+        case .draining, .stopping:
+            acceptance.add(try accept(.drain(node: name, restartsJobs: false, by: author, time: time)))
+        // What somebody else has cordoned stays so.
+        case .on where old != nil, nil where old?.power != .on:
+            acceptance.add(try accept(.undrain(node: name, by: author, time: time)))
+        default: break
+        }
+    }
+}
+
+extension Acceptance {
+    fileprivate mutating func add(_ other: Acceptance) {
+        decisions += other.decisions
+        changed += other.changed
+        pruned += other.pruned
+        archived += other.archived
+        changedNodes += other.changedNodes
+        changedTrust = changedTrust || other.changedTrust
+    }
+}

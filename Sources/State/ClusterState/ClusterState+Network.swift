@@ -1,0 +1,92 @@
+package import JobModel
+
+// What the cluster's network means for nodes and jobs.
+
+extension ClusterState {
+    /// The nodes that have an address in the network, by name.
+    package var networkMembers: [NetworkMember] {
+        let served = Set(nodes.filter { $0.role == .gateway && $0.state != .left }.map(\.site))
+        var counts: [SiteID: Int] = [:]
+        return network.attachments.compactMap { attachment in
+            let (report, record) = (attachment.report, node(attachment.report.node))
+            guard let address = network.site(report.site)?.address(ofNode: attachment.index) else { return nil }
+            var member = NetworkMember(
+                node: report.node,
+                site: report.site,
+                address: address,
+                underlay: report.underlay
+            )
+            counts[report.site, default: 0] += 1
+            member.isGateway = served.contains(report.site) ? record?.role == .gateway : counts[report.site] ?? 0 <= 2
+            (member.isDraining, member.isLive) = (record?.isDraining ?? false, record?.state.isLive ?? true)
+            return member
+        }
+    }
+
+    /// What a node's interfaces and routes follow from; nil while it has no part in the network.
+    package func networkPlan(of node: NodeID) -> NetworkPlan? {
+        var plan = NetworkPlan(
+            of: node,
+            network,
+            members: networkMembers,
+            containers: jobs(in: .addressed).compactMap(\.placedAddress)
+        )
+        plan?.guests = perimeter.guests
+        return plan
+    }
+
+    mutating func accept(_ command: NetworkCommand) throws(Refusal) -> Acceptance {
+        var concerned = nodes
+        if case .reportNetwork(let report) = command, !nodes.isEmpty {
+            guard let record = node(report.node), record.state != .left, record.site == report.site else {
+                throw Refusal(.stale, "Node \(report.node) is not of site \(report.site).")
+            }
+            concerned = [record]
+        }
+        try network.apply(command, in: { [self] in networkContext }, audit: &auditLog)
+        if network.settings == nil { perimeter.removeGuests() }
+        var acceptance = Acceptance()
+        acceptance.changedNodes = concerned.map(\.node).filter { nodeTable.offer(network.offer(of: $0), on: $0) }
+        return acceptance
+    }
+
+    /// With what the node offers, if it begins a job and has no bridge that was made by hand.
+    func addressed(_ command: JobCommand) -> JobCommand {
+        // Every site would route an address with a prefix of 32 bits to whoever names it.
+        guard case .begin(let job, let node, let time, let named) = command,
+            named == nil || named?.isRouted == true || named?.subnet.length == 32
+        else { return command }
+        return .begin(job: job, node: node, time: time, network: network.offer(of: node))
+    }
+
+    var networkContext: NetworkContext {
+        var cluster = NetworkContext()
+        cluster.sites = knownSites
+        cluster.jobs = jobs(in: .addressed).compactMap { job in job.routedAddress.map { ($0, job.specification.name) } }
+        for record in nodes where record.state != .left {
+            let host = record.address[..<(record.address.lastIndex(of: ":") ?? record.address.endIndex)]
+            let reported = network.attachment(of: record.node)?.report.underlay
+            if let address = reported ?? IPAddress(String(host.filter { !"[]".contains($0) })) {
+                cluster.machines.append((IPPrefix(address), "the address of node \(record.node)"))
+            }
+            if let bridge = record.network, bridge.isRouted != true {
+                cluster.machines.append((IPPrefix(bridge.subnet), "the network.subnet of node \(record.node)"))
+            }
+        }
+        return cluster
+    }
+}
+
+extension JobRecord {
+    /// Its address, if that is one of the cluster's network.
+    package var routedAddress: IPv4Address? { address?.isRouted == true ? address?.address : nil }
+
+    /// Where packets for that address go: from the hand-over of a move on, to its destination.
+    package var placedAddress: PlacedAddress? {
+        guard let routedAddress, let node else { return nil }
+        var placed = PlacedAddress(address: routedAddress, node: node, job: id, name: specification.name)
+        placed.isArriving = migration?.phase == .handedOver
+        placed.owner = submitter
+        return placed
+    }
+}

@@ -1,0 +1,42 @@
+package import JobModel
+
+// Who helps to bring a machine about.
+extension ClusterState {
+    /// The agents that administrators chose for a class, as far as they are there and have its provider.
+    package func agents(for settings: ClassSettings) -> [NodeID] {
+        settings.via.filter { node($0).map { $0.state == .active && $0.has(provider: settings.provider) } ?? false }
+    }
+
+    /// The agents that can sign for a new machine, those of its site first; machines themselves are not asked.
+    package func issuers(for settings: ClassSettings) -> [NodeID] {
+        let all = nodes.filter { $0.state == .active && $0.isIssuer && $0.machineRank == nil }
+        return (all.filter { $0.site == settings.site } + all.filter { $0.site != settings.site }).map(\.node)
+    }
+
+    /// Where a new machine joins: at up to five nodes of its site that stay, gateways first.
+    package func seeds(for settings: ClassSettings) -> [String] {
+        guard settings.join.isEmpty else { return settings.join }
+        let all = nodes.filter { $0.state == .active && $0.site == settings.site && $0.machineRank == nil }
+        return (all.filter { $0.role == .gateway } + all.filter { $0.role != .gateway }).prefix(5).map(\.address)
+    }
+
+    /// Why no machine of a class can be started now, with the remedy; nil when one can.
+    package func obstacle(to settings: ClassSettings) -> String? {
+        let why: String
+        if agents(for: settings).isEmpty {
+            let via = settings.via.map(\.rawValue).joined(separator: ", ")
+            why = "no agent with provider \(settings.provider) is there. Start \(via), or name another with --via"
+        } else if sites[settings.site].cutOffSince != nil {
+            why = "site \(settings.site) is cut off. `godwit site show \(settings.site)` says more"
+        } else if !settings.nodes.isEmpty {
+            return nil
+        } else if issuers(for: settings).isEmpty {
+            why = "no agent can issue their certificates. Give one `identity.issuer`, from `godwit ca delegate`"
+        } else if seeds(for: settings).isEmpty {
+            why = "site \(settings.site) has no node to join at. Start its gateway, or name one with --join"
+        } else {
+            return nil
+        }
+        return "Class \(settings.name) starts no machines: \(why)."
+    }
+}

@@ -1,0 +1,57 @@
+package import JobModel
+
+/// That the cluster began again from the log of one node, after a majority of its voters was lost for good.
+package struct Recovery: Sendable, Codable, Equatable {
+    /// Names the history from here on; never 0.
+    package var lineage: UInt64
+    /// Whose log it was.
+    package var node: NodeID
+    package var time: Timestamp
+    /// The numbers of the other nodes that were there, sorted; they never speak again.
+    package internal(set) var formerMembers: [UInt64] = []
+
+    /// Takes the values as they are.
+    package init(lineage: UInt64, node: NodeID, time: Timestamp) {
+        (self.lineage, self.node, self.time) = (lineage, node, time)
+    }
+}
+
+extension ClusterState {
+    /// Names the history that this state belongs to: 0 from the founding on, another number from each recovery on.
+    ///
+    /// Members of two histories must not hear each other: each side has acknowledged what the other does not know.
+    package var lineage: UInt64 { recovery?.lineage ?? 0 }
+
+    /// Nodes of before the recovery that have not been declared lost since, by name: their right to run containers may
+    /// go on.
+    ///
+    /// While there is one, nobody may start a container: what the log of the one node says about where jobs are may be
+    /// out of date.
+    package var unsettledNodes: [NodeID] { nodes.filter(isUnsettled).map(\.node) }
+
+    /// Whether the right of a node of before the recovery may go on.
+    package var isSettling: Bool { recovery != nil && nodeTable.all.contains(where: isUnsettled) }
+
+    func isUnsettled(_ record: NodeRecord) -> Bool {
+        record.state.isLive && recovery?.formerMembers.contains(record.member) == true
+    }
+
+    /// Begins a new history in which only one node is there, with a new number.
+    ///
+    /// No command, since nobody else is to apply it: it is done to the state that the new history begins with. The
+    /// other nodes stay as they are, until the leader has waited for as long as for any node that does not answer, and
+    /// declares them lost.
+    package mutating func begin(_ recovery: Recovery, member: UInt64) {
+        var recovery = recovery
+        recovery.formerMembers = nodes.filter { $0.node != recovery.node && $0.state.isLive }.map(\.member).sorted()
+        self.recovery = recovery
+        nodeTable.renumber(recovery.node, as: member)
+        auditLog.add(
+            "The cluster begins anew from the log of node \(recovery.node) alone (`godwitd recover`); what the others "
+                + "had accepted and it"
+                + "had not is gone.",
+            by: "node:\(recovery.node)",
+            at: recovery.time
+        )
+    }
+}

@@ -1,0 +1,114 @@
+package import JobModel
+
+/// Seals what only voters may read; it concerns keys, nodes and jobs, and only a leader proposes it.
+package enum SealingCommand: SubsystemCommand {
+    /// Says which key secrets are sealed with for a node, should it vote.
+    case publishSealingKey(node: NodeID, member: UInt64, publicKey: String)
+    /// Adds the next checkpoint key.
+    case addSealedKey(number: UInt64, shares: [KeyShare], gossipKey: UInt16, time: Timestamp)
+    /// Says anew who can open a checkpoint key.
+    case shareKey(number: UInt64, shares: [KeyShare])
+    /// Replaces the values of a job's environment, plain or sealed.
+    case sealEnvironment(job: JobID, environment: SealedEnvironment)
+
+    /// The names in the stored form.
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case publishSealingKey, addSealedKey, shareKey, sealEnvironment
+    }
+
+    /// The version of the state that brought these.
+    package static let version = 8
+
+    package var requiredVersion: Int {
+        if case .sealEnvironment(_, let environment) = self, environment.hasParts { 10 } else { Self.version }
+    }
+
+    package var time: Timestamp? { if case .addSealedKey(_, _, _, let time) = self { time } else { nil } }
+}
+
+/// The nodes' public sealing keys, and who has to erase what from its files.
+///
+/// Erasures are numbered, so that an agent can note on its disk how far it has come.
+struct SealingRecords: Sendable, Codable, Equatable {
+    struct Recipient: Sendable, Codable, Equatable {
+        var node: NodeID
+        var member: UInt64
+        var publicKey: String
+        /// When this node last lost a share.
+        var erasure = 0
+    }
+
+    var recipients: [Recipient] = []
+    var lastErasure = 0
+    /// When a secret was last sealed that every agent had.
+    var erasureForAll = 0
+
+    mutating func eraseEverywhere() {
+        lastErasure += 1
+        erasureForAll = lastErasure
+    }
+
+    mutating func erase(at former: Set<String>) {
+        for index in recipients.indices where former.contains(recipients[index].publicKey) {
+            lastErasure += 1
+            recipients[index].erasure = lastErasure
+        }
+    }
+}
+
+extension ClusterState {
+    /// Whether new secrets are sealed for the voters; it stays so.
+    package var sealsSecrets: Bool { keys.areSealed }
+
+    /// Whether the private parts of new jobs are encrypted too.
+    package var sealsParts: Bool { sealsSecrets && objection(toVersion: 10) == nil }
+
+    /// The checkpoint key with a number; nil when there is none any more.
+    package func checkpointKey(_ number: UInt64) -> CheckpointKey? { keys.all.first { $0.number == number } }
+
+    /// The public sealing key of a member of the Raft group; nil until it has told it.
+    package func sealingKey(of member: UInt64) -> String? {
+        sealing.recipients.first { $0.member == member }?.publicKey
+    }
+
+    /// The members that have told their key.
+    package var membersWithSealingKey: Set<UInt64> { Set(sealing.recipients.map(\.member)) }
+
+    /// The nodes that a key is sealed for, by name.
+    package func openers(of key: CheckpointKey) -> [NodeID] {
+        let recipients = key.recipients
+        return sealing.recipients.filter { recipients.contains($0.publicKey) }.map(\.node).sorted()
+    }
+
+    /// Rises whenever a node's older log and snapshots hold a secret that the state keeps from it; 0: never so far.
+    package func erasure(on node: NodeID) -> Int {
+        max(sealing.erasureForAll, sealing.recipients.first { $0.node == node }?.erasure ?? 0)
+    }
+
+    /// Jobs with an environment that is not sealed under a key, by identity.
+    package func jobs(notSealedUnder key: UInt64) -> [JobRecord] { jobTable.jobs(notSealedUnder: key) }
+
+    mutating func accept(_ command: SealingCommand) throws(Refusal) -> Acceptance {
+        switch command {
+        case .publishSealingKey(let node, let member, let publicKey):
+            guard nodeTable.all.isEmpty || self.node(withMember: member)?.node == node else {
+                throw Refusal(.conflict, "Member \(member) is not node \(node); a node tells only its own key.")
+            }
+            // Those of nodes that are forgotten go on this occasion.
+            sealing.recipients.removeAll { [nodeTable] in $0.node == node || nodeTable[$0.node] == nil }
+            sealing.recipients.append(.init(node: node, member: member, publicKey: publicKey))
+        case .addSealedKey(let number, let shares, let gossipKey, let time):
+            try keys.addSealed(number, shares: shares, gossipKey: gossipKey, at: time, audit: &auditLog)
+        case .shareKey(let number, let shares):
+            let before = try keys.share(number, as: shares)
+            if before.shares == nil { sealing.eraseEverywhere() }
+            sealing.erase(at: before.recipients.subtracting(shares.map(\.recipient)))
+        case .sealEnvironment(let job, let environment):
+            guard checkpointKey(environment.key)?.isPerJob == true else {
+                throw Refusal(.stale, "Checkpoint key \(environment.key) seals no environment.")
+            }
+            if try jobTable.seal(environment, of: job) { sealing.eraseEverywhere() }
+        }
+        return Acceptance()
+    }
+}

@@ -1,0 +1,50 @@
+import JobModel
+
+// What accounts, queues and labels mean for jobs and nodes.
+extension ClusterState {
+    /// What the jobs of each account hold, and have held.
+    package var usage: UsageLedger { jobTable.usage }
+
+    /// Refuses what cannot be done to a job, as the command would.
+    package func check(_ steering: JobControl, for record: JobRecord) throws(Refusal) {
+        try jobTable.check(steering, for: record, shares: shares, in: context)
+    }
+
+    mutating func accept(_ command: ShareCommand) throws(Refusal) -> Acceptance {
+        switch command {
+        case .removeQueue(let name, _, _): try requireUnused("queue", name) { $0.specification.terms.queue == name }
+        case .removeAccountShare(let name, _, _):
+            try requireUnused("account", name) { $0.shareAccount == name && $0.submitter.rawValue != name.rawValue }
+        // The jobs of an earlier one of that name would get into it, whatever their account.
+        case .reserve(let new, _, let time) where shares.reservation(new.name).map({ $0.end > time }) != true:
+            try requireUnused("reservation", new.name) { $0.specification.terms.reservation == new.name }
+        default: break
+        }
+        try shares.apply(command, usage: &jobTable.usage, audit: &auditLog)
+        var acceptance = Acceptance()
+        acceptance.changedNodes = nodes.map(\.node).filter { bind($0) }
+        return acceptance
+    }
+
+    /// Writes a node's labels and queues into its record; says whether that is news.
+    mutating func bind(_ node: NodeID, to supposed: ClassSettings? = nil) -> Bool {
+        let settings = supposed ?? machines.settings(of: node)
+        let ofClass = settings.map { $0.labels + [.init(key: MachineTable.classLabel, value: $0.name)] } ?? []
+        let given = shares.labels(of: node) + ofClass
+        let all = given + (nodeTable[node]?.labels ?? [])
+        return nodeTable.bind(
+            node,
+            labels: given,
+            queues: shares.queues.filter { $0.isServed(by: all) }.map(\.name),
+            rank: settings.map { machines.rank(of: node, in: $0) }
+        )
+    }
+
+    private func requireUnused(_ noun: String, _ name: some Identifier, by uses: (JobRecord) -> Bool) throws(Refusal) {
+        guard let job = jobs(in: .live).first(where: uses)?.specification.name else { return }
+        throw Refusal(
+            .conflict,
+            "Job '\(job)' uses \(noun) '\(name)'. Let it end, or if it waits give `godwit job update \(job)` the option `--\(noun) none`."
+        )
+    }
+}

@@ -1,0 +1,54 @@
+package import JobModel
+
+// What can be read of trust, keys and the audit.
+extension ClusterState {
+    /// The cluster's name; nil until it is given one.
+    package var clusterID: ClusterID? { trustRecords.clusterID }
+
+    /// The present keyring; nil before the first.
+    package var keyring: StoredKeyring? { trustRecords.keyring }
+
+    /// Authorities that are trusted beside the one that the cluster began with, oldest first.
+    package var authorities: [TrustedAuthority] { trustRecords.authorities }
+
+    /// What is revoked, oldest first.
+    package var revocations: [Revocation] { trustRecords.revocations.all }
+
+    /// The entries of the audit that are kept, oldest first.
+    package var audit: [AuditEntry] { audit(after: 0) }
+
+    /// Those behind a sequence number.
+    package func audit(after sequence: UInt64) -> [AuditEntry] { auditLog.entries(after: sequence) }
+
+    /// The revocation of a subject; nil when it is not revoked.
+    package func revocation(of subject: Revocation.Subject) -> Revocation? { trustRecords.revocations[subject] }
+
+    /// Why a certificate is not to be trusted; nil when it is not revoked.
+    ///
+    /// - Parameters:
+    ///   - serial: its serial number in lower-case hexadecimal digits.
+    ///   - issuer: the SHA-256 fingerprint of its issuer in lower-case hexadecimal digits.
+    ///   - identity: its URI SAN.
+    ///   - issued: when its validity began; one that was issued after its identity was revoked is good.
+    /// - Returns: the first revocation that the certificate falls under.
+    package func revocation(ofSerial serial: String, issuer: String, identity: String, issued: Timestamp) -> Revocation?
+    {
+        trustRecords.revocations.all.first { revocation in
+            switch revocation.subject {
+            case .certificate(let known, let knownIssuer): known == serial && knownIssuer == issuer
+            case .identity(let known): known == identity && issued <= revocation.time
+            }
+        }
+    }
+
+    /// Every checkpoint key, by number.
+    package var checkpointKeys: [CheckpointKey] { keys.all }
+
+    /// The number of the checkpoint key that is to be made; nil when the newest one will do.
+    package func nextCheckpointKey(gossipKey: UInt16) -> UInt64? { keys.nextNumber(gossipKey: gossipKey) }
+
+    /// Keys that no checkpoint needs, and none that is under way can need.
+    package func surplusCheckpointKeys(at time: Timestamp) -> [UInt64] {
+        keys.surplus(needed: jobTable.neededKeys().union(secrets.all.map(\.key)), at: time)
+    }
+}

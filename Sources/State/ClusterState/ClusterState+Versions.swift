@@ -1,0 +1,43 @@
+import JobModel
+
+// What a cluster may do while its nodes run different programs.
+extension ClusterState {
+    /// Why a command must not enter the log; nil when every live node reads it and applies it as this program does.
+    ///
+    /// Whoever proposes it asks: the leader may be the older one, which cannot read it. The version never falls, so a
+    /// state that lags behind the log errs only towards objecting.
+    package func objection(to command: Command) -> Refusal? { objection(toVersion: command.content.safeVersion) }
+
+    /// Who must be upgraded before something of this version is done; nil when nobody.
+    package func objection(toVersion needed: Int) -> Refusal? {
+        nodeTable.all.isEmpty || needed <= version ? nil : upgradeNeeded(to: needed)
+    }
+
+    func upgradeNeeded(to needed: Int) -> Refusal {
+        let older = nodes.filter { $0.state.isLive && $0.speaks < needed }
+        let some = older.prefix(5).map { "\($0.node) (\($0.version))" }.joined(separator: ", ")
+        let whom =
+            switch older.count {
+            case 0: "all nodes"
+            case 1: "node \(some)"
+            case 2...5: "nodes \(some)"
+            default: "nodes \(some) and \(older.count - 5) more"
+            }
+        return Refusal(.conflict, "Not every node runs a version of godwitd that knows this; upgrade \(whom) first.")
+    }
+
+    /// The least that all live nodes know, unless it was more before.
+    mutating func raiseVersion() {
+        let spoken = nodeTable.all.lazy.filter(\.state.isLive).map(\.speaks).min() ?? version
+        version = max(version, spoken)
+    }
+
+    /// Whether every node knows moves and preemption.
+    package var knowsMigrations: Bool { version >= 6 }
+
+    /// Whether every node knows a shutdown as the end of a container.
+    package var knowsShutdowns: Bool { objection(toVersion: 10) == nil }
+
+    /// Whether every node knows jobs that wait for what is in the way of their restore.
+    package var keepsWaitingRestores: Bool { context.keepsWaitingRestores }
+}

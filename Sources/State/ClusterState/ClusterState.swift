@@ -1,0 +1,198 @@
+import JobModel
+
+/// The state machine that all agents of a cluster agree on: jobs, their history in numbers, their checkpoints, nodes,
+/// and who is trusted.
+///
+/// It changes only by `apply(_:)`, which reads no clock and draws no number: the same commands give the same state
+/// everywhere. A command that is refused changes nothing.
+package struct ClusterState: Sendable, Equatable {
+    /// The newest version of commands and stored state that this program knows; `init(from:)` refuses newer ones.
+    package static let newestVersion = StateVersion.newest
+    /// The version that every node of a cluster knows: before it, a cluster had one node.
+    package static let oldestVersion = StateVersion.oldest
+    /// Versions of the stored form that `init(from:)` reads.
+    static let readVersions = 1...newestVersion
+
+    /// The version of commands and stored state that every node knows, so that a cluster is upgraded node by node.
+    ///
+    /// The least that the live nodes know; it never falls. See `Command.requiredVersion`.
+    package internal(set) var version = oldestVersion
+    /// The version whose files every agent reads: an agent that is alone has nobody to wait for.
+    package var versionOfFiles: Int { nodes.isEmpty ? Self.newestVersion : version }
+    var spentStamps = SpentStamps()
+    var jobTable = JobTable()
+    var nodeTable = NodeTable()
+    /// What holds for sites and between them.
+    package internal(set) var sites = SiteTable()
+    /// Who has which addresses in the cluster's network.
+    package internal(set) var network = NetworkTable()
+    /// Its rules and guests.
+    package internal(set) var perimeter = NetworkPolicy()
+    var trustRecords = TrustRecords()
+    /// What administrators allow.
+    package internal(set) var access = AccessPolicy()
+    /// Accounts, queues and reservations.
+    package internal(set) var shares = ShareTable()
+    /// Machines that come and go, and their classes.
+    package internal(set) var machines = MachineTable()
+    var keys = CheckpointKeys()
+    var sealing = SealingRecords()
+    /// What users have stored for their jobs.
+    package internal(set) var secrets = SecretTable()
+    var auditLog = AuditLog()
+    /// The last time that the cluster began again from one log; nil when it never did.
+    package internal(set) var recovery: Recovery?
+
+    /// Knows no job.
+    package init() {}
+
+    /// Changes the state, or refuses to.
+    package mutating func apply(_ command: Command) -> Outcome {
+        let (before, required) = (version, command.requiredVersion)
+        // An agent alone is all nodes that there are; from here on no older one can join.
+        if nodeTable.all.isEmpty, required >= 4 { version = max(version, required) }
+        // Logs hold such commands from leaders that did not ask for an objection first.
+        guard required <= version else { return .refused(upgradeNeeded(to: required)) }
+        do throws(Refusal) {
+            var acceptance = try accept(command)
+            if case .attributed = command { return .accepted(acceptance) }
+            if version >= 9, let time = command.time { jobTable.settle(&acceptance, at: time, in: context) }
+            return .accepted(acceptance)
+        } catch {
+            version = before
+            return .refused(error)
+        }
+    }
+
+    private mutating func accept(_ command: Command) throws(Refusal) -> Acceptance {
+        switch command {
+        case .attributed(let command): try accept(command)
+        case .job(let command): try accept(addressed(command))
+        case .flow(let command): try jobTable.apply(command, in: context)
+        case .checkpoint(let command): try jobTable.apply(command, in: context)
+        case .copy(let command): try jobTable.apply(command, in: context)
+        case .steer(let command): try jobTable.apply(command, shares: shares, in: context)
+        case .share(let command): try accept(command)
+        case .machine(let command): try accept(command)
+        case .migration(let command): try jobTable.apply(command, in: context)
+        case .site(let command): try accept(command)
+        case .network(let command): try accept(command)
+        case .perimeter(let command): try accept(command)
+        case .sealing(let command): try accept(command)
+        case .secret(let command): try secrets.apply(command, keys: keys, audit: &auditLog)
+        case .node(let command): try accept(command)
+        case .access(let command): try access.apply(command, audit: &auditLog)
+        case .trust(let command):
+            try trustRecords.apply(
+                command,
+                keys: &keys,
+                neededKeys: { [jobTable, secrets] in jobTable.neededKeys().union(secrets.all.map(\.key)) },
+                audit: &auditLog
+            )
+        }
+    }
+
+    private mutating func accept(_ command: JobCommand) throws(Refusal) -> Acceptance {
+        var acceptance = try jobTable.apply(command, in: context)
+        // What else is over is forgotten together with the jobs.
+        if case .prune(let time) = command {
+            spentStamps.prune(at: time)
+            shares.prune(at: time)
+            jobTable.usage.prune(at: time)
+            nodeTable.prune(after: limits.endedRetention, at: time, into: &acceptance)
+            trustRecords.pruneRevocations(at: time, into: &acceptance)
+        }
+        return acceptance
+    }
+}
+
+// MARK: The stored form
+
+extension ClusterState: Codable {
+    private enum CodingKeys: String, CodingKey {
+        case formatVersion, limits, lastDecision, jobs
+        // From version 2.
+        case nodes, lastMember, trust, audit
+        // From version 4.
+        case checkpointKeys
+        // From version 8.
+        case access, spentStamps, sealing, sites
+        // From version 9.
+        case shares, usage, machines
+        case network
+        case perimeter, secrets
+        // From version 10.
+        case runNumbers
+        // Only after a recovery; a program that does not know it is not heard by the others then.
+        case recovery
+        // Once a job was archived.
+        case lastArchived
+    }
+
+    package init(from decoder: any Decoder) throws {
+        let container = try decoder.container(keyedBy: CodingKeys.self)
+        let version = try container.decode(Int.self, forKey: .formatVersion)
+        guard Self.readVersions.contains(version) else {
+            throw DecodingError.dataCorruptedError(
+                forKey: .formatVersion,
+                in: container,
+                debugDescription:
+                    "the state has format \(version), and this program reads formats up to \(Self.newestVersion); "
+                    + "start the version of godwitd that wrote it"
+            )
+        }
+        self.version = max(version, Self.oldestVersion)
+        jobTable = JobTable(
+            try container.decode([JobRecord].self, forKey: .jobs),
+            limits: try container.decode(StateLimits.self, forKey: .limits),
+            lastDecision: try container.decode(UInt64.self, forKey: .lastDecision),
+            lastArchived: try container.decodeIfPresent(UInt64.self, forKey: .lastArchived) ?? 0
+        )
+        nodeTable = NodeTable(
+            try container.decodeIfPresent([NodeRecord].self, forKey: .nodes) ?? [],
+            lastMember: try container.decodeIfPresent(UInt64.self, forKey: .lastMember) ?? 0
+        )
+        sites = try container.decodeIfPresent(SiteTable.self, forKey: .sites) ?? SiteTable()
+        network = try container.decodeIfPresent(NetworkTable.self, forKey: .network) ?? NetworkTable()
+        perimeter = try container.decodeIfPresent(NetworkPolicy.self, forKey: .perimeter) ?? NetworkPolicy()
+        spentStamps = try container.decodeIfPresent(SpentStamps.self, forKey: .spentStamps) ?? SpentStamps()
+        trustRecords = try container.decodeIfPresent(TrustRecords.self, forKey: .trust) ?? TrustRecords()
+        access = try container.decodeIfPresent(AccessPolicy.self, forKey: .access) ?? AccessPolicy()
+        shares = try container.decodeIfPresent(ShareTable.self, forKey: .shares) ?? ShareTable()
+        jobTable.usage = try container.decodeIfPresent(UsageLedger.self, forKey: .usage) ?? UsageLedger()
+        jobTable.runNumbers = try container.decodeIfPresent(RunNumbers.self, forKey: .runNumbers) ?? RunNumbers()
+        machines = try container.decodeIfPresent(MachineTable.self, forKey: .machines) ?? MachineTable()
+        auditLog = try container.decodeIfPresent(AuditLog.self, forKey: .audit) ?? AuditLog()
+        keys = CheckpointKeys(try container.decodeIfPresent([CheckpointKey].self, forKey: .checkpointKeys) ?? [])
+        sealing = try container.decodeIfPresent(SealingRecords.self, forKey: .sealing) ?? SealingRecords()
+        secrets = try container.decodeIfPresent(SecretTable.self, forKey: .secrets) ?? SecretTable()
+        recovery = try container.decodeIfPresent(Recovery.self, forKey: .recovery)
+    }
+
+    package func encode(to encoder: any Encoder) throws {
+        var container = encoder.container(keyedBy: CodingKeys.self)
+        // What came with a later version than that of the cluster cannot have been used yet.
+        try container.encode(version, forKey: .formatVersion)
+        try container.encode(limits, forKey: .limits)
+        try container.encode(lastDecision, forKey: .lastDecision)
+        if lastArchived > 0 { try container.encode(lastArchived, forKey: .lastArchived) }
+        try container.encode(jobs, forKey: .jobs)
+        try container.encode(nodes, forKey: .nodes)
+        if sites != SiteTable() { try container.encode(sites, forKey: .sites) }
+        if network != NetworkTable() { try container.encode(network, forKey: .network) }
+        if perimeter != NetworkPolicy() { try container.encode(perimeter, forKey: .perimeter) }
+        try container.encode(nodeTable.lastMember, forKey: .lastMember)
+        if spentStamps != SpentStamps() { try container.encode(spentStamps, forKey: .spentStamps) }
+        try container.encode(trustRecords, forKey: .trust)
+        if access != AccessPolicy() { try container.encode(access, forKey: .access) }
+        if shares != ShareTable() { try container.encode(shares, forKey: .shares) }
+        if usage != UsageLedger() { try container.encode(usage, forKey: .usage) }
+        if jobTable.runNumbers != RunNumbers() { try container.encode(jobTable.runNumbers, forKey: .runNumbers) }
+        if machines != MachineTable() { try container.encode(machines, forKey: .machines) }
+        try container.encode(auditLog, forKey: .audit)
+        if !keys.all.isEmpty { try container.encode(keys.all, forKey: .checkpointKeys) }
+        if sealing != SealingRecords() { try container.encode(sealing, forKey: .sealing) }
+        if secrets != SecretTable() { try container.encode(secrets, forKey: .secrets) }
+        try container.encodeIfPresent(recovery, forKey: .recovery)
+    }
+}

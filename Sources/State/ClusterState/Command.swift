@@ -1,0 +1,118 @@
+package import JobModel
+
+/// Something that changes the cluster's state: one case for each capability.
+///
+/// Times and identities are inside, so that every replay does the same. A command is made durable before anything that
+/// follows from it is done. Indirect, since each is handed on many times and the largest holds a whole job.
+package indirect enum Command: Sendable, Equatable {
+    /// One of the others, with whose it is.
+    case attributed(AttributedCommand)
+    case job(JobCommand)
+    case flow(FlowCommand)
+    case checkpoint(CheckpointCommand)
+    case copy(CopyCommand)
+    case steer(JobControlCommand)
+    case share(ShareCommand)
+    case machine(MachineCommand)
+    case migration(MigrationCommand)
+    case node(NodeCommand)
+    case site(SiteCommand)
+    case network(NetworkCommand)
+    case perimeter(NetworkPolicyCommand)
+    case trust(TrustCommand)
+    case access(AccessCommand)
+    case sealing(SealingCommand)
+    case secret(SecretCommand)
+
+    /// What the capability's own rules are given.
+    package var content: any SubsystemCommand {
+        switch self {
+        case .attributed(let command): command
+        case .job(let command): command
+        case .flow(let command): command
+        case .checkpoint(let command): command
+        case .copy(let command): command
+        case .steer(let command): command
+        case .share(let command): command
+        case .machine(let command): command
+        case .migration(let command): command
+        case .node(let command): command
+        case .site(let command): command
+        case .network(let command): command
+        case .perimeter(let command): command
+        case .trust(let command): command
+        case .access(let command): command
+        case .sealing(let command): command
+        case .secret(let command): command
+        }
+    }
+
+    /// How a command is read, by its stored name; two capabilities with the same name trap here.
+    private static let readers = Dictionary(
+        uniqueKeysWithValues: [
+            reading(Self.attributed), reading(Self.site),
+            reading(Self.steer), reading(Self.share), reading(Self.machine),
+            reading(Self.network),
+            reading(Self.perimeter),
+            reading(Self.job), reading(Self.flow), reading(Self.checkpoint), reading(Self.copy),
+            reading(Self.migration),
+            reading(Self.node), reading(Self.trust), reading(Self.access), reading(Self.sealing),
+            reading(Self.secret),
+        ].joined()
+    )
+
+    /// The version of the state below which this is refused when it is applied.
+    package var requiredVersion: Int { content.requiredVersion }
+
+    /// When it was made; nil for what has no time of its own.
+    package var time: Timestamp? { content.time }
+}
+
+// The stored form is that of the content alone, so a command can move to another capability and keep its bytes.
+extension Command: Codable {
+    private typealias Reader = @Sendable (any Decoder) throws -> Command
+
+    private static func reading<Content: SubsystemCommand>(
+        _ wrap: @escaping @Sendable (Content) -> Command
+    ) -> [(String, Reader)] {
+        let reader: Reader = { wrap(try Content(from: $0)) }
+        return Content.CodingKeys.allCases.map { ($0.stringValue, reader) }
+    }
+
+    /// The names under which commands are stored, sorted.
+    package static var storedNames: [String] { readers.keys.sorted() }
+
+    private struct AnyKey: CodingKey {
+        let stringValue: String
+        var intValue: Int? { nil }
+        init(stringValue: String) { self.stringValue = stringValue }
+        init?(intValue: Int) { nil }
+    }
+
+    /// Throws ``UnknownCommand`` for a name that this program lacks, and a `DecodingError` for damage.
+    package init(from decoder: any Decoder) throws {
+        let keys = try decoder.container(keyedBy: AnyKey.self).allKeys
+        guard let name = keys.first?.stringValue, keys.count == 1 else {
+            throw DecodingError.dataCorrupted(
+                .init(codingPath: decoder.codingPath, debugDescription: "a command has one name, not \(keys.count)")
+            )
+        }
+        guard let read = Self.readers[name] else { throw UnknownCommand(name: name) }
+        self = try read(decoder)
+    }
+
+    package func encode(to encoder: any Encoder) throws { try content.encode(to: encoder) }
+}
+
+/// A command that only a newer program knows.
+///
+/// A member that skipped it would hold another state than the others from then on, so who reads one from the log stops.
+package struct UnknownCommand: Error, Sendable, Equatable, CustomStringConvertible {
+    /// As it is stored.
+    package var name: String
+
+    package var description: String {
+        "the command '\(name)' comes from a newer version of godwitd than this one (\(productVersion)); install the "
+            + "version that the other nodes run, nothing is lost meanwhile"
+    }
+}

@@ -1,0 +1,95 @@
+package import JobModel
+
+/// A command together with whose it is; only a leader writes these, after it has seen who asks.
+package indirect enum AttributedCommand: SubsystemCommand {
+    /// What a user asked for: done once for each signature, and told to the audit.
+    case ofUser(act: Act, command: Command)
+    /// An act that the leader lets a node carry out: a resize where the job runs, or a node's leaving.
+    case handedOn(act: Act, subject: ActSubject, what: String)
+    /// What a node without a vote says; it counts as far as the state gives that node the jobs that it names.
+    case ofNode(node: NodeID, command: Command)
+
+    /// The version of the state from which commands are attributed.
+    package static let version = 8
+
+    /// The names in the stored form.
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case ofUser, handedOn, ofNode
+    }
+
+    package var requiredVersion: Int { Self.version }
+
+    package var time: Timestamp? {
+        switch self {
+        case .ofUser(let act, _), .handedOn(let act, _, _): act.time
+        case .ofNode(_, let command): command.time
+        }
+    }
+}
+
+extension ClusterState {
+    /// Whether every node knows attributed commands; until then all nodes are believed, as the older ones do it.
+    package var attributesCommands: Bool { objection(toVersion: AttributedCommand.version) == nil }
+
+    mutating func accept(_ command: AttributedCommand) throws(Refusal) -> Acceptance {
+        switch command {
+        case .ofUser(let act, let command): return try accept(command, of: act)
+        case .ofNode(let node, let command): return try carryOut(narrowed(command, to: node))
+        case .handedOn(let act, let subject, let what):
+            try requireUnspent(act)
+            spentStamps.spend(act)
+            auditLog.add(what, of: act, on: subject)
+            return Acceptance()
+        }
+    }
+
+    /// Refuses an act whose signature has had its effect.
+    package func requireUnspent(_ act: Act) throws(Refusal) {
+        try spentStamps.requireRecent(act)
+        guard spentStamps.contains(act) else { return }
+        throw Refusal(
+            .conflict,
+            "This request of \(act.user) was carried out before, and a signature counts once. `godwit cluster events "
+                + "--user \(act.user)` shows when; ask anew to have it done again."
+        )
+    }
+
+    private mutating func accept(_ command: Command, of act: Act) throws(Refusal) -> Acceptance {
+        // An agent asks the next leader again when one falls silent: it hears of success, and nothing is done twice.
+        if spentStamps.contains(act) {
+            var acceptance = Acceptance()
+            if case .job(.submit(let submission)) = command, let key = submission.idempotencyKey {
+                acceptance.submitted = job(submittedBy: submission.submitter, withKey: key)
+            }
+            return acceptance
+        }
+        try spentStamps.requireRecent(act)
+        let before = auditLog.last
+        let acceptance = try carryOut(command)
+        spentStamps.spend(act)
+        switch command.userAct {
+        case .onJob(let id, let what):
+            guard acceptance.changed.contains(id), let record = job(id) else { break }
+            auditLog.add("\(what) job '\(record.specification.name)'.", of: act, on: ActSubject(record))
+        case .onJobs(let ids, let what):
+            for record in Set(ids).intersection(acceptance.changed).sorted().compactMap(job) {
+                auditLog.add("\(what) job '\(record.specification.name)'.", of: act, on: ActSubject(record))
+            }
+        case .onNode(let node): auditLog.attribute(after: before, to: act, on: .node(name: node))
+        case .onCluster, nil: auditLog.attribute(after: before, to: act, on: nil)
+        }
+        return acceptance
+    }
+
+    private mutating func carryOut(_ command: Command) throws(Refusal) -> Acceptance {
+        switch apply(command) {
+        case .accepted(let acceptance): return acceptance
+        case .refused(let refusal): throw refusal
+        }
+    }
+}
+
+extension ActSubject {
+    /// A job as it is now.
+    package init(_ job: JobRecord) { self = .job(id: job.id, name: job.specification.name, node: job.node) }
+}

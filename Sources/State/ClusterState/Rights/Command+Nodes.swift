@@ -1,0 +1,144 @@
+package import JobModel
+
+/// What must be so for a node without a vote to be heard with a command.
+enum NodeClaim {
+    /// It is this node.
+    case itself(NodeID)
+    /// The state gives it this job.
+    case job(JobID)
+    /// It is this node, and the state gives it this job.
+    case jobOn(JobID, NodeID)
+    /// It is this node, and has these files or is to get them.
+    case copy(JobID, CheckpointGeneration, NodeID)
+    /// It has the job, or the only files of this checkpoint that can be had.
+    case checkpoint(JobID, CheckpointGeneration)
+    /// Nothing, but what it says of the jobs of others is left out.
+    case list
+}
+
+extension Command {
+    /// Whether a node without a vote may ever say this; whether a job is that node's is judged when it is applied.
+    package func mayCome(from node: NodeID) -> Bool {
+        switch claim {
+        case .itself(let named), .jobOn(_, let named), .copy(_, _, let named): named == node
+        case .job, .checkpoint, .list: true
+        case nil: false
+        }
+    }
+
+    /// Nil for what only users and leaders decide, and so for every new command until it is named here.
+    var claim: NodeClaim? {
+        switch self {
+        case .job(let command): command.claim
+        case .checkpoint(let command): command.claim
+        case .copy(let command): command.claim
+        case .steer(.frozen(let job, _, _, _)), .flow(.keepOutput(let job, _, _, _)): .job(job)
+        case .flow(.warnOfOutput(let job, _, _, _)): .job(job)
+        case .migration(let command): command.claim
+        case .machine(.reclaim(let node, _)): .itself(node)
+        case .network(.reportNetwork(let report)): .itself(report.node)
+        case .perimeter(.reportEntrance(let entrance)): .itself(entrance.node)
+        case .node(.registerNode(let registration)): .itself(registration.node)
+        case .node(.nodeLeft(let departure)) where departure.by == nil: .itself(departure.node)
+        case .trust(.auditEntry(let author, _, _)) where author.hasPrefix("node:"):
+            .itself(NodeID(rawValue: String(author.dropFirst("node:".count))))
+        default: nil
+        }
+    }
+}
+
+extension JobCommand {
+    fileprivate var claim: NodeClaim? {
+        switch self {
+        case .waiting(let job, _, _), .started(let job, _, _), .adopted(let job, _, _), .exited(let job, _, _, _, _, _):
+            .job(job)
+        case .begin(let job, let node, _, _): .jobOn(job, node)
+        // The node carries it out, and takes back what its kernel refuses.
+        case .requestResize(let resize): .job(resize.job)
+        case .ledger, .allocate, .note: .list
+        default: nil
+        }
+    }
+}
+
+extension CheckpointCommand {
+    fileprivate var claim: NodeClaim? {
+        switch self {
+        case .beginCheckpoint(let job, _, _), .checkpointFailed(let job, _, _, _, _): .job(job)
+        case .restoreFailed(let failure): .job(failure.job)
+        case .checkpointRecorded(let job, let entry, _): .jobOn(job, entry.node)
+        case .checkpointDamaged(let job, let generation, _, _), .checkpointRetired(let job, let generation):
+            .checkpoint(job, generation)
+        case .releaseCheckpoint(let release): .copy(release.job, release.generation, release.node)
+        default: nil
+        }
+    }
+}
+
+extension CopyCommand {
+    fileprivate var claim: NodeClaim? {
+        switch self {
+        case .copyHeld(let job, let generation, let node, _), .copyDeclined(let job, let generation, let node, _, _),
+            .copyDamaged(let job, let generation, let node, _, _), .copyGone(let job, let generation, let node, _):
+            .copy(job, generation, node)
+        default: nil
+        }
+    }
+}
+
+extension MigrationCommand {
+    fileprivate var claim: NodeClaim? {
+        switch self {
+        case .abortMigration(let job, _, _, let node?, _): .jobOn(job, node)
+        case .migrationPrepared(let job, _, _), .abortMigration(let job, _, _, nil, _), .handOver(let job, _, _, _),
+            .migrationFailed(let job, _, _, _), .migrationDrained(let job, _, _, _):
+            .job(job)
+        default: nil
+        }
+    }
+}
+
+extension JobRecord {
+    /// Whether a node speaks for this job: it is to run it, runs it, ran it last, or is one end of its move.
+    package func isHeld(by node: NodeID) -> Bool {
+        let holder = state == .queued ? assignedNode ?? self.node : self.node
+        return holder == node || migration?.source == node || migration?.destination == node
+    }
+}
+
+extension ClusterState {
+    /// What counts of a command when a node without a vote says it.
+    ///
+    /// Judged when it is applied and not at the leader's door: the job may change hands between the two.
+    func narrowed(_ command: Command, to node: NodeID) throws(Refusal) -> Command {
+        guard command.mayCome(from: node), let claim = command.claim else {
+            throw Refusal(.invalid, "Node \(node) speaks for itself and for the jobs that it holds, and no further.")
+        }
+        func holds(_ id: JobID) -> Bool { job(id)?.isHeld(by: node) == true }
+        func require(_ id: JobID, or isMet: Bool = false) throws(Refusal) {
+            // What is said of a job that is forgotten is refused by the rules, in their words.
+            guard !isMet, job(id) != nil, !holds(id) else { return }
+            throw Refusal(.stale, "Node \(node) does not hold job \(id), and cannot speak for it.")
+        }
+        switch claim {
+        case .itself, .list: break
+        case .job(let id), .jobOn(let id, _): try require(id)
+        case .checkpoint(let id, let generation):
+            let holders = job(id)?.checkpoint(generation)?.holders ?? []
+            try require(id, or: holders.filter { $0 == node || self.node($0)?.state.isLive == true } == [node])
+        case .copy(let id, let generation, _):
+            let entry = job(id)?.checkpoint(generation)
+            try require(id, or: entry.map { $0.holders.contains(node) || $0.wantedCopies.contains(node) } ?? false)
+        }
+        switch command {
+        case .job(.ledger(let readings, let time)):
+            return .job(.ledger(readings: readings.filter { holds($0.job) }, time: time))
+        case .job(.note(let decisions)): return .job(.note(decisions.filter { holds($0.job) }))
+        case .job(.allocate(let changes, let time)):
+            return .job(
+                .allocate(changes: changes.filter { holds($0.job) && holds($0.decision?.job ?? $0.job) }, time: time)
+            )
+        default: return command
+        }
+    }
+}

@@ -1,0 +1,53 @@
+import JobModel
+
+// Which commands users ask for, and how the audit tells them.
+extension Command {
+    /// What a user does with a command; the rules of nodes and of the cluster write their own sentences.
+    enum UserAct {
+        /// With the beginning of a sentence that ends with the job.
+        case onJob(JobID, String)
+        case onJobs([JobID], String)
+        case onNode(NodeID)
+        case onCluster
+    }
+
+    /// Whether users ask for this; the rest is what agents decide or see, also while they serve a user.
+    package var isOfUsers: Bool { userAct != nil }
+
+    var userAct: UserAct? {
+        switch self {
+        case .job(.submit(let submission)): .onJob(submission.id, "Submitted")
+        case .flow(.submitTogether(let first, _)): .onJob(first.id, "Submitted")
+        case .flow(.restartTasks(let job, _, _, _, _, _)): .onJob(job, "Restarted tasks of")
+        case .flow(.cancelRange(let job, _, _, _, _)): .onJob(job, "Cancelled a part of")
+        case .flow(.trigger(let job, _, _)): .onJob(job, "Started a run of")
+        case .flow(.raiseVersion): nil
+        case .flow(.takeTurn), .flow(.settleNotification), .flow(.keepOutput): nil
+        case .flow(.warnOfOutput): nil
+        case .job(.requestCancel(let job, _, _, _)): .onJob(job, "Cancelled")
+        case .checkpoint(.requestCheckpoint(let job, let stops, _, _)):
+            .onJob(job, stops ? "Asked to checkpoint and stop" : "Asked to checkpoint")
+        case .checkpoint(.requestRestore(let job, _, _, _)): .onJob(job, "Asked to restore")
+        case .checkpoint(.importCheckpoint(let imported)): .onJob(imported.job, "Imported a checkpoint of")
+        case .checkpoint(.removeCheckpoint(let removal)):
+            .onJob(removal.job, "Removed checkpoint \(removal.generation) of")
+        case .migration(.beginMigration(let order)): .onJob(order.job, "Asked node \(order.to) to take over")
+        case .steer(.steer(let steering, let jobs)): .onJobs(jobs, steering.verb.past)
+        case .steer: nil
+        case .share(.labelNode(let node, _, _, _)): .onNode(node)
+        case .share: .onCluster
+        case .machine(.setClass), .machine(.removeClass), .machine(.scale): .onCluster
+        case .machine: nil
+        case .site(.setSite): .onCluster
+        case .site, .network(.reportNetwork): nil
+        case .perimeter(.reportEntrance), .perimeter(.expireGuests): nil
+        case .network, .perimeter: .onCluster
+        case .node(.cordon(let node, _, _)), .node(.drain(let node, _, _, _)), .node(.undrain(let node, _, _)):
+            .onNode(node)
+        case .node(.nodeLeft(let departure)): .onNode(departure.node)
+        case .secret(.resealSecret): nil
+        case .trust, .access, .secret: .onCluster
+        case .job, .checkpoint, .copy, .migration, .node, .sealing, .attributed: nil
+        }
+    }
+}

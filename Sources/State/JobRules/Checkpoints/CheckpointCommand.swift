@@ -1,0 +1,159 @@
+package import JobModel
+package import StateCore
+
+/// Takes, restores and lets go the checkpoints of a job.
+package enum CheckpointCommand: SubsystemCommand {
+    case requestCheckpoint(job: JobID, stops: Bool, by: UserID, time: Timestamp)
+    /// `generation` nil takes the newest good one; ``CheckpointGeneration/beginning`` begins the job anew, version 7.
+    case requestRestore(job: JobID, generation: CheckpointGeneration?, by: UserID, time: Timestamp)
+    /// Takes in a checkpoint out of a tar, and makes a job of it or adds it to one. Version 6.
+    indirect case importCheckpoint(CheckpointImport)
+    /// Lets a checkpoint go on all nodes. Version 6.
+    case removeCheckpoint(CheckpointRemoval)
+    /// Lets a checkpoint go that nobody needs, for want of room. Version 6.
+    case releaseCheckpoint(CheckpointRelease)
+    /// A restore did not succeed; `isDamaged` says that the images are at fault.
+    case restoreFailed(RestoreFailure)
+    case beginCheckpoint(job: JobID, incarnation: Incarnation, time: Timestamp)
+    /// The generation is complete and durable.
+    indirect case checkpointRecorded(job: JobID, entry: CatalogEntry, time: Timestamp)
+    /// The generation is not to be had. `isInterrupted` keeps a user's request, to be tried again.
+    case checkpointFailed(
+        job: JobID,
+        generation: CheckpointGeneration,
+        reason: String,
+        isInterrupted: Bool,
+        time: Timestamp
+    )
+    case checkpointDamaged(job: JobID, generation: CheckpointGeneration, reason: String, time: Timestamp)
+    /// The files of a retiring generation are deleted.
+    case checkpointRetired(job: JobID, generation: CheckpointGeneration)
+    /// Gives a checkpoint up that a queued job waits to go on from, because no node can take it: an older one follows,
+    /// or the beginning. Version 6, whose leaders proposed it; now such a job waits.
+    case passOver(job: JobID, generation: CheckpointGeneration, reason: String, time: Timestamp)
+
+    /// The names in the stored form.
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case requestCheckpoint, requestRestore, importCheckpoint, removeCheckpoint, releaseCheckpoint, restoreFailed
+        case beginCheckpoint, checkpointRecorded, checkpointFailed, checkpointDamaged, checkpointRetired, passOver
+    }
+
+    package var requiredVersion: Int {
+        switch self {
+        case .importCheckpoint(let imported) where imported.submission?.specification.hasBatchKeys == true: 10
+        case .importCheckpoint(let imported) where imported.submission?.needsPrivacy == true: 10
+        case .importCheckpoint(let imported) where imported.submission?.needsFlows == true: 9
+        case .importCheckpoint(let imported) where imported.submission?.specification.hasTerms == true: 9
+        case .importCheckpoint(let imported) where imported.submission?.specification.hasContainerSetup == true: 9
+        case .importCheckpoint(let imported) where imported.submission?.specification.hasFiles == true: 9
+        case .importCheckpoint(let imported) where imported.submission?.sealedEnvironment != nil: 8
+        case .importCheckpoint(let imported) where imported.submission?.specification.arguments.isEmpty == false: 7
+        case .requestRestore(_, .some(.beginning), _, _): 7
+        case .restoreFailed(let failure) where failure.isOutside == true: 7
+        case .importCheckpoint, .removeCheckpoint, .releaseCheckpoint, .passOver: 6
+        case .requestCheckpoint, .requestRestore, .restoreFailed, .beginCheckpoint, .checkpointRecorded,
+            .checkpointFailed, .checkpointDamaged, .checkpointRetired:
+            StateVersion.oldest
+        }
+    }
+
+    package var time: Timestamp? {
+        switch self {
+        case .requestCheckpoint(_, _, _, let time), .requestRestore(_, _, _, let time),
+            .beginCheckpoint(_, _, let time), .checkpointRecorded(_, _, let time),
+            .checkpointFailed(_, _, _, _, let time), .checkpointDamaged(_, _, _, let time),
+            .passOver(_, _, _, let time):
+            time
+        case .importCheckpoint(let imported): imported.time
+        case .removeCheckpoint(let removal): removal.time
+        case .releaseCheckpoint(let release): release.time
+        case .restoreFailed(let failure): failure.time
+        case .checkpointRetired: nil
+        }
+    }
+}
+
+extension JobTable {
+    /// Carries a command out, or refuses it and changes nothing.
+    package mutating func apply(_ command: CheckpointCommand, in cluster: JobContext) throws(Refusal) -> Acceptance {
+        switch command {
+        case .requestCheckpoint(let job, let stops, let user, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.requestCheckpoint(stops: stops, by: user)
+            }
+        case .requestRestore(let job, let generation, let user, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.requestRestore(generation, by: user)
+            }
+        case .importCheckpoint(let imported): try importCheckpoint(imported, in: cluster)
+        case .removeCheckpoint(let removal):
+            try change(removal.job, at: removal.time, in: cluster) { (change) throws(Refusal) in
+                try change.removeCheckpoint(removal.generation, isForced: removal.isForced, by: removal.by)
+            }
+        case .releaseCheckpoint(let release):
+            try change(release.job, at: release.time, in: cluster) { (change) throws(Refusal) in
+                try change.release(release.generation, from: release.node, because: release.reason)
+            }
+        case .restoreFailed(let failure):
+            try change(failure.job, at: failure.time, in: cluster) { (change) throws(Refusal) in
+                try change.restoreFailed(failure)
+            }
+        case .beginCheckpoint(let job, let incarnation, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.beginCheckpoint(incarnation)
+            }
+        case .checkpointRecorded(let job, let entry, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.recordCheckpoint(entry) }
+        case .checkpointFailed(let job, let generation, let reason, let isInterrupted, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.checkpointFailed(generation, reason: reason, isInterrupted: isInterrupted)
+            }
+        case .checkpointDamaged(let job, let generation, let reason, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.checkpointDamaged(generation, reason: reason)
+            }
+        case .checkpointRetired(let job, let generation):
+            try change(job, at: .epoch, in: cluster) { (change) throws(Refusal) in
+                try change.checkpointRetired(generation)
+            }
+        case .passOver(let job, let generation, let reason, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.passOver(generation, because: reason)
+            }
+        }
+    }
+}
+
+/// Why a checkpoint could not be restored.
+package struct RestoreFailure: Sendable, Codable, Equatable {
+    package var job: JobID
+    package var incarnation: Incarnation
+    package var generation: CheckpointGeneration
+    /// A sentence for the job's story.
+    package var reason: String
+    /// Whether the images are at fault: the catalog marks them and no restore takes them again.
+    package var isDamaged: Bool
+    /// Whether the cause is outside of the checkpoint and can pass: the job waits and tries it again.
+    ///
+    /// Version 7; nil is false.
+    package var isOutside: Bool?
+    package var time: Timestamp
+
+    /// Takes the values as they are.
+    package init(
+        job: JobID,
+        incarnation: Incarnation,
+        generation: CheckpointGeneration,
+        reason: String,
+        isDamaged: Bool,
+        isOutside: Bool? = nil,
+        time: Timestamp
+    ) {
+        self.job = job
+        self.incarnation = incarnation
+        self.generation = generation
+        self.reason = reason
+        self.isDamaged = isDamaged
+        self.isOutside = isOutside
+        self.time = time
+    }
+}

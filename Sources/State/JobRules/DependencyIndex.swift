@@ -1,0 +1,44 @@
+import JobModel
+
+/// The live jobs that wait for each name: the members of the groups ``JobGroup/after(_:)``.
+///
+/// A job is in up to a thousand of these groups, so they hold marks, not records: storing a record touches only the
+/// groups of the dependencies that changed.
+struct DependencyIndex: Sendable {
+    /// With the number of that job's unmet dependencies on that name.
+    private var waiting = SortedMap<String, SortedMap<JobMark, Int>>()
+
+    subscript(name: String) -> SortedMap<JobMark, Int> { waiting[name] ?? SortedMap() }
+
+    mutating func replace(_ old: JobRecord?, by new: JobRecord?) {
+        let (before, after) = (Self.dependencies(of: old), Self.dependencies(of: new))
+        guard !before.isEmpty || !after.isEmpty else { return }
+        if let mark = new?.mark, mark == old?.mark, before.count == after.count {
+            for position in before.indices where before[position] != after[position] {
+                add(-1, before[position], of: mark)
+                add(1, after[position], of: mark)
+            }
+        } else {
+            if let old { for awaited in before { add(-1, awaited, of: old.mark) } }
+            if let new { for awaited in after { add(1, awaited, of: new.mark) } }
+        }
+    }
+
+    private static func dependencies(of job: JobRecord?) -> [Awaited] {
+        job?.state.isFinal == false ? job?.flow?.awaited ?? [] : []
+    }
+
+    private mutating func add(_ change: Int, _ awaited: Awaited, of mark: JobMark) {
+        guard !awaited.isMet else { return }
+        for name in awaited.index == nil ? [awaited.name] : [awaited.name, awaited.reference] {
+            waiting.update(name) { members in
+                if members == nil { members = SortedMap() }
+                members?.update(mark) { count in
+                    let sum = (count ?? 0) + change
+                    count = sum == 0 ? nil : sum
+                }
+                if members?.isEmpty == true { members = nil }
+            }
+        }
+    }
+}

@@ -1,0 +1,111 @@
+package import JobModel
+package import StateCore
+
+/// What workflows, restarts, schedules, notifications and outputs need beyond the commands of single jobs.
+package enum FlowCommand: SubsystemCommand {
+    /// Submits all or none; `first` is the workflow, where there is a new one, and has the idempotency key.
+    indirect case submitTogether(first: Submission, others: [Submission])
+    /// Lets ended tasks of a live array wait again, or the one with an index, or those in a range.
+    case restartTasks(job: JobID, index: Int?, onlyFailed: Bool, by: UserID, time: Timestamp, range: TaskIndices? = nil)
+    /// Cancels some tasks of an array or runs of a schedule; without a grace each has its own.
+    case cancelRange(job: JobID, range: TaskIndices, grace: Duration?, by: UserID, time: Timestamp)
+    /// Starts a run of a schedule now.
+    case trigger(job: JobID, by: UserID, time: Timestamp)
+    /// Changes nothing but the version of an agent that is alone, which marks in its log where newer rules begin.
+    case raiseVersion
+    /// Takes the turn that is `due`, unless another leader has; only the leader reads calendars, so it says the `next`.
+    case takeTurn(job: JobID, due: Timestamp, next: Timestamp?, time: Timestamp)
+    /// The end of a job was told, or that is given up.
+    case settleNotification(JobNotification, isSent: Bool, sentence: String, time: Timestamp)
+    /// The output of a container that has ended could not be stored or lacks a required path, so the job fails.
+    case keepOutput(job: JobID, incarnation: Incarnation, sentence: String, time: Timestamp)
+    /// The output of a container that has ended is incomplete; the job's end carries the warning.
+    case warnOfOutput(job: JobID, incarnation: Incarnation, sentence: String, time: Timestamp)
+
+    /// The names in the stored form.
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case submitTogether, restartTasks, takeTurn, settleNotification, keepOutput
+        case cancelRange, trigger, raiseVersion
+        case warnOfOutput
+    }
+
+    package var requiredVersion: Int {
+        switch self {
+        case .warnOfOutput, .cancelRange, .trigger, .raiseVersion, .restartTasks(_, _, _, _, _, .some): 10
+        case .submitTogether(let first, _) where first.flow?.templates != nil: 10
+        case .submitTogether(let first, let others) where ([first] + others).contains(where: \.needsPrivacy): 10
+        default: 9
+        }
+    }
+
+    package var safeVersion: Int {
+        guard case .submitTogether(let first, let others) = self else { return requiredVersion }
+        return ([first] + others).reduce(requiredVersion) { max($0, JobCommand.submit($1).safeVersion) }
+    }
+
+    package var time: Timestamp? {
+        switch self {
+        case .submitTogether(let first, _): first.time
+        case .raiseVersion: nil
+        case .cancelRange(_, _, _, _, let time), .trigger(_, _, let time): time
+        case .restartTasks(_, _, _, _, let time, _), .takeTurn(_, _, _, let time),
+            .settleNotification(_, _, _, let time),
+            .keepOutput(_, _, _, let time), .warnOfOutput(_, _, _, let time):
+            time
+        }
+    }
+}
+
+extension Submission {
+    var needsFlows: Bool { flow != nil || specification.hasFlow || specification.retries.finalExitCodes != nil }
+}
+
+extension JobTable {
+    /// Carries a command out, or refuses it and changes nothing.
+    package mutating func apply(_ command: FlowCommand, in cluster: JobContext) throws(Refusal) -> Acceptance {
+        switch command {
+        case .submitTogether(let first, let others):
+            var table = self
+            var acceptance = try table.submit(first, in: cluster)
+            // A repetition has found what it made before.
+            guard !acceptance.changed.isEmpty else { return acceptance }
+            for submission in others {
+                let more = try table.submit(submission, in: cluster)
+                acceptance.changed += more.changed
+                acceptance.decisions += more.decisions
+            }
+            self = table
+            return acceptance
+        case .restartTasks(let job, let index, let onlyFailed, let user, let time, let range):
+            var acceptance = try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.restartTasks(range ?? index.map(TaskIndices.init(index:)), onlyFailed: onlyFailed, by: user)
+            }
+            if let array = records[job] { succeed(with: array, at: time, in: cluster, into: &acceptance) }
+            return acceptance
+        case .cancelRange(let job, let range, let grace, let user, let time):
+            return try cancel(range, of: job, grace: grace, by: user, at: time, in: cluster)
+        case .trigger(let job, let user, let time): return try trigger(job, by: user, at: time, in: cluster)
+        case .raiseVersion: return Acceptance()
+        case .takeTurn(let job, let due, let next, let time):
+            return try takeTurn(of: job, due: due, next: next, at: time, in: cluster)
+        case .settleNotification(let notification, let isSent, let sentence, let time):
+            return try change(notification.job, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.settle(notification, isSent: isSent, sentence)
+            }
+        case .keepOutput(let job, let incarnation, let sentence, let time),
+            .warnOfOutput(let job, let incarnation, let sentence, let time):
+            return try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.require(incarnation)
+                guard change.record.state.mayHaveContainer else {
+                    throw Refusal(.stale, "Job \(job) has no container.")
+                }
+                if change.record.outputWarning != sentence { change.decide(.warned, sentence) }
+                if case .keepOutput = command {
+                    change.record.keptOutput = sentence
+                } else {
+                    change.record.outputWarning = sentence
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,167 @@
+import JobModel
+import StateCore
+
+// Jobs that wait for the end of others.
+extension JobTable {
+    /// Ties a job that is being submitted to those that it waits for, or refuses it.
+    func link(_ change: inout JobChange) throws(Refusal) {
+        let (id, specification) = (change.record.id, change.record.specification)
+        guard change.record.flow != nil || specification.hasFlow else { return }
+        var flow = change.record.flow ?? Flow()
+        guard flow.awaited?.count == specification.after?.count, (flow.turns == nil) == (specification.schedule == nil)
+        else { throw Refusal(.invalid, "A job with `after` or `schedule` comes by `godwit job submit` alone.") }
+        if let array = specification.array, flow.turns == nil, flow.tasks == nil, flow.isTemplate == nil {
+            flow.tasks = TaskTable(count: array.indices.count, of: id)
+        }
+        for (position, awaited) in (flow.awaited ?? []).enumerated() where awaited.end == nil {
+            guard let other = records[awaited.job] else {
+                throw Refusal(.conflict, "'\(awaited.name)' has ended just now. Submit '\(specification.name)' again.")
+            }
+            if other.isTemplate, flow.isTemplate == true {
+                if let index = awaited.index, other.specification.array?.indices.position(of: index) == nil {
+                    throw Refusal(.notFound, "'\(awaited.name)' has no task \(index).")
+                }
+                flow.awaited?[position].owner = other.submitter
+                continue
+            }
+            try flow.awaited?[position].look(at: other)
+        }
+        change.record.flow = flow
+        try requireNoCycle(through: change.record)
+        if !change.record.isTemplate { change.judgeDependencies() }
+    }
+
+    /// A job can name only older ones, so a cycle needs one that takes the place of another which is waited for.
+    private func requireNoCycle(through job: JobRecord) throws(Refusal) {
+        let name = job.specification.name
+        guard count(of: .after(name)) > 0 || job.parent.flatMap({ records[$0] })?.firstStarted != nil else { return }
+        var (open, seen) = ([job], Set<JobID>())
+        while let next = open.popLast() {
+            let unmet = (next.flow?.awaited ?? []).filter { !$0.isMet }
+            guard next.id != job.parent, !unmet.contains(where: { next.means(job, by: $0) }) else {
+                throw Refusal(
+                    .conflict,
+                    "This is a cycle: '\(name)' would wait for '\(next.specification.name)', which waits for "
+                        + "'\(name)'. Remove the dependency, or cancel that job."
+                )
+            }
+            let before = unmet.map(\.job) + (next.flow?.steps ?? []).map(\.job)
+            open += before.filter { seen.insert($0).inserted }.compactMap { records[$0] }.filter { !$0.state.isFinal }
+        }
+    }
+
+    /// Lets a new or restarted job take the place of its name: in its workflow, and for those that wait in vain.
+    mutating func succeed(
+        with job: JobRecord,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
+        let name = job.specification.name
+        if let workflow = job.parent.flatMap({ records[$0] }), !workflow.state.isFinal,
+            var steps = workflow.flow?.steps, let position = steps.firstIndex(where: { $0.name == name })
+        {
+            var change = JobChange(workflow, at: time, in: cluster)
+            steps[position] = WorkflowStep(job: job.id, name: name)
+            // Or the workflow would complete although these have never run.
+            for position in steps.indices where steps[position].cause == name { steps[position].isSkipped = false }
+            change.record.flow?.steps = steps
+            take(change, into: &acceptance)
+            if cluster.usesVersion10Rules {
+                rearmSiblings(of: job, in: workflow.id, at: time, in: cluster, into: &acceptance)
+            }
+        }
+        tellDependents(of: job, at: time, in: cluster, into: &acceptance)
+    }
+
+    /// Lets the jobs of a workflow that have not begun wait for a restarted job again, although it had ended before.
+    private mutating func rearmSiblings(
+        of job: JobRecord,
+        in workflow: JobID,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
+        for sibling in Array(jobs(in: .children(of: workflow))) where sibling.onlyWaits && sibling.firstStarted == nil {
+            // Tasks or runs that are in the queue already cannot be taken back.
+            guard count(of: .children(of: sibling.id)) == 0, let all = sibling.flow?.awaited else { continue }
+            var change = JobChange(sibling, at: time, in: cluster)
+            for (position, awaited) in all.enumerated() where awaited.isMet && awaited.name == job.specification.name {
+                try? change.record.flow?.awaited?[position].look(at: job)
+            }
+            guard change.record.flow?.awaited != all else { continue }
+            change.judgeDependencies()
+            take(change, into: &acceptance)
+        }
+    }
+
+    /// Lets those that wait for a job, or for the task of a name, look at it again.
+    mutating func tellDependents(
+        of job: JobRecord,
+        task: String? = nil,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
+        let group = JobGroup.after(task ?? job.specification.name)
+        guard count(of: group) > 0 else { return }
+        for dependent in Array(jobs(in: group)) {
+            var change = JobChange(dependent, at: time, in: cluster)
+            for (position, awaited) in (dependent.flow?.awaited ?? []).enumerated()
+            where !awaited.isMet && dependent.means(job, by: awaited) {
+                // A successor without that task leaves it as it is.
+                try? change.record.flow?.awaited?[position].look(at: job)
+            }
+            guard change.record.flow?.awaited != dependent.flow?.awaited else { continue }
+            change.judgeDependencies()
+            take(change, into: &acceptance)
+        }
+    }
+}
+
+extension JobRecord {
+    /// Whether it needed the success of a job that failed outside its workflow; one inside counts where it happened.
+    fileprivate func inheritsFailure(from awaited: Awaited) -> Bool {
+        let isSibling = parent != nil && awaited.name.hasPrefix(specification.name.prefix { $0 != "." } + ".")
+        return awaited.isBroken && awaited.on == .success && awaited.isSkipped != true && !isSibling
+    }
+
+    /// Names are free for all, so only a job of the same owner takes another's place.
+    fileprivate func means(_ other: JobRecord, by awaited: Awaited) -> Bool {
+        awaited.job == other.id
+            || awaited.isBroken && awaited.name == other.specification.name && other.submitter == awaited.owner
+                && !other.state.isFinal && other.id != id
+    }
+}
+
+extension JobChange {
+    func requireUngated() throws(Refusal) {
+        if record.isGated { throw Refusal(.stale, "Job \(record.id) is not to be begun. \(record.message)") }
+    }
+
+    mutating func judgeDependencies() {
+        guard let awaited = record.flow?.awaited else { return }
+        var what = "All that it waited for has happened."
+        if let broken = awaited.first(where: \.isBroken), let end = broken.end {
+            let how =
+                broken.isSkipped == true ? "was skipped" : end == .cancelled ? "was cancelled" : "has \(end.rawValue)"
+            what = "It needs the \(broken.on.rawValue) of '\(broken.reference)', which \(how)"
+            guard record.specification.ifNever == .wait else {
+                record.flow?.tasks?.cancel { $0.end == nil }
+                record.flow?.turns?.due = nil
+                if usesVersion10Rules, !awaited.contains(where: record.inheritsFailure) {
+                    record.flow?.isSkipped = true
+                }
+                return finish(.cancelled, "\(what), so it does not run.")
+            }
+            let failed = end == .completed ? "" : " --failed"
+            what += "; it waits for `godwit job restart '\(broken.reference)'\(failed)`."
+        } else if let open = awaited.first(where: { !$0.isMet }) {
+            let others = awaited.count { !$0.isMet } - 1
+            what = "Waits for the \(open.on.rawValue) of '\(open.reference)'\(others > 0 ? " and \(others) more" : "")."
+        }
+        guard what != record.message else { return }
+        enter(.queued, what)
+        decide(awaited.contains(where: \.isBroken) ? .warned : .queued, what)
+    }
+}

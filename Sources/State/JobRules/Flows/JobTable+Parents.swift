@@ -1,0 +1,200 @@
+package import JobModel
+package import StateCore
+
+// What follows for parents, children and dependents when a job has changed.
+extension JobTable {
+    /// Draws all consequences of a command within that command, so that no change of leader can come between.
+    ///
+    /// Each step compares records, and does nothing a second time.
+    package mutating func settle(_ acceptance: inout Acceptance, at time: Timestamp, in cluster: JobContext) {
+        let count = acceptance.changed.count
+        var (position, isTied, pending) = (0, false, PendingDependents())
+        // The list grows meanwhile: a chain of any length needs no stack.
+        while position < acceptance.changed.count || updateNext(of: &pending, at: time, in: cluster, into: &acceptance)
+        {
+            guard position < acceptance.changed.count else { continue }
+            defer { position += 1 }
+            guard let job = records[acceptance.changed[position]] else { continue }
+            isTied = isTied || job.flow != nil
+            if job.state.isFinal { noteEnd(of: job, for: &pending, at: time, in: cluster, into: &acceptance) }
+            if job.parent != nil { report(job, &pending, at: time, in: cluster, into: &acceptance) }
+            if job.isParent { tend(job.id, at: time, in: cluster, into: &acceptance) }
+        }
+        if isTied || acceptance.changed.count > count { acceptance.changed = Set(acceptance.changed).sorted() }
+    }
+
+    /// Tells a parent how its child stands.
+    private mutating func report(
+        _ child: JobRecord,
+        _ pending: inout PendingDependents,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
+        guard let parent = child.parent.flatMap({ records[$0] }), !parent.state.isFinal else { return }
+        if parent.hold != nil, child.hold == nil, child.state == .queued, child.stateSince == time, !child.onlyWaits {
+            // It ran when its parent was held, and would now begin again.
+            var change = JobChange(child, at: time, in: cluster)
+            change.record.hold = parent.hold
+            take(change, into: &acceptance)
+        }
+        if child.isTask, child.isOnHold, child.onlyWaits, !child.isThrottled {
+            // It would keep the place of one that can run.
+            var change = JobChange(child, at: time, in: cluster)
+            change.record.throttle()
+            take(change, into: &acceptance)
+        }
+        var change = JobChange(parent, at: time, in: cluster)
+        change.record.follow(child)
+        take(change, into: &acceptance)
+        if child.isTask, child.state.isFinal {
+            let task = child.specification.name
+            noteEnd(of: change.record, task: task, for: &pending, at: time, in: cluster, into: &acceptance)
+        }
+        tend(parent.id, at: time, in: cluster, into: &acceptance)
+    }
+
+    /// Lets the next children of a parent stand in the queue, and ends it after the last.
+    private mutating func tend(
+        _ id: JobID,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
+        guard let parent = records[id] else { return }
+        guard !parent.state.isFinal else {
+            endTemplates(of: parent, at: time, in: cluster, into: &acceptance)
+            guard parent.tasks != nil else { return }
+            // Its dependency broke, and somebody had named a task before.
+            return cancelChildren(of: id, grace: .zero, by: parent.submitter, at: time, in: cluster, into: &acceptance)
+        }
+        var change = JobChange(parent, at: time, in: cluster)
+        makeUpRun(of: &change, in: cluster, into: &acceptance)
+        while let child = nextChild(of: change.record) {
+            change.record.follow(child)
+            take(JobChange(child, at: time, in: cluster), into: &acceptance)
+        }
+        change.sumUp()
+        take(change, into: &acceptance)
+    }
+
+    /// Cancels the children of a parent, and theirs; without a grace each has its own.
+    mutating func cancelChildren(
+        of parent: JobID,
+        grace: Duration?,
+        by user: UserID,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
+        for child in Array(jobs(in: .children(of: parent))) {
+            var change = JobChange(child, at: time, in: cluster)
+            // Only one that has ended refuses.
+            try? change.requestCancel(grace: grace, by: user)
+            take(change, into: &acceptance)
+            cancelChildren(of: child.id, grace: grace, by: user, at: time, in: cluster, into: &acceptance)
+        }
+    }
+
+    mutating func cancel(
+        _ job: JobID,
+        grace: Duration?,
+        by user: UserID,
+        at time: Timestamp,
+        in cluster: JobContext
+    ) throws(Refusal) -> Acceptance {
+        var acceptance = try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+            try change.requestCancel(grace: grace, by: user)
+        }
+        cancelChildren(of: job, grace: grace, by: user, at: time, in: cluster, into: &acceptance)
+        return acceptance
+    }
+
+    /// Cancels the tasks of an array, or the runs of a schedule, that have one of these indices.
+    mutating func cancel(
+        _ indices: TaskIndices,
+        of id: JobID,
+        grace: Duration?,
+        by user: UserID,
+        at time: Timestamp,
+        in cluster: JobContext
+    ) throws(Refusal) -> Acceptance {
+        let children = jobs(in: .children(of: id)).filter { $0.index.flatMap(indices.position(of:)) != nil }
+        var acceptance = try change(id, at: time, in: cluster) { (change) throws(Refusal) in
+            try change.requireUnended(else: "nothing is left to cancel.")
+            let tasks = change.record.tasks
+            let positions = tasks == nil ? [] : try change.record.positions(ofTasks: indices)
+            let unborn = positions.filter { tasks?[$0].kind == .unborn }
+            guard !unborn.isEmpty || !children.isEmpty else {
+                throw Refusal(
+                    .conflict,
+                    "Nothing in that range of '\(change.record.specification.name)' waits or runs."
+                )
+            }
+            for position in unborn { change.record.flow?.tasks?[position].kind = .cancelled }
+            change.decide(
+                .warned,
+                "\(user) cancelled \(unborn.count + children.count) of [\(indices.description.prefix(200))]."
+            )
+        }
+        for child in children {
+            let one = try? cancel(child.id, grace: grace, by: user, at: time, in: cluster)
+            acceptance.changed += one?.changed ?? []
+            acceptance.decisions += one?.decisions ?? []
+        }
+        if let parent = records[id] { tellDependents(of: parent, at: time, in: cluster, into: &acceptance) }
+        return acceptance
+    }
+}
+
+extension JobRecord {
+    fileprivate mutating func follow(_ child: JobRecord) {
+        firstStarted = firstStarted ?? child.firstStarted
+        if child.state.isFinal, let warning = child.outputWarning {
+            outputWarning = child.isParent ? warning : "\(child.specification.name): \(warning)"
+        }
+        if tasks != nil, let position = child.index.flatMap({ try? self.position(ofTask: $0) }) {
+            // The record of an earlier round still changes when its checkpoints go.
+            if identity(ofTaskAt: position)?.id == child.id { flow?.tasks?[position].follow(child) }
+        } else if child.state.isFinal, let position = flow?.turns?.live.firstIndex(where: { $0 == child.index }) {
+            flow?.turns?.live.remove(at: position)
+            flow?.turns?.counts.left -= 1
+            flow?.turns?.counts.add(1, endedAs: child.state)
+        } else if child.state.isFinal, let position = flow?.steps?.firstIndex(where: { $0.job == child.id }) {
+            guard flow?.steps?[position].end == nil else { return }
+            flow?.steps?[position].cause = child.flow?.awaited?.first { $0.isBroken && $0.on == .success }?.name
+            flow?.steps?[position].end = child.state
+            // A failure within the workflow is counted where it happened, one outside here.
+            let (broken, own) = (child.flow?.awaited?.filter(\.isBroken) ?? [], flow?.steps?.map(\.name) ?? [])
+            flow?.steps?[position].isSkipped =
+                child.isSkipped || !broken.isEmpty && !broken.contains { $0.on == .success && !own.contains($0.name) }
+        }
+    }
+}
+
+extension JobChange {
+    /// Begets no more; the parent ends when its children have.
+    mutating func cancelParent(grace: Duration, by user: UserID) {
+        record.request = .cancel(grace: grace, requested: time, by: user)
+        record.flow?.tasks?.cancel { $0.kind == .unborn }
+        record.flow?.turns?.due = nil
+        record.flow?.turns?.dropBacklog()
+    }
+
+    fileprivate mutating func sumUp() {
+        guard let counts = record.counts else { return }
+        let what = "\(record.tasks != nil ? "Tasks" : record.flow?.turns != nil ? "Runs" : "Jobs"): \(counts)."
+        if case .cancel(_, _, let user) = record.request {
+            guard counts.left > 0 else { return finish(.cancelled, "Cancelled by \(user). \(what)") }
+            return enter(.queued, "Is being stopped: \(user) cancelled it. \(what)")
+        }
+        let due = record.flow?.turns?.due
+        guard counts.left == 0, due == nil else {
+            if record.mayBeget { enter(.queued, what + (due.map { " The next is at \($0.secondsText)." } ?? "")) }
+            return
+        }
+        guard counts.failed > 0 else { return finish(.completed, what) }
+        let remedy = " `godwit job restart '\(record.specification.name)' --failed` runs the failed ones again."
+        finish(.failed, record.flow?.turns == nil ? what + remedy : what)
+    }
+}

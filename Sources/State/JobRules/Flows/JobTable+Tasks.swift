@@ -1,0 +1,140 @@
+package import JobModel
+package import StateCore
+
+// The tasks of arrays: which have a record, and what stands for the others.
+extension JobRecord {
+    /// Where a task stands in ``tasks``.
+    package func position(ofTask index: Int) throws(Refusal) -> Int {
+        let indices = tasks == nil ? nil : specification.array?.indices
+        if let position = indices?.position(of: index) { return position }
+        let has = indices.map { "its indices are \($0.description.prefix(200))" } ?? "it is no array"
+        throw Refusal(.notFound, "'\(specification.name)' has no task \(index): \(has).")
+    }
+
+    /// Where those of these indices stand that the array has; refuses when it has none of them.
+    package func positions(ofTasks wanted: TaskIndices) throws(Refusal) -> [Int] {
+        let own = tasks == nil ? nil : specification.array?.indices
+        let found = own?.positions(of: wanted) ?? []
+        guard found.isEmpty else { return found }
+        let has = own.map { "its indices are \($0.description.prefix(200))" } ?? "it is no array"
+        throw Refusal(.notFound, "'\(specification.name)' has no task \(wanted.description.prefix(200)): \(has).")
+    }
+
+    /// A task as far as its array knows it.
+    package func task(at position: Int) -> JobRecord? {
+        guard let tasks, let (id, index) = identity(ofTaskAt: position) else { return nil }
+        let variables = [("GODWIT_TASK_COUNT", "\(tasks.count)"), (Self.indexVariable, "\(index)")]
+        var task = child(index, id: id, variables: variables)
+        task.specification.array = nil
+        if let end = tasks[position].end {
+            (task.state, task.lastExit, task.ended) = (end, tasks[position].exit, ended ?? submitted)
+            task.message = task.lastExit.map { ExitDiagnosis($0, of: task).sentence } ?? "It is \(end.rawValue)."
+            if end == .completed { task.message = "Completed." }
+        }
+        return task
+    }
+
+    func identity(ofTaskAt position: Int) -> (id: JobID, index: Int)? {
+        guard let tasks, position < tasks.count, let index = specification.array?.indices[position] else { return nil }
+        let round = Int(tasks[position].round)
+        return (tasks.rounds[round].child(index, round: round), index)
+    }
+}
+
+extension JobTable {
+    /// So many waiting tasks of an array have a record; they stand in the queue for the rest.
+    static let lookahead = 4
+
+    /// The live tasks, turns or jobs of a parent that have a record.
+    package func children(of parent: JobID) -> [JobID] { jobs(in: .children(of: parent)).map(\.id) }
+
+    /// The tasks without a record that may start now, in their order; a command that names one gives it its record.
+    package func upcomingTasks(of id: JobID, limit: Int) -> [JobID] {
+        guard let array = records[id], let tasks = array.tasks else { return [] }
+        let count = min(limit, room(of: array), tasks.unbornCount)
+        var found: [JobID] = []
+        var position = tasks.firstUnborn
+        while found.count < count {
+            if tasks[position].kind == .unborn, let task = array.identity(ofTaskAt: position) { found.append(task.id) }
+            position += 1
+        }
+        return found
+    }
+
+    /// The record that a task will get; nil for any other identity.
+    package func unborn(_ id: JobID) -> JobRecord? {
+        guard let (parent, index) = id.lineage, let array = records[parent],
+            let position = try? array.position(ofTask: index), array.tasks?[position].kind == .unborn,
+            var task = array.task(at: position), task.id == id
+        else { return nil }
+        if room(of: array) == 0 { task.throttle() }
+        return task
+    }
+
+    /// The task that `NAME[17]` means; nil when the state has no such array.
+    func task(named reference: String) throws(Refusal) -> JobRecord? {
+        guard let (name, index) = splitIndex(reference), let array = try? resolve(name) else { return nil }
+        if let turn = try array.name(ofTurn: index) { return records.job(named: turn) }
+        return try array.task(at: array.position(ofTask: index)).map { records[$0.id] ?? unborn($0.id) ?? $0 }
+    }
+
+    /// How many more children of a parent may run.
+    func room(of parent: JobRecord) -> Int {
+        guard parent.mayBeget else { return 0 }
+        var limit = parent.specification.array?.atOnce ?? .max
+        if let schedule = parent.specification.schedule { limit = schedule.overlap == .allow ? Turns.atOnceLimit : 1 }
+        return max(0, limit - count(of: .children(of: parent.id)) + count(of: .throttled(by: parent.id)))
+    }
+
+    /// The child that is to stand in the queue next, if another one may.
+    func nextChild(of parent: JobRecord) -> JobRecord? {
+        guard room(of: parent) > 0, parent.tasks == nil || count(of: .next(of: parent.id)) < Self.lookahead else {
+            return nil
+        }
+        let throttled = jobs(in: .throttled(by: parent.id)).first { !$0.isOnHold }
+        let unborn = parent.tasks.flatMap { parent.task(at: $0.firstUnborn) }
+        // The same command may have named it.
+        if let named = unborn.flatMap({ records[$0.id] }) { return named }
+        var next = (throttled?.index ?? .max) < (unborn?.index ?? .max) ? throttled : unborn
+        next?.flow?.isThrottled = nil
+        if next?.awaitsOthers == false { next?.message = "Waits for its first start." }
+        return next
+    }
+
+    /// Takes the last waiting tasks out of the queue until an array is within its `atOnce`, or none is left.
+    mutating func throttleExcess(
+        of id: JobID,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
+        guard let array = records[id], array.tasks != nil, let limit = array.specification.array?.atOnce else { return }
+        let excess = count(of: .children(of: id)) - count(of: .throttled(by: id)) - limit
+        for task in Array(jobs(in: .next(of: id))).suffix(max(0, excess)) {
+            var change = JobChange(task, at: time, in: cluster)
+            change.record.throttle()
+            take(change, into: &acceptance)
+        }
+    }
+}
+
+extension JobRecord {
+    mutating func throttle() {
+        flow?.isThrottled = true
+        message = isTask ? "Waits until its array lets it start." : "Waits for the end of the run before it."
+    }
+}
+
+extension JobChange {
+    mutating func restartTasks(_ indices: TaskIndices?, onlyFailed: Bool, by user: UserID) throws(Refusal) {
+        try requireUnended(else: "it did so just now. Ask again.")
+        guard var tasks = record.tasks, record.request == nil else {
+            throw refuse("it cannot be restarted now", "Wait for its end.")
+        }
+        var positions: [Int]?
+        if let indices { positions = try record.positions(ofTasks: indices) }
+        let count = try tasks.restart(onlyFailed: onlyFailed, positions: positions, as: record.id)
+        record.flow?.tasks = tasks
+        decide(.restarted, "\(user) restarted \(count) of its \(tasks.count) tasks.")
+    }
+}

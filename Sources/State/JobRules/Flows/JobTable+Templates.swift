@@ -1,0 +1,61 @@
+import JobModel
+package import StateCore
+
+// A workflow with a schedule: its run `etl[3]` is a workflow of the jobs `etl.fetch[3]` and so on.
+extension JobTable {
+    /// The records that a run of a schedule is copied from, each behind those that it waits for.
+    package func templates(of schedule: JobRecord) -> [JobRecord] {
+        schedule.flow?.templates?.compactMap { records[$0] } ?? [schedule]
+    }
+
+    /// The jobs for a new run of a workflow; they are throttled until that run may begin.
+    func steps(of run: JobRecord, from templates: [JobRecord], at time: Timestamp) -> [JobRecord] {
+        guard let number = run.index else { return [] }
+        return templates.map { template in
+            var step = template.child(number, id: template.id.child(number), variables: [])
+            (step.submitted, step.stateSince) = (time, time)
+            step.admission?.reason = "It belongs to \(run.specification.name)."
+            step.flow?.parent = run.id
+            step.flow?.variables = run.flow?.variables
+            step.flow?.isThrottled = true
+            step.flow?.tasks = template.specification.array.map {
+                TaskTable(count: $0.indices.count, of: template.id.child(number))
+            }
+            let awaited = template.flow?.awaited?.map { other in
+                var awaited = other
+                (awaited.job, awaited.name) = (other.job.child(number), "\(other.name)[\(number)]")
+                return awaited
+            }
+            step.flow?.awaited = awaited
+            step.specification.after = awaited?.map { .init(job: $0.reference, on: $0.on) }
+            step.specification.ifNever = template.specification.ifNever
+            return step
+        }
+    }
+
+    /// Ends the templates of a schedule that has ended.
+    mutating func endTemplates(
+        of schedule: JobRecord,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
+        for template in Array(jobs(in: .templates(of: schedule.id))) {
+            var change = JobChange(template, at: time, in: cluster)
+            change.finish(schedule.state, "Its schedule '\(schedule.specification.name)' has ended.")
+            take(change, into: &acceptance)
+        }
+    }
+}
+
+extension JobRecord {
+    /// The answer to what cannot be done to a template.
+    package var templateRefusal: Refusal {
+        let name = specification.name
+        return Refusal(
+            .conflict,
+            "'\(name)' stands for a job in every run of the workflow '\(name.prefix { $0 != "." })'. Name that "
+                + "workflow, or the job of one run, such as '\(name)[1]'."
+        )
+    }
+}

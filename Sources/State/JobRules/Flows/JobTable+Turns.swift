@@ -1,0 +1,226 @@
+package import JobModel
+package import StateCore
+
+/// Where a schedule stands.
+package struct Turns: Sendable, Codable, Equatable {
+    /// When the next turn is; nil after the last.
+    package internal(set) var due: Timestamp?
+    /// The zone as it was at the submission, for a leader that has no file of it.
+    package var zone: ZoneRules?
+    /// The number of the newest run; a schedule that succeeds another of its name begins with that one's.
+    package var last = 0
+    /// The numbers of those that have not ended.
+    var live: [Int] = []
+    var counts = FlowCounts()
+    /// The times of missed runs that wait to be made up for, one after the other; they count as left.
+    var backlog: [Timestamp]?
+    /// When the leader last began to catch up: runs that were due by then do not push each other aside.
+    var caughtUp: Timestamp?
+
+    /// The most turns that overlap.
+    static let atOnceLimit = 100
+    static let backlogLimit = 1000
+
+    /// Before the first turn.
+    package init(due: Timestamp, zone: ZoneRules?) { (self.due, self.zone) = (due, zone) }
+
+    /// Gives up the missed runs that have not begun.
+    mutating func dropBacklog() {
+        let count = backlog.take()?.count ?? 0
+        counts.left -= count
+        counts.skipped += count
+    }
+}
+
+extension JobTable {
+    /// What a leader proposes for the schedules that are due; `zone` reads its own files.
+    package func dueTurns(at now: Timestamp, in cluster: JobContext, zone: (String) -> ZoneRules?) -> [FlowCommand] {
+        jobs(in: .scheduled).compactMap { job in
+            guard let turns = job.flow?.turns, let due = turns.due, due <= now, takesTurns(job, in: cluster),
+                let schedule = job.specification.schedule, let recurrence = try? Recurrence(text: schedule.when)
+            else { return nil }
+            var past = due
+            if now - due > schedule.missedAfter, schedule.missed != .all || turns.backlog?.count == Turns.backlogLimit {
+                past = schedule.missed == .once ? now : now - schedule.missedAfter
+            }
+            let rules = schedule.zone.flatMap(zone) ?? turns.zone
+            let next = recurrence.next(after: past, submitted: job.submitted, in: rules)
+            return .takeTurn(job: job.id, due: due, next: next, time: now)
+        }
+    }
+
+    /// At most one run waits for another; later ones stay due meanwhile, as do all while the cluster is full.
+    private func takesTurns(_ job: JobRecord, in cluster: JobContext) -> Bool {
+        let replacesWaiting = job.hasBacklog(in: cluster) && job.specification.schedule?.overlap == .replace
+        return job.mayBeget && !isFull && (replacesWaiting || count(of: .throttled(by: job.id)) == 0)
+    }
+
+    mutating func takeTurn(
+        of id: JobID,
+        due: Timestamp,
+        next: Timestamp?,
+        at time: Timestamp,
+        in cluster: JobContext
+    ) throws(Refusal) -> Acceptance {
+        guard let job = records[id], let turns = job.flow?.turns, let schedule = job.specification.schedule,
+            turns.due == due, next.map({ $0 > due }) ?? true, takesTurns(job, in: cluster)
+        else { throw Refusal(.stale, "The run of \(due.secondsText) of job \(id) is not due.") }
+        var acceptance = Acceptance()
+        var change = JobChange(job, at: time, in: cluster)
+        let (isMissed, hasBacklog) = (time - due > schedule.missedAfter, job.hasBacklog(in: cluster))
+        // Runs that are made up for come all at once, and would push each other aside.
+        let isBehind =
+            hasBacklog
+            ? due <= turns.caughtUp ?? .epoch || isMissed && schedule.overlap == .skip
+            : schedule.missed == .all && (isMissed || jobs(in: .children(of: id)).contains { $0.submitted >= due })
+        let which = "The run of \(due.secondsText)"
+        func skip(_ why: String) {
+            change.record.flow?.turns?.counts.skipped += 1
+            change.decide(.warned, which + why)
+        }
+        change.record.flow?.turns?.due = next
+        if isMissed, schedule.missed == .skip {
+            skip(" is \((time - due).text) late: it is skipped with all missed since.")
+        } else if schedule.overlap == .skip, !isBehind, let other = turns.live.last {
+            skip(" is skipped: \(job.specification.name)[\(other)] has not ended.")
+        } else if isBehind, turns.backlog?.count == Turns.backlogLimit {
+            skip(" is skipped with all missed since: \(Turns.backlogLimit) missed runs are waiting already.")
+        } else {
+            if hasBacklog, due > turns.caughtUp ?? .epoch { change.record.flow?.turns?.caughtUp = time }
+            if hasBacklog, isBehind {
+                change.record.flow?.turns?.backlog = (turns.backlog ?? []) + [due]
+                change.record.flow?.turns?.counts.left += 1
+            } else {
+                let late = ", \((time - due).text) late\(schedule.missed == .once ? " and for all since" : "")"
+                let replaces = schedule.overlap == .replace && !isBehind
+                addRun(to: &change, due: due, replaces: replaces, in: cluster, into: &acceptance) {
+                    "\(which) is \($0)\(isMissed ? late : "")"
+                }
+            }
+        }
+        take(change, into: &acceptance)
+        return acceptance
+    }
+
+    /// Starts a run at a user's request; `overlap` holds for it as for any other.
+    mutating func trigger(
+        _ id: JobID,
+        by user: UserID,
+        at time: Timestamp,
+        in cluster: JobContext
+    ) throws(Refusal) -> Acceptance {
+        guard let job = records[id] else { throw Refusal(.notFound, "Job \(id) has ended. Submit it again.") }
+        var (change, acceptance) = (JobChange(job, at: time, in: cluster), Acceptance())
+        let name = job.specification.name
+        guard let turns = job.flow?.turns, let overlap = job.specification.schedule?.overlap else {
+            throw Refusal(.conflict, "'\(name)' is not a schedule. `godwit job restart` runs an ended job again.")
+        }
+        try change.requireUnended(else: "`godwit job restart \(name)` starts the schedule again.")
+        if job.isOnHold {
+            throw change.refuse("it is held or paused", "Let it go on with `godwit job release` or `resume` first.")
+        }
+        guard job.mayBeget else { throw change.refuse("it starts no runs now", job.message) }
+        guard !isFull else { throw Refusal(.exhausted, "The cluster holds no more jobs. Wait for some to end.") }
+        if let other = turns.live.last, overlap == .skip || count(of: .throttled(by: id)) > 0 {
+            let why = overlap == .skip ? "has not ended, and the schedule says `overlap: skip`" : "has not begun yet"
+            throw Refusal(.conflict, "No run was started: '\(name)[\(other)]' \(why). Wait for it, or cancel it.")
+        }
+        addRun(to: &change, due: time, replaces: overlap == .replace, in: cluster, into: &acceptance) {
+            "\(user) started \($0) by hand"
+        }
+        acceptance.submitted = change.record.flow?.turns.map { id.child($0.last) }
+        take(change, into: &acceptance)
+        return acceptance
+    }
+
+    /// Starts the oldest missed run of a schedule, once no other is live.
+    mutating func makeUpRun(of change: inout JobChange, in cluster: JobContext, into acceptance: inout Acceptance) {
+        guard let turns = change.record.flow?.turns, let backlog = turns.backlog, turns.live.isEmpty,
+            change.record.mayBeget
+        else { return }
+        change.record.flow?.turns?.backlog = backlog.count > 1 ? Array(backlog.dropFirst()) : nil
+        change.record.flow?.turns?.counts.left -= 1
+        let (due, late) = (backlog[0], change.time - backlog[0])
+        addRun(to: &change, due: due, replaces: false, in: cluster, into: &acceptance) {
+            "The run of \(due.secondsText) is \($0), \(late.text) late"
+        }
+    }
+
+    /// Gives a schedule its next run; `sentence` gets the name of that.
+    private mutating func addRun(
+        to change: inout JobChange,
+        due: Timestamp,
+        replaces: Bool,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance,
+        sentence: (String) -> String
+    ) {
+        let (job, time) = (change.record, change.time)
+        guard var turns = job.flow?.turns else { return }
+        let ending = replaces && !turns.live.isEmpty ? "; it replaces the one before." : "."
+        if replaces {
+            turns.dropBacklog()
+            cancelChildren(of: job.id, grace: nil, by: job.submitter, at: time, in: cluster, into: &acceptance)
+        }
+        let templates = templates(of: job)
+        turns.last =
+            cluster.usesVersion10Rules ? runNumbers.next(after: turns.last, for: templates, at: time) : turns.last + 1
+        turns.live.append(turns.last)
+        turns.counts.left += 1
+        var run = JobChange(job.turn(turns.last, due: due, at: time), at: time, in: cluster)
+        // An agent of version 9 that was alone took the schedule itself for a job with a deadline.
+        if cluster.usesVersion10Rules { run.record.metDeadline = nil }
+        let steps = job.flow?.templates == nil ? [] : steps(of: run.record, from: templates, at: time)
+        if !steps.isEmpty {
+            run.record.flow?.steps = steps.map { WorkflowStep(job: $0.id, name: $0.specification.name) }
+        }
+        let what = sentence(run.record.specification.name) + ending
+        run.decide(.admitted, what)
+        change.decide(.queued, what)
+        change.record.flow?.turns = turns
+        take(run, into: &acceptance)
+        for record in steps {
+            var step = JobChange(record, at: time, in: cluster)
+            step.decide(.admitted, what)
+            step.judgeDependencies()
+            take(step, into: &acceptance)
+        }
+    }
+}
+
+extension JobRecord {
+    /// Whether the next run of a schedule will need capacity beside its live runs, as things stand.
+    ///
+    /// It does not when it will be skipped, or will wait for or replace a run whose capacity it then gets.
+    package var nextRunNeedsCapacity: Bool {
+        guard mayBeget, let live = flow?.turns?.live else { return false }
+        return live.count < (specification.schedule?.overlap == .allow ? Turns.atOnceLimit : 1)
+    }
+
+    /// Whether missed runs wait in ``Turns/backlog``, so that `overlap` still applies to the runs that are on time.
+    fileprivate func hasBacklog(in cluster: JobContext) -> Bool {
+        guard cluster.usesVersion10Rules, let schedule = specification.schedule, schedule.missed == .all else {
+            return false
+        }
+        return schedule.overlap == .skip || schedule.overlap == .replace
+    }
+
+    /// Nil unless it is a schedule or a template; refuses a run that a schedule has not had.
+    package func name(ofTurn number: Int) throws(Refusal) -> String? {
+        guard isTemplate || flow?.turns != nil else { return nil }
+        if let last = flow?.turns?.last, number < 1 || number > last {
+            let newest = last == 0 ? "it has had none so far" : "its newest is \(last)"
+            throw Refusal(.notFound, "'\(specification.name)' has no run \(number); \(newest).")
+        }
+        return "\(specification.name)[\(number)]"
+    }
+
+    fileprivate func turn(_ number: Int, due: Timestamp, at time: Timestamp) -> JobRecord {
+        let variables = [("GODWIT_TURN", "\(number)"), ("GODWIT_TURN_TIME", due.secondsText)]
+        var turn = child(number, id: id.child(number), variables: variables)
+        (turn.submitted, turn.stateSince) = (time, time)
+        turn.flow?.tasks = specification.array.map { TaskTable(count: $0.indices.count, of: id.child(number)) }
+        turn.throttle()
+        return turn
+    }
+}

@@ -1,0 +1,71 @@
+import JobModel
+import StateCore
+
+/// The dependents that have yet to learn of the jobs that a command has ended.
+///
+/// Updating a dependent takes time for each of its dependencies, and one command may end them all. So ends are
+/// collected, and the job with the fewest dependencies is updated first: a wide one then sees a whole cascade at once.
+struct PendingDependents {
+    private struct Key: Comparable {
+        let width: Int
+        let mark: JobMark
+
+        static func < (left: Self, right: Self) -> Bool { (left.width, left.mark) < (right.width, right.mark) }
+    }
+
+    private var ends = SortedMap<Key, [JobID]>()
+
+    fileprivate mutating func add(_ ended: JobID, for dependent: JobRecord) {
+        ends.update(Key(width: dependent.flow?.awaited?.count ?? 0, mark: dependent.mark)) { jobs in
+            if jobs == nil { jobs = [] }
+            jobs?.append(ended)
+        }
+    }
+
+    fileprivate mutating func popFirst() -> (dependent: JobID, ended: Set<JobID>)? {
+        guard let (key, jobs) = ends.first(where: { _ in true }) else { return nil }
+        ends[key] = nil
+        return (key.mark.id, Set(jobs))
+    }
+}
+
+extension JobTable {
+    /// Notes the end of a job, or of its task of that name, for the jobs that wait for it.
+    mutating func noteEnd(
+        of job: JobRecord,
+        task: String? = nil,
+        for pending: inout PendingDependents,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
+        // Earlier releases record a decision for each end, and all members must number decisions alike.
+        guard cluster.usesVersion10Rules else {
+            return tellDependents(of: job, task: task, at: time, in: cluster, into: &acceptance)
+        }
+        for dependent in jobs(in: .after(task ?? job.specification.name)) { pending.add(job.id, for: dependent) }
+    }
+
+    /// Updates the next pending dependent; false when there is none.
+    mutating func updateNext(
+        of pending: inout PendingDependents,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) -> Bool {
+        guard let (id, ended) = pending.popFirst() else { return false }
+        guard let dependent = records[id], !dependent.state.isFinal, let before = dependent.flow?.awaited else {
+            return true
+        }
+        var awaited = before
+        for position in before.indices where !before[position].isMet && ended.contains(before[position].job) {
+            if let job = records[before[position].job] { try? awaited[position].look(at: job) }
+        }
+        guard awaited != before else { return true }
+        var change = JobChange(dependent, at: time, in: cluster)
+        change.record.flow?.awaited = awaited
+        change.judgeDependencies()
+        take(change, into: &acceptance)
+        return true
+    }
+}

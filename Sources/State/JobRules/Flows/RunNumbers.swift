@@ -1,0 +1,40 @@
+import JobModel
+
+/// The highest run number that each output destination has had.
+///
+/// A run stores its output below its number. The numbers outlast the records of schedules, so that no later schedule
+/// overwrites that output, whatever its name or owner.
+package struct RunNumbers: Sendable, Codable, Equatable {
+    private struct Entry: Sendable, Codable, Equatable {
+        var number: Int
+        var used: Timestamp
+    }
+
+    /// By a hash of the destination, which bounds their size; a collision only leaves numbers out.
+    private var entries: [String: Entry] = [:]
+
+    /// Beyond this, the destination that has been unused for longest is forgotten.
+    private static let limit = 10_000
+
+    /// Knows no destination.
+    package init() {}
+
+    /// Takes the first number after `last` that none of the jobs' destinations has had.
+    mutating func next(after last: Int, for jobs: [JobRecord], at time: Timestamp) -> Int {
+        let keys = jobs.compactMap(\.specification.files.output).map { Self.key("\($0.destination)") }
+        let number = max(last, keys.compactMap { entries[$0]?.number }.max() ?? 0) + 1
+        for key in keys { entries[key] = Entry(number: number, used: time) }
+        if entries.count > Self.limit {
+            // A tenth at once, so that few runs pay for the sorting.
+            let oldest = entries.sorted { ($0.value.used, $0.key) < ($1.value.used, $1.key) }
+            for entry in oldest.prefix(Self.limit / 10) { entries[entry.key] = nil }
+        }
+        return number
+    }
+
+    /// FNV-1a, which is the same in every process.
+    private static func key(_ destination: String) -> String {
+        let bytes = destination.split(separator: "/").joined(separator: "/").utf8
+        return String(bytes.reduce(0xCBF2_9CE4_8422_2325 as UInt64) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 }, radix: 36)
+    }
+}

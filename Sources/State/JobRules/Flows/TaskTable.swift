@@ -1,0 +1,174 @@
+package import JobModel
+package import StateCore
+
+/// What an array keeps of one task.
+package struct TaskMark: Sendable, Equatable {
+    /// The letters are those of the stored form.
+    enum Kind: Character {
+        /// It has no record yet.
+        case unborn = "u"
+        case born = "b"
+        case completed = "d"
+        case exited = "e"
+        case signalled = "s"
+        case outOfMemory = "m"
+        /// Without an exit of its own.
+        case failed = "f"
+        case cancelled = "c"
+    }
+
+    var kind = Kind.unborn
+    /// The exit code or the signal.
+    var code: UInt8 = 0
+    /// The restart of the array that it last ran in.
+    var round: UInt16 = 0
+
+    /// Nil while it waits or runs.
+    package var end: JobState? {
+        switch kind {
+        case .unborn, .born: nil
+        case .completed: .completed
+        case .exited, .signalled, .outOfMemory, .failed: .failed
+        case .cancelled: .cancelled
+        }
+    }
+
+    /// How its last container ended.
+    package var exit: ContainerExit? {
+        switch kind {
+        case .completed, .exited: .exited(code: Int32(code))
+        case .signalled, .outOfMemory: .signalled(number: Int32(code), isOutOfMemory: kind == .outOfMemory)
+        case .unborn, .born, .failed, .cancelled: nil
+        }
+    }
+
+    mutating func follow(_ task: JobRecord) {
+        switch (task.state, task.lastExit) {
+        case (.completed, _): kind = .completed
+        case (.cancelled, _): kind = .cancelled
+        case (.failed, .exited(let number)): (kind, code) = (.exited, UInt8(clamping: number))
+        case (.failed, .signalled(let number, let isOutOfMemory)):
+            (kind, code) = (isOutOfMemory ? .outOfMemory : .signalled, UInt8(clamping: number))
+        case (.failed, _): kind = .failed
+        default: kind = .born
+        }
+    }
+}
+
+/// The marks of an array's tasks, by position.
+package struct TaskTable: Sendable, Equatable {
+    /// The state is copied with every write, and a change then copies one page.
+    private var pages: [[TaskMark]] = []
+    /// The array that began each round: one that had ended is restarted as a new job.
+    package private(set) var rounds: [JobID]
+    /// How many tasks there are.
+    package private(set) var count = 0
+    package private(set) var counts = FlowCounts()
+    /// How many wait without a record.
+    package private(set) var unbornCount = 0
+    /// ``count`` when there is none.
+    private(set) var firstUnborn = 0
+
+    private static let pageSize = 256
+    private static let roundLimit = 1000
+
+    init(count: Int, of array: JobID) {
+        rounds = [array]
+        append(TaskMark(), times: count)
+    }
+
+    /// The mark at a position below ``count``.
+    package internal(set) subscript(position: Int) -> TaskMark {
+        get { pages[position / Self.pageSize][position % Self.pageSize] }
+        set {
+            guard newValue != self[position] else { return }
+            tally(self[position], times: -1)
+            tally(newValue, times: 1)
+            pages[position / Self.pageSize][position % Self.pageSize] = newValue
+            if newValue.kind == .unborn { firstUnborn = min(firstUnborn, position) }
+            while firstUnborn < count, self[firstUnborn].kind != .unborn { firstUnborn += 1 }
+        }
+    }
+
+    /// Equal marks that follow each other.
+    package var runs: [(positions: Range<Int>, mark: TaskMark)] {
+        var runs: [(positions: Range<Int>, mark: TaskMark)] = []
+        var start = 0
+        while start < count {
+            var end = start + 1
+            while end < count, self[end] == self[start] { end += 1 }
+            runs.append((start..<end, self[start]))
+            start = end
+        }
+        return runs
+    }
+
+    /// Lets the ended tasks wait again, or those at some positions, and says how many these are.
+    package mutating func restart(onlyFailed: Bool, positions: [Int]?, as array: JobID) throws(Refusal) -> Int {
+        guard rounds.count < Self.roundLimit else {
+            throw Refusal(.exhausted, "The array was restarted \(Self.roundLimit) times. Submit it anew.")
+        }
+        let chosen = (positions ?? Array(0..<count)).filter {
+            self[$0].end != nil && !(onlyFailed && self[$0].end == .completed)
+        }
+        guard !chosen.isEmpty else {
+            throw Refusal(
+                .conflict,
+                "No such task has \(onlyFailed ? "failed" : "ended"). There is nothing to restart."
+            )
+        }
+        for position in chosen { self[position] = TaskMark(round: UInt16(rounds.count)) }
+        rounds.append(array)
+        return chosen.count
+    }
+
+    mutating func cancel(where isChosen: (TaskMark) -> Bool) {
+        for position in 0..<count where isChosen(self[position]) { self[position].kind = .cancelled }
+    }
+
+    private mutating func tally(_ mark: TaskMark, times: Int) {
+        counts.add(times, endedAs: mark.end)
+        if mark.kind == .unborn { unbornCount += times }
+    }
+
+    private mutating func append(_ mark: TaskMark, times: Int) {
+        tally(mark, times: times)
+        let end = count + times
+        if unbornCount == 0 { firstUnborn = end }
+        while count < end {
+            if count.isMultiple(of: Self.pageSize) { pages.append([]) }
+            let some = min(end - count, Self.pageSize - count % Self.pageSize)
+            pages[pages.count - 1] += [TaskMark](repeating: mark, count: some)
+            count += some
+        }
+    }
+}
+
+// Stored as runs, `17d e3 82u.1`: how many unless one, the kind, the code and the round unless 0.
+extension TaskTable: Codable {
+    private enum CodingKeys: String, CodingKey { case rounds, marks }
+
+    package init(from decoder: any Decoder) throws {
+        let container = try decoder.container(keyedBy: CodingKeys.self)
+        rounds = try container.decode([JobID].self, forKey: .rounds)
+        for run in try container.decode(String.self, forKey: .marks).split(separator: " ") {
+            let digits = run.prefix { $0.isNumber }
+            let rest = run.dropFirst(digits.count + 1).split(separator: ".", omittingEmptySubsequences: false)
+            guard let kind = run.dropFirst(digits.count).first.flatMap(TaskMark.Kind.init),
+                let times = digits.isEmpty ? 1 : Int(digits), times <= TaskIndices.countLimit - count,
+                let code = UInt8("0" + rest[0]), let round = rest.count > 1 ? UInt16(rest[1]) : 0, round < rounds.count
+            else { throw DecodingError.dataCorruptedError(forKey: .marks, in: container, debugDescription: "\(run)") }
+            append(TaskMark(kind: kind, code: code, round: round), times: times)
+        }
+    }
+
+    package func encode(to encoder: any Encoder) throws {
+        var container = encoder.container(keyedBy: CodingKeys.self)
+        let words = runs.map { positions, mark in
+            let (code, round) = (mark.code > 0 ? "\(mark.code)" : "", mark.round > 0 ? ".\(mark.round)" : "")
+            return "\(positions.count > 1 ? "\(positions.count)" : "")\(mark.kind.rawValue)\(code)\(round)"
+        }
+        try container.encode(rounds, forKey: .rounds)
+        try container.encode(words.joined(separator: " "), forKey: .marks)
+    }
+}

@@ -1,0 +1,247 @@
+import JobModel
+import NodeRules
+import StateCore
+
+// Which node runs the job, and what follows when that node is gone.
+extension JobChange {
+    mutating func assign(to node: NodeID, because reason: String) throws(Refusal) {
+        guard record.state == .queued else {
+            throw refuse("only a queued job is assigned to a node", "There is nothing to do.")
+        }
+        try requireUngated()
+        guard let target = nodes[node] else {
+            throw Refusal(.notFound, "There is no node \(node). `godwit node list` shows all nodes.")
+        }
+        guard target.acceptsAssignments else {
+            let what = target.state == .active ? (target.isDraining ? "draining" : "cordoned") : target.state.rawValue
+            throw refuse("node \(node) is \(what) and takes no new jobs", "Choose another node.")
+        }
+        if let resumption = record.resumption, let entry = record.checkpoint(resumption.generation),
+            !nodes.canRestore(entry, on: node)
+        {
+            throw refuse(
+                "it goes on from checkpoint \(entry.generation), which is on \(Self.names(entry.holders)) alone",
+                "Assign it there."
+            )
+        }
+        try requireReleased()
+        guard record.assignedNode != node else { return }
+        record.assignment = JobAssignment(node: node, time: time, reason: reason)
+        enter(.queued, reason)
+        decide(.placed, reason)
+    }
+
+    mutating func unassign(because reason: String) throws(Refusal) {
+        guard record.state == .queued, record.assignment != nil else {
+            throw refuse("only a queued job that has a node can be taken from it", "There is nothing to do.")
+        }
+        record.assignment = nil
+        enter(.queued, reason)
+        decide(.placed, reason)
+    }
+
+    /// Lets only the assigned node begin the job; an agent that never registered is alone and begins what it likes.
+    func requireAssigned(to node: NodeID) throws(Refusal) {
+        guard !nodes.all.isEmpty else { return }
+        guard let target = nodes[node] else {
+            throw refuse("node \(node) is not registered", "Register it first; its agent does so by itself.")
+        }
+        guard target.state == .active else {
+            throw refuse("node \(node) is \(target.state.rawValue)", "It may begin jobs when it is active again.")
+        }
+        guard record.assignedNode == node else {
+            let place = record.assignedNode.map { "it is assigned to node \($0), not to \(node)" }
+            throw refuse(place ?? "it is not assigned to a node yet", "Wait for the leader's choice.")
+        }
+    }
+
+    /// Whether what is known of the job ties it to a node.
+    func depends(on node: NodeID) -> Bool {
+        if let migration = record.migration, migration.source == node || migration.destination == node { return true }
+        if record.state.mayHaveContainer { return record.node == node }
+        if record.assignedNode == node { return true }
+        guard !record.state.isFinal else { return false }
+        return record.catalog.contains { $0.holders.contains(node) && $0.state == .complete }
+    }
+
+    /// Goes on without a node that is gone; `cause` is a sentence that says so.
+    mutating func nodeGone(_ node: NodeID, cause: String) {
+        if migrationNodeGone(node, cause: cause) { return }
+        if record.state.mayHaveContainer, record.node == node { return ended(.lost, cause: cause) }
+        guard record.state == .queued || record.state == .suspended else { return }
+        if record.assignedNode == node {
+            record.assignment = nil
+            enter(.queued, cause)
+            decide(.placed, "\(cause) The job waits for another node.")
+        }
+        guard let entry = chosenEntry, entry.holders.contains(node), !nodes.holds(entry) else { return }
+        if record.state == .queued, let resumption = record.resumption {
+            let why = cause + " Checkpoint \(entry.generation) is there."
+            // It is as good as it was: no restore of it has failed.
+            if keepsWaitingRestores, resumption.origin == .recovery, let other = restorable(before: nil) {
+                return goOn(from: other, because: why)
+            }
+            if keepsWaitingRestores, restorable(before: nil) == nil, mayReturn(entry) {
+                return waitForNode(with: resumption.origin == .recovery ? absent ?? entry : entry, because: cause)
+            }
+            next(after: resumption, because: why)
+        } else {
+            let other = restorable(before: nil)
+            let rest =
+                other.map {
+                    "; checkpoint \($0.generation) on \(Self.names(nodes.liveHolders(of: $0))) can be restored"
+                }
+                ?? ", so the job waits for that node"
+            let what = "\(cause) Checkpoint \(entry.generation) is there\(rest)."
+            decide(.warned, what)
+            enter(record.state, what)
+        }
+    }
+
+    /// Goes on from what a node brings back, for a job that waits for another one.
+    mutating func nodeReturned(_ node: NodeID) {
+        guard keepsWaitingRestores, record.resumption?.origin == .recovery, let entry = restorable(before: nil) else {
+            return
+        }
+        goOn(from: entry, because: "Node \(node) is back.")
+    }
+
+    /// The checkpoint that the job goes on from, or would.
+    private var chosenEntry: CatalogEntry? {
+        if record.state == .queued { return record.resumption.flatMap { record.checkpoint($0.generation) } }
+        return record.state == .suspended ? record.newestGoodCheckpoint : nil
+    }
+
+    /// The newest checkpoint that would do if its node were there.
+    var unreachable: CatalogEntry? {
+        record.catalog.last {
+            $0.state == .complete && !nodes.holds($0) && $0.completedIterations == record.completedIterations
+        }
+    }
+
+    /// The newest checkpoint that will do when its node is back, unless it was tried in vain.
+    var absent: CatalogEntry? {
+        record.catalog.last {
+            $0.state == .complete && !nodes.holds($0) && mayReturn($0) && !record.failedRestores.contains($0.generation)
+                && $0.completedIterations == record.completedIterations
+        }
+    }
+
+    /// Whether a node that has the files is lost, but has not left for good.
+    private func mayReturn(_ entry: CatalogEntry) -> Bool { entry.holders.contains { nodes[$0]?.state == .lost } }
+
+    /// Lets the job wait for the node that alone has its work: only who owns it knows whether that is worth less than
+    /// the time.
+    mutating func waitForNode(
+        with entry: CatalogEntry,
+        because why: String,
+        notBefore: Timestamp? = nil,
+        ranSince: Timestamp? = nil
+    ) {
+        let lost = lostWork(since: entry.consumed, from: ranSince.map { max($0, entry.taken) })
+        fallBack(to: entry)
+        let origin = record.resumption?.generation == entry.generation ? record.resumption?.origin : nil
+        record.resumption = Resumption(generation: entry.generation, origin: origin ?? .recovery)
+        let what =
+            "\(why) Checkpoint \(entry.generation) is on \(Self.names(entry.holders)) alone, so the job waits for that; "
+            + "`godwit job restore \(record.specification.name) --from-beginning` begins it anew.\(lost.text)"
+        decide(
+            .warned,
+            what,
+            [.init(name: "generation", value: Double(entry.generation.rawValue)), lost.number]
+        )
+        requeue(what, notBefore: notBefore)
+    }
+
+    /// Whether the job would lose work if this node's files were gone.
+    func needsFiles(of node: NodeID) -> Bool {
+        guard record.state == .suspended || (record.state == .queued && record.resumption != nil) else { return false }
+        let usable = record.goodCheckpoints.filter { $0.completedIterations == record.completedIterations }
+        return usable.contains { $0.holders.contains(node) }
+            && !usable.contains { entry in nodes.liveHolders(of: entry).contains { $0 != node } }
+    }
+
+    /// Asks for a stop and a new start elsewhere; whether the job may be started anew is its own rule.
+    mutating func requestMove(graceLimit: Duration = ContainerSetup.graces.upperBound, by user: UserID) -> Bool {
+        guard record.specification.checkpoint.recovery != .fail else { return false }
+        // It is about to end with a checkpoint, as its user asked.
+        if case .checkpoint(stops: true, _, let moves, _) = record.request, moves != true { return false }
+        switch record.state {
+        case .starting, .restoring, .running, .checkpointing: break
+        case .queued, .migrating, .suspended, .stopping, .completed, .failed, .cancelled: return false
+        }
+        record.request = .move(grace: min(record.specification.stopGrace, graceLimit), requested: time, by: user)
+        let open = record.openCheckpoint
+        record.openCheckpoint = nil
+        enter(.stopping, "Is being stopped, to begin anew on another node: \(user) drains this one.")
+        if let exit = open?.exit { ended(exit) }
+        return true
+    }
+
+    /// Asks for a last checkpoint of a job on a node that is being drained, from which it goes on elsewhere.
+    mutating func moveAway() throws(Refusal) {
+        guard nodes.isDraining(record.node) else {
+            throw refuse("its node is not being drained", "There is nothing to do.")
+        }
+        guard record.mayMoveAway(at: time) else {
+            throw refuse("it cannot leave its node with a checkpoint now", "Wait.")
+        }
+        record.request = .checkpoint(stops: true, requested: time, moves: true)
+    }
+
+    /// Asks for a last checkpoint of a job whose place another one needs; it goes on from it when there is room.
+    mutating func preempt(for other: JobID, because reason: String) throws(Refusal) {
+        guard other != record.id, record.mayMoveAway(at: time), record.migration == nil else {
+            throw refuse("it cannot leave its place with a checkpoint now", "Wait.")
+        }
+        record.request = .checkpoint(stops: true, requested: time, moves: true, yieldsTo: other)
+        decide(.preempted, reason)
+    }
+
+    /// Takes a job out of the way of a reservation; it goes on when there is room.
+    mutating func makeWay(checkpoints: Bool, because reason: String) throws(Refusal) {
+        if checkpoints, record.mayMoveAway(at: time) {
+            record.request = .checkpoint(stops: true, requested: time, moves: true, yieldsTo: record.id)
+        } else if !checkpoints, record.state == .running, record.request == nil, record.migration == nil,
+            // The room is promised to another.
+            requestMove(graceLimit: ContainerSetup.standardGrace, by: UserID(rawValue: "A reservation"))
+        {
+            enter(.stopping, reason)
+        } else {
+            throw refuse("it cannot leave its place now", "Wait.")
+        }
+        decide(.preempted, reason)
+    }
+
+    /// Lets a job stay that was to leave its node, unless its last checkpoint is being taken.
+    mutating func stay() {
+        if let migration = record.migration, migration.by == nil, !migration.isHandedOver {
+            abandonMigration(because: "node \(migration.source) is not being drained any more")
+        }
+        guard record.state == .running, record.request?.isMovingAway == true else { return }
+        record.request = nil
+    }
+
+    mutating func moved(by user: UserID, cause: String?) {
+        record.quickLosses = 0
+        let place = record.node.map { " on node \($0)" } ?? ""
+        let why = cause ?? "\(user) had it stopped\(place)."
+        // It never ran on from what a user asked for, so that still holds.
+        if keepsWaitingRestores, let resumption = record.resumption, resumption.origin != .recovery,
+            record.checkpoint(resumption.generation)?.state == .complete
+        {
+            return requeue("\(why) It waits to go on from checkpoint \(resumption.generation) elsewhere.")
+        }
+        // Only what another node can have: this one is to become empty.
+        if record.specification.checkpoint.recovery == .restore, let entry = restorable(before: nil), entry.seal != nil
+        {
+            return goOn(from: entry, because: why)
+        }
+        let lost = lostWork(since: record.iterationBase)
+        fallBack(to: record.iterationBase)
+        record.resumption = nil
+        let what = "\(why) It begins anew elsewhere.\(lost.text)"
+        decide(.restarted, what, [lost.number])
+        requeue(what)
+    }
+}

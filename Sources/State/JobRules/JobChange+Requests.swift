@@ -1,0 +1,213 @@
+import JobModel
+import NodeRules
+import StateCore
+
+// What users ask of a job. A request is kept in the record until it is done, so that a crash in between resumes it.
+extension JobChange {
+    mutating func requestCheckpoint(stops: Bool, by user: UserID) throws(Refusal) {
+        try record.requireNoParent()
+        try requireUnended(else: "nothing is left to checkpoint.")
+        guard record.state == .running || record.state == .checkpointing else {
+            throw refuse("only a running job can be checkpointed", remedyUntilItRuns)
+        }
+        if case .checkpoint(let known, let requested, let moves, let other) = record.request {
+            // Two requests for one container are served by one checkpoint; the stronger wish wins.
+            record.request = .checkpoint(
+                stops: known || stops,
+                requested: requested,
+                moves: stops ? nil : moves,
+                yieldsTo: stops ? nil : other
+            )
+            return
+        }
+        guard record.request == nil else {
+            throw refuse("another request is being carried out", "Try again when that is done.")
+        }
+        record.request = .checkpoint(stops: stops, requested: time)
+    }
+
+    /// What to do about a job that does not run.
+    var remedyUntilItRuns: String {
+        let name = record.specification.name
+        guard record.state == .suspended else { return "Wait until it runs; `godwit job show \(name)` tells." }
+        return record.goodCheckpoints.isEmpty
+            ? "Begin it anew with `godwit job restore \(name) --from-beginning`."
+            : "Continue it with `godwit job restore \(name)`."
+    }
+
+    mutating func requestRestore(_ generation: CheckpointGeneration?, by user: UserID) throws(Refusal) {
+        try record.requireNoParent()
+        try requireUnended(else: "its checkpoints are deleted. Submit it again.")
+        if generation != .beginning { try requireRestorable(generation) }
+        switch record.state {
+        case .suspended, .queued:
+            // Who asks again wants all of them tried again.
+            if keepsWaitingRestores { record.failedRestores = [] }
+            // A job that tries by itself goes on doing so, whatever comes of the try that is asked for.
+            let triesByItself =
+                keepsWaitingRestores && record.state == .queued && record.resumption?.origin == .recovery
+            resume(from: generation, origin: generation != nil ? .named : triesByItself ? .recovery : .newest)
+        case .running:
+            guard record.request == nil else {
+                throw refuse("another request is being carried out", "Try again when that is done.")
+            }
+            record.request = .restore(generation: generation, requested: time)
+            let which = generation.map { "checkpoint \($0)" } ?? "its newest checkpoint"
+            let what = generation == .beginning ? "begin anew" : "go on from \(which)"
+            enter(.stopping, "Is being stopped, to \(what) as \(user) asked.")
+        case .restoring
+        where keepsWaitingRestores && (generation == nil || generation == record.resumption?.generation):
+            // That is under way.
+            break
+        case .starting, .restoring, .checkpointing, .migrating, .stopping, .completed, .failed, .cancelled:
+            throw refuse("a restore needs it running, queued or suspended", "Try again when it is.")
+        }
+    }
+
+    private func requireRestorable(_ generation: CheckpointGeneration?) throws(Refusal) {
+        let good = record.goodCheckpoints.map { "\($0.generation)" }.joined(separator: ", ")
+        guard !good.isEmpty else {
+            throw refuse(
+                "it has no complete checkpoint",
+                record.state == .running
+                    ? "Take one with `godwit job checkpoint \(record.specification.name)`."
+                    : "Begin it anew with `godwit job restore \(record.specification.name) --from-beginning`."
+            )
+        }
+        guard let generation, !record.goodCheckpoints.contains(where: { $0.generation == generation }) else {
+            return try requireReachable(generation)
+        }
+        if let entry = record.checkpoint(generation), entry.state == .damaged {
+            throw Refusal(
+                .conflict,
+                "Checkpoint \(generation) of '\(record.specification.name)' is damaged: \(Self.clause(entry.damage ?? "no details")). "
+                    + "Good ones: \(good)."
+            )
+        }
+        throw Refusal(.notFound, "'\(record.specification.name)' has no checkpoint \(generation). Good ones: \(good).")
+    }
+
+    /// Refuses when no node that is there has the generation, or any when it is nil.
+    private func requireReachable(_ generation: CheckpointGeneration?) throws(Refusal) {
+        let wanted = record.goodCheckpoints.filter { generation == nil || $0.generation == generation }
+        guard !wanted.contains(where: nodes.holds), let entry = wanted.last else { return }
+        throw refuse(
+            "checkpoint \(entry.generation) is on node \(entry.node), which is not there",
+            "\(record.state == .queued ? "The job goes on by itself" : "Restore it") when that node is back; begin it anew with "
+                + "`godwit job restore \(record.specification.name) --from-beginning`."
+        )
+    }
+
+    /// Puts the job into the queue to go on from a generation, or from the newest good one; without any it is
+    /// suspended.
+    mutating func resume(from generation: CheckpointGeneration?, origin: Resumption.Origin) {
+        record.restoreObstacle = nil
+        guard generation != .beginning else { return beginAnew() }
+        let entry = generation.flatMap { record.checkpoint($0) } ?? restorable(before: nil)
+        guard let entry, entry.state == .complete, nodes.holds(entry) else {
+            record.incarnationStarted = nil
+            guard let entry = unreachable else {
+                return enter(
+                    .suspended,
+                    "No complete checkpoint is left to go on from; `godwit job restore \(record.specification.name) --from-beginning` begins it anew."
+                )
+            }
+            return enter(
+                .suspended,
+                "Checkpoint \(entry.generation) is on node \(entry.node), which is not there. Restore the job when it is back, "
+                    + "or begin it anew with `godwit job restore \(record.specification.name) --from-beginning`."
+            )
+        }
+        fallBack(to: entry)
+        record.failedRestores = []
+        record.resumption = Resumption(generation: entry.generation, origin: origin)
+        requeue("Waits to go on from checkpoint \(entry.generation).")
+    }
+
+    /// Puts the job into the queue to start from its beginning, because a user wants it to: nothing of before is needed
+    /// any more.
+    private mutating func beginAnew() {
+        let lost = lostWork(since: record.iterationBase, isTold: true)
+        fallBack(to: record.iterationBase)
+        record.resumption = nil
+        record.failedRestores = []
+        retireAll()
+        let what = "Begins anew, as was asked.\(lost.text)"
+        decide(.restarted, what, [lost.number])
+        requeue(what)
+    }
+
+    mutating func resize(_ resize: Resize) throws(Refusal) {
+        try requireUnended(else: "nothing is left to resize.")
+        var parts: [String] = []
+        var numbers: [Decision.Number] = []
+        func note(_ name: String, _ value: Double?) { numbers.append(.init(name: name, value: value ?? 0)) }
+        switch resize.allocation {
+        case .pin(let vcpus):
+            try checkVCPUs(vcpus, "An allocation")
+            record.pinnedAllocation = vcpus
+            record.allocation = vcpus
+            parts.append("its allocation is held at \(vcpus) vCPUs")
+            note("heldVCPUs", vcpus.rawValue)
+        case .release:
+            record.pinnedAllocation = nil
+            parts.append("the policy sets its allocation again")
+            note("heldVCPUs", nil)
+        case nil: break
+        }
+        if let cpu = resize.cpuLimit {
+            if case .limit(let limit) = cpu { try checkVCPUs(limit, "A CPU limit") }
+            record.limits.cpu = cpu
+            parts.append(record.cpuLimit.map { "its CPU limit is \($0) vCPUs" } ?? "it has no CPU limit")
+            note("cpuLimitVCPUs", record.cpuLimit?.rawValue)
+        }
+        if resize.memory == .zero {
+            record.limits.memory = nil
+            parts.append(record.memoryLimit.map { "its memory limit is \($0)" } ?? "it has no memory limit")
+        } else if let memory = resize.memory {
+            guard memory >= .mebibytes(1) else {
+                throw Refusal(.invalid, "A memory limit is at least 1 MiB; \(memory) is too small.")
+            }
+            record.limits.memory = memory
+            parts.append("its memory limit is \(memory)")
+        }
+        if resize.memory != nil { note("memoryBytes", record.memoryLimit.map { Double($0.rawValue) }) }
+        guard !parts.isEmpty else {
+            throw Refusal(.invalid, "Say what to change: the vCPUs, the CPU limit or the memory.")
+        }
+        decide(
+            .resized,
+            "Resized by \(resize.by): \(parts.joined(separator: "; ")).",
+            [.init(name: "allocationVCPUs", value: record.allocation.rawValue)] + numbers
+        )
+    }
+
+    private func checkVCPUs(_ vcpus: VCPUCount, _ what: String) throws(Refusal) {
+        guard vcpus.rawValue.isFinite, (0.01...4096).contains(vcpus.rawValue) else {
+            throw Refusal(.invalid, "\(what) is between 0.01 and 4096 vCPUs; \(vcpus) is not.")
+        }
+    }
+
+    mutating func requestCancel(grace: Duration?, by user: UserID) throws(Refusal) {
+        let grace = max(.zero, grace ?? record.specification.stopGrace)
+        try requireUnended(else: "nothing is left to cancel.")
+        if record.isTemplate { throw record.templateRefusal }
+        switch record.state {
+        case .completed, .failed, .cancelled: break
+        case .queued where record.isParent: cancelParent(grace: grace, by: user)
+        case .queued, .suspended:
+            finish(.cancelled, "Cancelled by \(user).")
+        case .starting, .restoring, .running, .checkpointing, .migrating, .stopping:
+            if case .cancel(let known, let requested, let by) = record.request {
+                // A second request can only shorten the grace.
+                record.request = .cancel(grace: min(known, grace), requested: requested, by: by)
+                return
+            }
+            record.request = .cancel(grace: grace, requested: time, by: user)
+            let open = record.openCheckpoint
+            record.openCheckpoint = nil
+            enter(.stopping, "Is being stopped: \(user) cancelled it.")
+            if let exit = open?.exit { ended(exit) }
+        }
+    }
+}

@@ -1,0 +1,257 @@
+package import AccessRules
+package import JobModel
+package import StateCore
+
+/// What users ask of a job, what its agent sees, and what policies decide about it.
+package enum JobCommand: SubsystemCommand {
+    /// Sets the bounds of the state.
+    case configure(StateLimits)
+    indirect case submit(Submission)
+    case requestResize(Resize)
+    /// Without a grace the job and each of its children have their own; version 9.
+    case requestCancel(job: JobID, grace: Duration?, by: UserID, time: Timestamp)
+    /// Says why a queued job still waits.
+    case waiting(job: JobID, reason: String, time: Timestamp)
+    /// Chooses the node that a queued job is to be begun on.
+    case assign(job: JobID, node: NodeID, reason: String, time: Timestamp)
+    /// Takes the choice back.
+    case unassign(job: JobID, reason: String, time: Timestamp)
+    /// Gives a queued job its next incarnation on a node.
+    ///
+    /// `network` is what the node offers, for a job that has an address of its own; version 5.
+    case begin(job: JobID, node: NodeID, time: Timestamp, network: NodeNetwork? = nil)
+    /// The container runs, newly made or restored.
+    case started(job: JobID, incarnation: Incarnation, time: Timestamp)
+    /// A restarted agent found the container running and took it over.
+    case adopted(job: JobID, incarnation: Incarnation, time: Timestamp)
+    /// The container is no more.
+    ///
+    /// `consumed` is the last reading of its CPU time counter, nil when there is none; `vcpus` the mean of what it
+    /// could have run on, nil when nobody watched: then what it used stands for that.
+    case exited(
+        job: JobID,
+        incarnation: Incarnation,
+        exit: ContainerExit,
+        consumed: Duration?,
+        time: Timestamp,
+        vcpus: VCPUCount? = nil
+    )
+    /// Readings of CPU time counters.
+    case ledger(readings: [LedgerReading], time: Timestamp)
+    case allocate(changes: [AllocationChange], time: Timestamp)
+    /// Keeps decisions that change nothing else. Those about unknown jobs are left out.
+    case note([Decision])
+    /// Forgets jobs that ended longer ago than the bounds say, and with them nodes that left and revocations that are
+    /// over.
+    case prune(time: Timestamp)
+    /// Moves the oldest ended jobs beyond the bounds to the archives; version 9.
+    case archive
+
+    /// The names in the stored form.
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case configure, submit, requestResize, requestCancel, waiting, assign, unassign, begin, started, adopted
+        case exited, ledger, allocate, note, prune, archive
+    }
+
+    package var requiredVersion: Int {
+        switch self {
+        case .exited(_, _, .shutdown, _, _, _): 10
+        case .submit(let submission) where submission.specification.hasBatchKeys: 10
+        case .submit(let submission) where submission.needsPrivacy: 10
+        case .submit(let submission) where submission.needsFlows: 9
+        case .submit(let submission) where submission.specification.hasTerms: 9
+        case .submit(let submission) where submission.specification.hasContainerSetup: 9
+        case .submit(let submission) where submission.specification.hasFiles: 9
+        case .submit(let submission) where submission.specification.notify != nil: 9
+        case .requestCancel(_, nil, _, _): 9
+        case .submit(let submission) where submission.account != nil: 8
+        case .submit(let submission) where submission.sealedEnvironment != nil: 8
+        case .submit(let submission) where !submission.specification.arguments.isEmpty: 7
+        // In this order, as version 6 has it: a submission with both may stand in a log as accepted at version 5.
+        case .submit(let submission) where submission.specification.network != nil: 5
+        case .submit(let submission) where submission.specification.checkpoint.spaceLimit != nil: 6
+        case .requestResize(let resize) where resize.memory == .zero: 7
+        case .begin(_, _, _, .some): 5
+        case .configure(let limits) where limits.liveJobs > 100_000: 9
+        case .archive: 9
+        case .configure, .submit, .requestResize, .requestCancel, .waiting, .assign, .unassign, .begin, .started,
+            .adopted, .exited, .ledger, .allocate, .note, .prune:
+            StateVersion.oldest
+        }
+    }
+
+    package var safeVersion: Int {
+        // Version 9 accepted a pattern as a plain path, and stored nothing for it.
+        if case .submit(let submission) = self, let output = submission.specification.files.output,
+            output.requiredPaths != nil || output.paths.contains(where: JobOutput.isPattern)
+        {
+            return max(10, requiredVersion)
+        }
+        guard case .submit(let submission) = self, submission.specification.checkpoint.spaceLimit != nil else {
+            return requiredVersion
+        }
+        return max(6, requiredVersion)
+    }
+
+    package var time: Timestamp? {
+        switch self {
+        case .requestCancel(_, _, _, let time), .waiting(_, _, let time), .assign(_, _, _, let time),
+            .unassign(_, _, let time), .begin(_, _, let time, _), .started(_, _, let time), .adopted(_, _, let time),
+            .exited(_, _, _, _, let time, _), .ledger(_, let time), .allocate(_, let time), .prune(let time):
+            time
+        case .submit(let submission): submission.time
+        case .requestResize(let resize): resize.time
+        case .configure, .note, .archive: nil
+        }
+    }
+}
+
+extension JobTable {
+    /// Carries a command out, or refuses it and changes nothing.
+    package mutating func apply(_ command: JobCommand, in cluster: JobContext) throws(Refusal) -> Acceptance {
+        switch command {
+        case .configure(let limits): try configure(limits)
+        case .submit(let submission): try submit(submission, in: cluster)
+        case .requestResize(let resize):
+            try change(resize.job, at: resize.time, in: cluster) { (change) throws(Refusal) in try change.resize(resize)
+            }
+        case .requestCancel(let job, let grace, let user, let time):
+            try cancel(job, grace: grace, by: user, at: time, in: cluster)
+        case .waiting(let job, let reason, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.wait(because: reason) }
+        case .assign(let job, let node, let reason, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.assign(to: node, because: reason)
+            }
+        case .unassign(let job, let reason, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.unassign(because: reason) }
+        case .begin(let job, let node, let time, let network):
+            try begin(job, on: node, offering: network, at: time, in: cluster)
+        case .started(let job, let incarnation, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.started(incarnation) }
+        case .adopted(let job, let incarnation, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.adopted(incarnation) }
+        case .exited(let job, let incarnation, let exit, let consumed, let time, let vcpus):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.exited(incarnation, exit: exit, consumed: consumed, vcpus: vcpus)
+            }
+        case .ledger(let readings, let time): record(readings, at: time, in: cluster)
+        case .allocate(let changes, let time): try allocate(changes, at: time, in: cluster)
+        case .note(let decisions): note(decisions, in: cluster)
+        case .prune(let time): prune(at: time, in: cluster)
+        case .archive: archiveSurplus()
+        }
+    }
+}
+
+/// A job as it enters the cluster.
+package struct Submission: Sendable, Codable, Equatable {
+    package var id: JobID
+    package var specification: JobSpecification
+    /// The values that the specification lacks; version 8.
+    package var sealedEnvironment: SealedEnvironment?
+    package var submitter: UserID
+    package var time: Timestamp
+    /// At most 64 characters.
+    package var idempotencyKey: String?
+    package var admission: AdmissionSummary?
+    /// With whose rights it uses paths of a node; nil when it uses none, or is free to use any; version 8.
+    package var account: Account?
+    /// What the leader has found out about its ties to other jobs; version 9.
+    @Rare package var flow: Flow?
+
+    /// Takes the values as they are; `apply(_:)` checks them.
+    package init(
+        id: JobID,
+        specification: JobSpecification,
+        submitter: UserID,
+        time: Timestamp,
+        idempotencyKey: String? = nil,
+        admission: AdmissionSummary? = nil,
+        account: Account? = nil
+    ) {
+        self.id = id
+        self.specification = specification
+        self.submitter = submitter
+        self.time = time
+        self.idempotencyKey = idempotencyKey
+        self.admission = admission
+        self.account = account
+    }
+}
+
+/// What `job resize` changes; nil leaves a value as it is.
+package struct Resize: Sendable, Codable, Equatable {
+    /// The guarantee under contention.
+    package enum Allocation: Sendable, Codable, Equatable {
+        case pin(VCPUCount)
+        /// The policy decides again.
+        case release
+    }
+
+    package var job: JobID
+    package var allocation: Allocation?
+    package var cpuLimit: LimitOverride.CPU?
+    /// Zero gives the job back the limit of its specification, or none; version 7.
+    package var memory: ByteCount?
+    package var by: UserID
+    package var time: Timestamp
+
+    /// Takes the values as they are; `apply(_:)` checks them.
+    package init(
+        job: JobID,
+        allocation: Allocation? = nil,
+        cpuLimit: LimitOverride.CPU? = nil,
+        memory: ByteCount? = nil,
+        by: UserID,
+        time: Timestamp
+    ) {
+        self.job = job
+        self.allocation = allocation
+        self.cpuLimit = cpuLimit
+        self.memory = memory
+        self.by = by
+        self.time = time
+    }
+}
+
+/// What a container's CPU time counter showed, counted from the container's start.
+package struct LedgerReading: Sendable, Codable, Equatable {
+    package var job: JobID
+    package var incarnation: Incarnation
+    package var consumed: Duration
+
+    /// Takes the values as they are.
+    package init(job: JobID, incarnation: Incarnation, consumed: Duration) {
+        self.job = job
+        self.incarnation = incarnation
+        self.consumed = consumed
+    }
+}
+
+/// A new guarantee for a job, with the decision when it is worth telling.
+package struct AllocationChange: Sendable, Codable, Equatable {
+    package var job: JobID
+    package var allocation: VCPUCount
+    package var decision: Decision?
+
+    /// Takes the values as they are.
+    package init(job: JobID, allocation: VCPUCount, decision: Decision? = nil) {
+        self.job = job
+        self.allocation = allocation
+        self.decision = decision
+    }
+}
+
+/// The bounds of the state.
+package struct StateLimits: Sendable, Codable, Equatable {
+    /// Jobs that have not ended; 1...250,000.
+    package var liveJobs = 1000
+    /// Ended jobs that stay in the state; older ones are archived, and before version 9 forgotten.
+    package var endedJobs = 1000
+    /// How long an ended job is remembered.
+    package var endedRetention: Duration = .seconds(7 * 86400)
+
+    /// What holds until a command says otherwise.
+    package init() {}
+}

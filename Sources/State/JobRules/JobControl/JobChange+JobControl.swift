@@ -1,0 +1,129 @@
+import JobModel
+import ShareRules
+import StateCore
+
+// What is so already is no error: a selection by label meets such jobs.
+extension JobChange {
+    mutating func steer(_ steering: JobControl, shares: ShareTable) throws(Refusal) {
+        try requireUnended(else: "nothing is left to \(steering.verb).")
+        let name = record.specification.name
+        switch steering.verb {
+        case .hold:
+            guard !record.state.mayHaveContainer else {
+                throw refuse("only a job that waits is held", "Let it stand still with `godwit job pause \(name)`.")
+            }
+            halt(\.hold, steering)
+        case .pause:
+            // An array stands still as a whole, with the tasks that wait.
+            guard record.state.mayHaveContainer || record.isPaused || record.isParent || record.parent != nil else {
+                throw refuse("only a job that runs is paused", "Keep it from starting with `godwit job hold \(name)`.")
+            }
+            halt(\.pause, steering)
+        case .release:
+            if record.hold == nil, record.isPaused { throw refuse("it is paused", "Say `godwit job resume \(name)`.") }
+            try lift(\.hold, steering)
+        case .resume:
+            if !record.isPaused, record.hold != nil { throw refuse("it is held", "Say `godwit job release \(name)`.") }
+            if !record.isPaused, record.state == .suspended { throw refuse("it is not paused", remedyUntilItRuns) }
+            try lift(\.pause, steering)
+        case .update:
+            if let limit = steering.atOnce { try setAtOnce(limit, by: steering.by) }
+            try update(steering, shares: shares)
+        }
+    }
+
+    private mutating func setAtOnce(_ limit: Int, by user: UserID) throws(Refusal) {
+        guard let array = record.specification.array else {
+            throw Refusal(.conflict, "'\(record.specification.name)' is not an array. Use --at-once on a whole array.")
+        }
+        guard (0...TaskIndices.countLimit).contains(limit) else {
+            throw Refusal(.invalid, "--at-once takes 1 to \(TaskIndices.countLimit), or none.")
+        }
+        guard limit != array.atOnce ?? 0 else { return }
+        record.specification.array?.atOnce = limit > 0 ? limit : nil
+        decide(.admitted, "Updated by \(user): \(limit > 0 ? "at most \(limit)" : "any number of") tasks at once.")
+    }
+
+    func requireReleased() throws(Refusal) {
+        if record.isOnHold { throw refuse("it is held or paused", "Wait until a user lets it go on.") }
+    }
+
+    private mutating func halt(_ kind: WritableKeyPath<JobRecord, JobHalt?>, _ steering: JobControl) {
+        if let known = record[keyPath: kind], known.isAdministrator || !steering.isAdministrator { return }
+        record[keyPath: kind] = JobHalt(by: steering.by, isAdministrator: steering.isAdministrator)
+        tell(.suspended, "\(steering.verb.past) by \(steering.by).")
+    }
+
+    private mutating func lift(_ kind: WritableKeyPath<JobRecord, JobHalt?>, _ steering: JobControl) throws(Refusal) {
+        guard let known = record[keyPath: kind] else { return }
+        guard steering.isAdministrator || !known.isAdministrator else {
+            throw refuse("the administrator \(known.by) has halted it", "Ask an administrator to \(steering.verb) it.")
+        }
+        record[keyPath: kind] = nil
+        tell(.admitted, "\(steering.verb.past) by \(steering.by).")
+    }
+
+    /// Tells of an act; a node that was chosen before it may not be right any more.
+    private mutating func tell(_ kind: Decision.Kind, _ sentence: String) {
+        decide(kind, sentence)
+        guard record.state == .queued, record.assignment != nil else { return }
+        record.assignment = nil
+        record.message = "Waits for its turn."
+    }
+
+    private mutating func update(_ steering: JobControl, shares: ShareTable) throws(Refusal) {
+        func set<Name: Identifier>(_ name: inout Name?, to new: Name?) {
+            if let new { name = new.rawValue.isEmpty ? nil : new }
+        }
+        let before = record.specification.terms
+        var wanted = record.specification
+        set(&wanted.terms.account, to: steering.account)
+        set(&wanted.terms.queue, to: steering.queue)
+        set(&wanted.terms.reservation, to: steering.reservation)
+        wanted.terms.priority = steering.priority ?? before.priority
+        if let run = steering.longestRun { wanted.terms.longestRun = run == .zero ? nil : run }
+        wanted.resources.memory = record.memoryLimit
+        var terms = try shares.admit(
+            wanted,
+            of: record.submitter,
+            isAdministrator: steering.isAdministrator,
+            before: before,
+            at: time
+        ).terms
+        guard terms != before else { return }
+        if record.state.mayHaveContainer { try requireHarmless(terms, isAdministrator: steering.isAdministrator) }
+        if let run = terms.longestRun, let grace = terms.warning?.grace, grace >= run {
+            throw refuse("its grace takes \(grace.text)", "Give it a longer run than that.")
+        }
+        if terms.longestRun == nil { terms.warning = nil }
+        record.specification.terms = terms
+        let changes = zip(Self.words(before), Self.words(terms)).filter { $0 != $1 }.map(\.1)
+        tell(.admitted, "Updated by \(steering.by): \(changes.joined(separator: ", ")).")
+    }
+
+    private func requireHarmless(_ terms: SchedulingOptions, isAdministrator: Bool) throws(Refusal) {
+        let before = record.specification.terms
+        guard (terms.account, terms.queue, terms.reservation) == (before.account, before.queue, before.reservation)
+        else {
+            throw refuse(
+                "account, queue and reservation change only while it waits",
+                "Stop it first with `godwit job checkpoint \(record.specification.name) --stop`."
+            )
+        }
+        // It may have been let in because it ends before a promised start.
+        if let old = before.longestRun, terms.longestRun.map({ $0 > old }) ?? true, !isAdministrator {
+            throw refuse("others count on its end", "Ask an administrator to give it more time.")
+        }
+        if let run = terms.longestRun, run != before.longestRun, run <= record.runTime(at: time) {
+            throw refuse("it has run for \(record.runTime(at: time).text)", "Give it more than that, or cancel it.")
+        }
+    }
+
+    private static func words(_ terms: SchedulingOptions) -> [String] {
+        [
+            "priority \(terms.priority)", "account \(terms.account?.rawValue ?? "of its owner")",
+            "queue \(terms.queue?.rawValue ?? "none")", "reservation \(terms.reservation?.rawValue ?? "none")",
+            "longest run \(terms.longestRun?.text ?? "none")",
+        ]
+    }
+}

@@ -1,0 +1,111 @@
+package import JobModel
+package import ShareRules
+
+/// How long a job has run.
+struct RunClock: Sendable, Codable, Equatable {
+    var spent = Duration.zero
+    /// Nil while it stands.
+    var since: Timestamp?
+
+    func reading(at time: Timestamp) -> Duration { spent + (since.map { max(.zero, time - $0) } ?? .zero) }
+}
+
+extension JobRecord {
+    /// Whom its use of the cluster is counted to.
+    package var shareAccount: AccountID { specification.terms.account ?? AccountID(rawValue: submitter.rawValue) }
+
+    /// What it holds while it has a container.
+    package var demand: Amounts {
+        var demand = Amounts(specification.resources)
+        demand.vcpus = max(demand.vcpus, pinnedAllocation?.rawValue ?? 0)
+        demand.memory = Double(memoryLimit?.rawValue ?? 0)
+        return demand
+    }
+
+    /// Whether its deadline was admitted.
+    package var hasPromise: Bool { admission?.verdict.isPromise == true }
+
+    /// Whether it is an array whose deadline was admitted, or a task of one.
+    package var isOfPromisedArray: Bool { hasPromise && (isTask || tasks != nil) }
+
+    /// vCPUs that go before all deadlines of its node: those held by hand, or all that a task with a promise can use.
+    ///
+    /// A task that was paced to the deadline would leave no time to those after it.
+    package var heldAllocation: VCPUCount? {
+        guard pinnedAllocation == nil, isOfPromisedArray else { return pinnedAllocation }
+        return min(specification.resources.cpus, cpuLimit ?? specification.resources.cpus)
+    }
+
+    /// How long it has run, without waits, pauses, and what it has lost.
+    package func runTime(at time: Timestamp) -> Duration { clock?.reading(at: time) ?? .zero }
+
+    /// How long it may still run; nil without a longest run.
+    package func runTimeLeft(at time: Timestamp) -> Duration? {
+        specification.terms.longestRun.map { max(.zero, $0 - runTime(at: time)) }
+    }
+
+    /// When its time is over; nil without a time limit, and while it does not run.
+    package var latestEnd: Timestamp? {
+        guard let limit = specification.terms.longestRun, let clock, let since = clock.since else { return nil }
+        return since + (limit - clock.spent)
+    }
+}
+
+extension JobChange {
+    /// Brings clock and usage in line with what a transition has made of the job, whichever it was.
+    mutating func count(in usage: inout UsageLedger) {
+        // Some commands have no time; they start and end nothing.
+        guard countsUsage, time != .epoch else { return }
+        if !record.state.mayHaveContainer || record.frozen != record.incarnation { record.frozen = nil }
+        if record.state.isFinal { (record.hold, record.pause) = (nil, nil) }
+        setClock()
+        let charge = record.state.mayHaveContainer ? record.demand : nil
+        guard charge != record.charged else { return }
+        usage.add((charge ?? .zero) - (record.charged ?? .zero), to: record.shareAccount, at: time)
+        record.charged = charge
+    }
+
+    private mutating func setClock() {
+        if record.state.mayHaveContainer, let started = record.incarnationStarted, record.frozen == nil {
+            guard record.clock?.since == nil else { return }
+            // One that ran before the upgrade has no clock yet.
+            record.clock = RunClock(spent: record.runTime(at: time), since: record.clock == nil ? started : time)
+        } else if record.clock != nil {
+            record.clock = RunClock(spent: keptRunTime ?? record.runTime(at: time))
+        }
+    }
+
+    /// The run time of what a queued job goes on from: work that is done again gets its time again.
+    private var keptRunTime: Duration? {
+        guard record.state == .queued else { return nil }
+        guard let resumption = record.resumption else { return record.completedIterations == 0 ? .zero : nil }
+        return record.checkpoint(resumption.generation)?.runTime
+    }
+
+    /// The sentence for a job that was told to stop at its time limit; its exit code does not count then.
+    func stoppedAtTimeLimit(_ exit: ContainerExit) -> String? {
+        let job = record.specification
+        // A lost container may have ended long before anybody noticed.
+        guard job.overtime != nil, !exit.isInterruption, let limit = job.terms.longestRun,
+            record.runTime(at: time) >= limit
+        else {
+            return nil
+        }
+        let output = job.logFile(ofTask: record.index).map { " Its output is in \($0)." } ?? ""
+        return "It ran out of time, and was stopped at its time limit of \(limit.text). Submit it with a longer one."
+            + output
+    }
+
+    /// The sentence for a container that ended because the job's time is over, or nearly; nil when it did not.
+    func timeOut(_ exit: ContainerExit) -> String? {
+        let terms = record.specification.terms
+        guard let limit = terms.longestRun, !exit.isInterruption else { return nil }
+        let (left, remedy) = (limit - record.runTime(at: time), "Raise `longestRun` to give it more.")
+        if left <= .zero {
+            return "It ran out of time, and was killed after its longest run of \(limit.text). \(remedy)"
+        }
+        guard let warning = terms.warning, left <= warning.grace, !ExitDiagnosis.isLoss(exit) else { return nil }
+        return "It ran out of time, and ended after SIG\(warning.signalName), \(left.text) before its longest run of "
+            + "\(limit.text). \(remedy)"
+    }
+}

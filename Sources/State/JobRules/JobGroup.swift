@@ -1,0 +1,99 @@
+package import JobModel
+
+/// Jobs that can be found and counted without a look at the others.
+package enum JobGroup: Sendable, Comparable {
+    case all
+    /// Those that have not ended.
+    case live
+    case ended
+    /// Live ones that ``JobRecord/onlyWaits`` is not true of: about as many as the nodes can run.
+    case active
+    /// Those that only wait; there may be very many.
+    case waiting
+    /// Those that only wait and have an objective.
+    case waitingDeadline
+    /// Live arrays whose deadlines were admitted.
+    case promisedArray
+    /// Active ones that wait for a node again.
+    case interrupted
+    /// Live ones that a node runs, ran last, is to begin, or takes part in the move of.
+    case on(NodeID)
+    /// Those with checkpoints, ended or not.
+    case checkpointed
+    /// Those of them with a checkpoint that a node holds, is to copy, or has declined to copy.
+    case checkpointOn(NodeID)
+    /// Live ones that have an address of their own, or name one.
+    case addressed
+    /// Live ones that name files by their digests, without tasks and turns.
+    case needingFiles
+    /// The live tasks, turns or jobs of a parent.
+    case children(of: JobID)
+    /// Those of them that it does not let run yet.
+    case throttled(by: JobID)
+    /// Those of them that it lets run, and that only wait.
+    case next(of: JobID)
+    /// The jobs of a scheduled workflow, of which each run gets copies.
+    case templates(of: JobID)
+    /// Live ones that wait for the end of a job or task of this name.
+    case after(String)
+    /// Schedules with a turn to come.
+    case scheduled
+    /// Live parents of which a child has started.
+    case begunParents
+    /// Those with an environment that is sealed under this key; 0: that is not sealed.
+    case environment(key: UInt64)
+    /// Those with private parts that are not encrypted, as agents before version 10 stored them.
+    case plainParts
+    /// Ended ones whose end is still to be told.
+    case owingNotifications
+    /// Ended ones that nothing keeps in the state; these alone are in the order of their ends.
+    case leaving
+    /// The tasks among such, which are not in that group: they leave at once, since their array has their end.
+    case leavingTasks
+}
+
+extension JobRecord {
+    /// Whether no node has had anything to do with the job yet.
+    package var onlyWaits: Bool { state == .queued && assignment == nil && node == nil && catalog.isEmpty }
+
+    /// Whether it has ended and nothing needs its record.
+    ///
+    /// A job whose checkpoint files are still on a disk is kept, so that nobody forgets to delete them.
+    var mayLeaveState: Bool { ended != nil && catalog.isEmpty && owedNotifications.isEmpty }
+
+    /// Whether it is in ``JobGroup/needingFiles``.
+    package var needsFiles: Bool {
+        !state.isFinal && specification.hasFiles && index == nil && !specification.files.digests.isEmpty
+    }
+
+    /// The groups that it belongs to, except those of ``DependencyIndex``; they follow from the record alone.
+    var groups: [JobGroup] {
+        var groups: [JobGroup] = [.all]
+        if !catalog.isEmpty {
+            let nodes = catalog.flatMap { $0.holders + $0.wantedCopies + ($0.copies?.declined ?? []) }
+            groups += [.checkpointed] + Set(nodes).sorted().map(JobGroup.checkpointOn)
+        }
+        if sealedEnvironment != nil || !specification.environment.isEmpty {
+            groups.append(.environment(key: sealedEnvironment?.key ?? 0))
+        }
+        if !hasSealedParts, !specification.privateParts.isEmpty { groups.append(.plainParts) }
+        if !owedNotifications.isEmpty { groups.append(.owingNotifications) }
+        if mayLeaveState { groups.append(isTask ? .leavingTasks : .leaving) }
+        guard !state.isFinal else { return groups + [.ended] }
+        groups += [.live, onlyWaits ? .waiting : .active]
+        groups += flowGroups
+        if onlyWaits, !isGated, specification.objective != nil { groups.append(.waitingDeadline) }
+        if tasks != nil, hasPromise { groups.append(.promisedArray) }
+        if needsFiles { groups.append(.needingFiles) }
+        if !onlyWaits, state == .queued, assignment == nil { groups.append(.interrupted) }
+        if address != nil || specification.network?.address != nil { groups.append(.addressed) }
+        for case let node? in [node, assignedNode, migration?.source, migration?.destination]
+        where !groups.contains(.on(node)) {
+            groups.append(.on(node))
+        }
+        return groups
+    }
+
+    /// Where it stands in lists.
+    package var mark: JobMark { JobMark(time: submitted, id: id) }
+}

@@ -1,0 +1,68 @@
+package import JobModel
+import StateCore
+
+// Addresses that jobs have for themselves: who has which, and which comes next.
+extension JobTable {
+    /// Every address that a job has or has asked for, and that nobody else may have.
+    package var usedAddresses: Set<IPv4Address> {
+        Set(jobs(in: .addressed).compactMap { $0.address?.address ?? $0.specification.network?.address })
+    }
+
+    /// Why a job that has an address of its own cannot begin on a node that offers this; nil when it can, and for all
+    /// other jobs.
+    package func addressObstacle(to record: JobRecord, on network: NodeNetwork?) -> String? {
+        guard let wanted = record.specification.network else { return nil }
+        guard let network else {
+            return "the node has no bridge for containers with an address of their own (network.bridge)"
+        }
+        if let address = record.address {
+            return network.keeps(address)
+                ? nil : "it has the address \(address), and the node's bridge is in \(network.subnet)"
+        }
+        if let address = wanted.text {
+            return wanted.fits(network)
+                ? nil : "it asks for the address \(address), and the node's bridge is in \(network.subnet)"
+        }
+        guard network.lowestFree(except: usedAddresses) == nil else { return nil }
+        return "all addresses of the node's range \(network.range) are taken"
+    }
+
+    mutating func begin(
+        _ job: JobID,
+        on node: NodeID,
+        offering network: NodeNetwork?,
+        at time: Timestamp,
+        in cluster: JobContext
+    ) throws(Refusal) -> Acceptance {
+        guard let record = records[job], let wanted = record.specification.network else {
+            return try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.begin(on: node) }
+        }
+        let obstacle = addressObstacle(to: record, on: network)
+        let address = record.address?.address ?? wanted.address ?? network?.lowestFree(except: usedAddresses)
+        return try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+            guard obstacle == nil, let address, let network else {
+                throw change.refuse(
+                    obstacle ?? "no address is free",
+                    "Choose another node, or widen its network.range."
+                )
+            }
+            change.record.address = IPv4Prefix(address, length: network.isRouted == true ? 32 : network.subnet.length)
+            try change.begin(on: node)
+        }
+    }
+
+    /// Refuses a submission that names the address of another job.
+    func requireFree(_ network: JobSpecification.Network) throws(Refusal) {
+        guard let address = network.address,
+            let holder = jobs(in: .addressed).first(where: {
+                ($0.address?.address ?? $0.specification.network?.address) == address
+            })
+        else { return }
+        throw Refusal(
+            .conflict,
+            "The address \(address) belongs to job '\(holder.specification.name)' (\(holder.id)), which has not ended. "
+                + "Name another, write `address: automatic`, or end that job with `godwit job cancel "
+                + "\(holder.specification.name)`."
+        )
+    }
+}

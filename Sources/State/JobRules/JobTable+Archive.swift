@@ -1,0 +1,60 @@
+import JobModel
+import StateCore
+
+// How ended jobs leave the state: for the agents' archives, or for good.
+extension JobTable {
+    /// Jobs that one command archives, so that it holds up no other for long.
+    package static let archiveLimit = 100
+
+    /// How many more ended jobs the state has than it is to keep.
+    package var surplusJobCount: Int { max(0, count(of: .leaving) - limits.endedJobs) + count(of: .leavingTasks) }
+
+    /// Puts these records in the place of all others.
+    package mutating func replaceJobs(by jobs: [JobRecord]) { records = JobTable(jobs).records }
+
+    mutating func archiveSurplus() -> Acceptance {
+        var acceptance = Acceptance()
+        let oldest = [jobs(in: .leavingTasks), jobs(in: .leaving)].joined()
+        for id in oldest.prefix(min(surplusJobCount, Self.archiveLimit)).map(\.id) {
+            archive(id, into: &acceptance)
+        }
+        acceptance.changed.sort()
+        return acceptance
+    }
+
+    /// Takes an ended job out of the state, unless something needs its record.
+    mutating func archive(_ id: JobID, into acceptance: inout Acceptance) {
+        guard var record = records[id], record.mayLeaveState else { return }
+        records[id] = nil
+        // A change of keys does not reach the archives, so no secret goes there, not even a sealed one.
+        (record.specification, record.sealedEnvironment) = (
+            record.specification.withoutValues(JobRecord.lostValue, andParts: record.hasSealedParts), nil
+        )
+        lastArchived += 1
+        acceptance.archived.append(ArchivedRecord(number: lastArchived, record: record))
+        if !acceptance.changed.contains(id) { acceptance.changed.append(id) }
+    }
+
+    mutating func prune(at time: Timestamp, in cluster: JobContext) -> Acceptance {
+        var over = jobs(in: .leaving).prefix { ($0.ended ?? time) + limits.endedRetention <= time }.map(\.id)
+        if !cluster.archivesJobs {
+            let ended = jobs(in: .all).compactMap { job in job.ended.map { JobMark(time: $0, id: job.id) } }
+            over += ended.sorted().dropLast(limits.endedJobs).map(\.id).filter { records[$0]?.mayLeaveState == true }
+        }
+        var acceptance = Acceptance()
+        acceptance.pruned = Set(over).sorted()
+        for id in acceptance.pruned { records[id] = nil }
+        return acceptance
+    }
+}
+
+extension JobRecord {
+    /// What an archived record has in the place of each value of its environment.
+    static let lostValue = "(not kept)"
+
+    /// Whether it is from the archive and had an environment, so that it cannot be run again.
+    package var hasLostEnvironment: Bool { specification.environment.first?.value == Self.lostValue }
+
+    /// The same of its private parts.
+    package var hasLostParts: Bool { specification.privateParts.first == Self.lostValue }
+}

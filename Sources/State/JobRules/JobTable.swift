@@ -1,0 +1,306 @@
+package import JobModel
+package import NodeRules
+package import ShareRules
+package import StateCore
+
+/// What the rules of jobs need to know of the rest of the state.
+package struct JobContext: Sendable {
+    let nodes: NodeTable
+    /// Whether every node counts run times and the usage of accounts.
+    let countsUsage: Bool
+    /// Whether every node knows jobs that wait for what is in the way of their restore.
+    package let keepsWaitingRestores: Bool
+    /// Whether every node has an archive.
+    let archivesJobs: Bool
+    /// Whether every node applies the rules that version 10 changed: for schedules, dependencies, failed starts, the
+    /// state's size, and which jobs a command visits.
+    let usesVersion10Rules: Bool
+
+    /// Of a cluster with these nodes, all of which know this version of the state.
+    package init(nodes: NodeTable, version: Int) {
+        self.nodes = nodes
+        countsUsage = version >= 9
+        keepsWaitingRestores = nodes.all.isEmpty || version >= 7
+        archivesJobs = version >= 9
+        usesVersion10Rules = version >= 10
+    }
+}
+
+/// All jobs, and the count of the decisions about them.
+package struct JobTable: Sendable, Equatable {
+    package private(set) var limits: StateLimits
+    /// What the jobs of each account hold, and have held.
+    package var usage = UsageLedger()
+    /// The run numbers that output destinations have had.
+    package var runNumbers = RunNumbers()
+    var records = RecordTable()
+    /// The number of the newest decision.
+    package private(set) var lastDecision: UInt64
+
+    /// The number of the newest job that left for the archive.
+    package internal(set) var lastArchived: UInt64
+
+    /// Takes the jobs as they were stored.
+    package init(
+        _ jobs: [JobRecord] = [],
+        limits: StateLimits = StateLimits(),
+        lastDecision: UInt64 = 0,
+        lastArchived: UInt64 = 0
+    ) {
+        (self.limits, self.lastDecision, self.lastArchived) = (limits, lastDecision, lastArchived)
+        for record in jobs { records[record.id] = record }
+    }
+}
+
+extension JobTable {
+    /// Every job, by rising submission time; copies them all.
+    package var jobs: [JobRecord] { Array(jobs(in: .all)) }
+
+    /// Jobs that have not ended, by rising submission time; copies them all.
+    package var liveJobs: [JobRecord] { Array(jobs(in: .live)) }
+
+    /// Live jobs without those that only wait, by rising submission time.
+    package var activeJobs: [JobRecord] { Array(jobs(in: .active)) }
+
+    /// The jobs of a group by rising submission time, all or those after a mark.
+    package func jobs(in group: JobGroup, after mark: JobMark? = nil) -> JobSequence {
+        records.jobs(in: group, after: mark)
+    }
+
+    /// How many jobs a group has.
+    package func count(of group: JobGroup) -> Int { records.count(of: group) }
+
+    /// How many jobs are in a state.
+    package func jobCount(in state: JobState) -> Int { records.stateCounts[state] ?? 0 }
+
+    /// How many jobs have not ended.
+    package var liveJobCount: Int { count(of: .live) }
+
+    /// How many jobs are known.
+    package var jobCount: Int { records.count }
+
+    /// The jobs that were stored or removed between two tables, sorted.
+    package func changedJobs(since older: JobTable) -> [JobID] { records.changed(since: older.records) }
+
+    /// The record of a job.
+    package func job(_ id: JobID) -> JobRecord? { records[id] }
+
+    /// The job of that name that has not ended.
+    package func liveJob(named name: String) -> JobRecord? {
+        records.job(named: name).flatMap { $0.state.isFinal ? nil : $0 }
+    }
+
+    /// The job that a user's submission with this idempotency key made, while it is remembered.
+    package func job(submittedBy user: UserID, withKey key: String) -> JobID? {
+        records.job(submittedBy: user, withKey: key)
+    }
+
+    /// Finds a job by the name of one that has not ended, by its identity, by the name of the newest ended one, or by
+    /// an identity's unambiguous beginning, in this order.
+    package func resolve(_ reference: String) throws(Refusal) -> JobRecord {
+        if let record = liveJob(named: reference) ?? records[JobID(rawValue: reference)] { return record }
+        guard !reference.isEmpty else {
+            throw Refusal(.invalid, "Name a job by its name, its ID, or the first characters of its ID.")
+        }
+        guard (try? splitRange(reference)) == nil else {
+            throw Refusal(.invalid, "'\(reference)' is a range, but only one job can be named here. Give one index.")
+        }
+        if let task = try task(named: reference) ?? unborn(JobID(rawValue: reference)) { return task }
+        if let record = records.job(named: reference) { return record }
+        // The identities of tasks begin with that of their array.
+        let matches = records.ids(beginningWith: reference).filter { $0.lineage == nil }
+        let first = matches.prefix(5).compactMap(job).sorted { $0.mark < $1.mark }
+        if matches.count == 1 { return first[0] }
+        if matches.count > 1 {
+            let some = first.map { "\($0.id) (\($0.specification.name))" }.joined(separator: ", ")
+            throw Refusal(
+                .conflict,
+                "'\(reference)' matches \(matches.count) jobs: \(some). Give more characters."
+            )
+        }
+        var message = "There is no job '\(reference)'."
+        // Among very many names a guess takes long, and one is always near.
+        if jobCount <= 2000, let closest = closestText(to: reference, among: jobs(in: .all).map(\.specification.name)) {
+            message += " Did you mean '\(closest)'?"
+        }
+        throw Refusal(.notFound, message + " `godwit job list --all` shows every job.")
+    }
+
+    /// Checkpoints whose files are to be deleted.
+    package var retiringCheckpoints: [(job: JobID, generation: CheckpointGeneration)] {
+        jobs(in: .checkpointed).flatMap { job in
+            job.catalog.filter { $0.state == .retiring }.map { (job.id, $0.generation) }
+        }
+    }
+
+    /// The numbers of the keys that some checkpoint or environment is sealed under.
+    package func neededKeys() -> Set<UInt64> {
+        Set(
+            jobs(in: .checkpointed).flatMap(\.catalog).compactMap(\.seal?.key)
+                + records.environmentKeys.filter { $0 != 0 }
+        )
+    }
+}
+
+extension JobTable {
+    /// Bytes that commands, environments and inline files of all records may take together.
+    static var textLimit: Int { 256 << 20 }
+
+    /// Whether no further record should be made.
+    var isFull: Bool { liveJobCount >= limits.liveJobs || records.textByteCount >= Self.textLimit }
+
+    /// Runs a change on a copy of a record and takes it over when it was not refused.
+    mutating func change(
+        _ id: JobID,
+        at time: Timestamp,
+        in cluster: JobContext,
+        _ body: (inout JobChange) throws(Refusal) -> Void
+    ) throws(Refusal) -> Acceptance {
+        guard let record = records[id] ?? unborn(id) else {
+            throw Refusal(.notFound, "There is no job \(id); it may have been forgotten.")
+        }
+        var change = JobChange(record, at: time, in: cluster)
+        try body(&change)
+        var acceptance = Acceptance()
+        take(change, into: &acceptance)
+        return acceptance
+    }
+
+    /// Stores a changed record and numbers its decisions.
+    mutating func take(_ change: JobChange, into acceptance: inout Acceptance) {
+        var change = change
+        change.count(in: &usage)
+        let id = change.record.id
+        if records[id] != change.record {
+            acceptance.changed.append(id)
+            records[id] = change.record
+        }
+        for decision in change.decisions { acceptance.decisions.append(number(decision)) }
+    }
+
+    private mutating func number(_ decision: Decision) -> NumberedDecision {
+        lastDecision += 1
+        return NumberedDecision(sequence: lastDecision, decision: decision)
+    }
+}
+
+// MARK: Commands about no job, or several
+
+extension JobTable {
+    mutating func configure(_ new: StateLimits) throws(Refusal) -> Acceptance {
+        guard (1...250_000).contains(new.liveJobs), (0...1_000_000).contains(new.endedJobs), new.endedRetention >= .zero
+        else {
+            throw Refusal(.invalid, "The bounds of the state must be 1...250000 live jobs and at least 0 ended ones.")
+        }
+        limits = new
+        return Acceptance()
+    }
+
+    mutating func submit(_ submission: Submission, in cluster: JobContext) throws(Refusal) -> Acceptance {
+        let name = submission.specification.name
+        if let key = submission.idempotencyKey {
+            guard (1...64).contains(key.utf8.count) else {
+                throw Refusal(
+                    .invalid,
+                    "An idempotency key has 1 to 64 characters; this one has \(key.utf8.count)."
+                )
+            }
+            if let known = job(submittedBy: submission.submitter, withKey: key), let record = records[known] {
+                guard record.isRepeated(by: submission) else {
+                    throw Refusal(
+                        .conflict,
+                        "The idempotency key '\(key)' was used for job '\(record.specification.name)' with another "
+                            + "specification. Use a new key for a new job."
+                    )
+                }
+                var acceptance = Acceptance()
+                acceptance.submitted = known
+                return acceptance
+            }
+        }
+        if let holder = liveJob(named: name)?.id {
+            throw Refusal(
+                .conflict,
+                "The name '\(name)' belongs to job \(holder), which has not ended. Choose another name, or end that "
+                    + "job with `godwit job cancel \(name)`."
+            )
+        }
+        guard records[submission.id] == nil else {
+            throw Refusal(.conflict, "The job ID \(submission.id) is taken. Submit the job again to get another.")
+        }
+        if let network = submission.specification.network { try requireFree(network) }
+        // Half of the largest snapshot that a member takes.
+        let byteCount = records.textByteCount + (cluster.usesVersion10Rules ? records.listByteCount : 0)
+        guard !cluster.archivesJobs || byteCount < Self.textLimit else {
+            throw Refusal(
+                .exhausted,
+                "The commands, environments and inline files of all jobs take 256 MiB, which is the cluster's limit. "
+                    + "Wait for jobs to end, or lower limits.endedJobs. Files given with `from` instead of `text` are "
+                    + "stored outside this limit."
+            )
+        }
+        guard liveJobCount < limits.liveJobs else {
+            throw Refusal(
+                .exhausted,
+                "\(liveJobCount) jobs have not ended, and limits.jobs allows no more. Wait for one to end, or raise "
+                    + "that limit."
+            )
+        }
+        var change = JobChange(JobRecord(submission), at: submission.time, in: cluster)
+        change.submitted()
+        try link(&change)
+        var acceptance = Acceptance()
+        acceptance.submitted = submission.id
+        take(change, into: &acceptance)
+        succeed(with: change.record, at: submission.time, in: cluster, into: &acceptance)
+        return acceptance
+    }
+
+    mutating func record(_ readings: [LedgerReading], at time: Timestamp, in cluster: JobContext) -> Acceptance {
+        var acceptance = Acceptance()
+        for reading in readings {
+            // A reading of a container that has ended in the meantime is no error: its last one came with its exit.
+            guard let record = records[reading.job], record.incarnation == reading.incarnation,
+                record.incarnationStarted != nil
+            else { continue }
+            var change = JobChange(record, at: time, in: cluster)
+            change.record.ledger.record(reading.consumed)
+            change.checkObjective()
+            take(change, into: &acceptance)
+        }
+        acceptance.changed = Set(acceptance.changed).sorted()
+        return acceptance
+    }
+
+    mutating func allocate(
+        _ changes: [AllocationChange],
+        at time: Timestamp,
+        in cluster: JobContext
+    ) throws(Refusal) -> Acceptance {
+        guard changes.allSatisfy({ $0.allocation.rawValue.isFinite && $0.allocation >= .zero }) else {
+            throw Refusal(.invalid, "An allocation is a finite number of vCPUs, at least 0.")
+        }
+        var acceptance = Acceptance()
+        for allocation in changes {
+            guard let record = records[allocation.job], !record.state.isFinal else { continue }
+            var change = JobChange(record, at: time, in: cluster)
+            change.record.allocation = record.pinnedAllocation ?? allocation.allocation
+            if let decision = allocation.decision { change.note(decision) }
+            take(change, into: &acceptance)
+        }
+        acceptance.changed = Set(acceptance.changed).sorted()
+        return acceptance
+    }
+
+    mutating func note(_ decisions: [Decision], in cluster: JobContext) -> Acceptance {
+        var acceptance = Acceptance()
+        for decision in decisions {
+            guard let record = records[decision.job] else { continue }
+            var change = JobChange(record, at: decision.time, in: cluster)
+            change.note(decision)
+            take(change, into: &acceptance)
+        }
+        acceptance.changed = Set(acceptance.changed).sorted()
+        return acceptance
+    }
+}

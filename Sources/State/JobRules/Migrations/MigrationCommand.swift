@@ -1,0 +1,89 @@
+package import JobModel
+package import StateCore
+
+/// Takes a job from its node: while it runs, or with a last checkpoint.
+package enum MigrationCommand: SubsystemCommand {
+    /// Stops a job with a last checkpoint, because its node is being drained; it goes on from it elsewhere. Version 4.
+    case moveAway(job: JobID, time: Timestamp)
+    /// Stops a job with a last checkpoint, because another one needs its place more; it goes on when there is room.
+    /// Version 6.
+    case preempt(job: JobID, yieldsTo: JobID, reason: String, time: Timestamp)
+    /// Stops a job that is in the way of a reservation, with a last checkpoint or without. Version 9.
+    case makeWay(job: JobID, checkpoints: Bool, reason: String, time: Timestamp)
+    /// Begins to move a running job to another node. Version 6.
+    case beginMigration(MigrationOrder)
+    /// The destination can take the job and has made everything ready. Version 6.
+    case migrationPrepared(job: JobID, number: UInt64, time: Timestamp)
+    /// Gives a move up that was not handed over; `declinedBy` is a destination that cannot. Version 6.
+    case abortMigration(job: JobID, number: UInt64, reason: String, declinedBy: NodeID?, time: Timestamp)
+    /// The source's container stands still and is dumped: from here on only the destination may run the job. Version 6.
+    case handOver(job: JobID, number: UInt64, handover: Migration.Handover, time: Timestamp)
+    /// The destination could not go on with what was handed over, and nothing of it is left there. Version 6.
+    case migrationFailed(job: JobID, number: UInt64, reason: String, time: Timestamp)
+    /// The destination runs and lacks nothing; `sent` is what went across. Version 6.
+    case migrationDrained(job: JobID, number: UInt64, sent: ByteCount, time: Timestamp)
+
+    /// The names in the stored form.
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case moveAway, preempt, beginMigration, migrationPrepared, abortMigration, handOver, migrationFailed
+        case migrationDrained, makeWay
+    }
+
+    package var requiredVersion: Int {
+        switch self {
+        case .moveAway: 4
+        case .makeWay: 9
+        case .preempt, .beginMigration, .migrationPrepared, .abortMigration, .handOver, .migrationFailed,
+            .migrationDrained:
+            6
+        }
+    }
+
+    package var time: Timestamp? {
+        switch self {
+        case .moveAway(_, let time), .preempt(_, _, _, let time), .migrationPrepared(_, _, let time),
+            .abortMigration(_, _, _, _, let time), .handOver(_, _, _, let time), .migrationFailed(_, _, _, let time),
+            .migrationDrained(_, _, _, let time), .makeWay(_, _, _, let time):
+            time
+        case .beginMigration(let order): order.time
+        }
+    }
+}
+
+extension JobTable {
+    /// Carries a command out, or refuses it and changes nothing.
+    package mutating func apply(_ command: MigrationCommand, in cluster: JobContext) throws(Refusal) -> Acceptance {
+        switch command {
+        case .moveAway(let job, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.moveAway() }
+        case .preempt(let job, let other, let reason, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.preempt(for: other, because: reason)
+            }
+        case .makeWay(let job, let checkpoints, let reason, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.makeWay(checkpoints: checkpoints, because: reason)
+            }
+        case .beginMigration(let order):
+            try change(order.job, at: order.time, in: cluster) { (change) throws(Refusal) in
+                try change.beginMigration(order)
+            }
+        case .migrationPrepared(let job, let number, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.migrationPrepared(number) }
+        case .abortMigration(let job, let number, let reason, let node, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.abortMigration(number, reason: reason, declinedBy: node)
+            }
+        case .handOver(let job, let number, let handover, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.handOver(number, handover) }
+        case .migrationFailed(let job, let number, let reason, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.migrationFailed(number, reason: reason)
+            }
+        case .migrationDrained(let job, let number, let sent, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.migrationDrained(number, sent: sent)
+            }
+        }
+    }
+}

@@ -1,0 +1,36 @@
+package import JobModel
+import StateCore
+
+/// That one end of a job is told in one way.
+package struct JobNotification: Sendable, Codable, Hashable {
+    package var job: JobID
+    package var way: JobSpecification.Notify.Way
+    /// A job that is restored after its end has another one.
+    package var end: Timestamp
+}
+
+extension JobRecord {
+    /// The notifications of its end that are neither sent nor given up; its record stays in the state for them.
+    ///
+    /// An array is told of as a whole, a schedule by its turns.
+    package var owedNotifications: [JobNotification] {
+        guard let notify = specification.notify, let ended, !isTask, !isTemplate, flow?.turns == nil,
+            notify.on.holds(for: state, isSkipped: isSkipped)
+        else { return [] }
+        return notify.ways.map { JobNotification(job: id, way: $0, end: ended) }.filter {
+            settledNotifications?.contains($0) != true
+        }
+    }
+}
+
+extension JobChange {
+    /// Takes note that a notification was sent or given up; the sentence says which.
+    mutating func settle(_ notification: JobNotification, isSent: Bool, _ sentence: String) throws(Refusal) {
+        guard record.owedNotifications.contains(notification) else {
+            throw Refusal(.stale, "Job \(record.id) owes no such notification.")
+        }
+        record.settledNotifications =
+            (record.settledNotifications ?? []).filter { $0.end == notification.end } + [notification]
+        decide(isSent ? .notified : .warned, sentence)
+    }
+}

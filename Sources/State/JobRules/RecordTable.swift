@@ -1,0 +1,167 @@
+import JobModel
+
+/// The records with their indexes, which storing a record keeps true; cheap to copy.
+struct RecordTable: Sendable, Equatable {
+    /// A record is large; the indexes share it, and one that has not changed is known by its reference.
+    fileprivate final class Box: Sendable {
+        let record: JobRecord
+        let listByteCount: Int
+
+        init(_ record: JobRecord) { (self.record, listByteCount) = (record, record.listByteCount) }
+    }
+
+    /// Of the jobs of one name the live one comes first, then the newest.
+    private struct NameKey: Comparable {
+        let name: String
+        let rank: Int
+        let mark: JobMark
+
+        init(_ record: JobRecord) {
+            (name, rank, mark) = (record.specification.name, record.state.isFinal ? 1 : 0, record.mark)
+        }
+
+        static func < (left: Self, right: Self) -> Bool {
+            (left.name, left.rank, right.mark) < (right.name, right.rank, left.mark)
+        }
+    }
+
+    private var boxes = SortedMap<String, Box>()
+    private var groups = SortedMap<JobGroup, SortedMap<JobMark, Box>>()
+    private var dependents = DependencyIndex()
+    private var names = SortedMap<NameKey, JobID>()
+    private var submissions = SortedMap<String, JobID>()
+    private(set) var stateCounts: [JobState: Int] = [:]
+
+    /// See ``JobRecord/textByteCount``.
+    private(set) var textByteCount = 0
+    /// See ``JobRecord/listByteCount``.
+    private(set) var listByteCount = 0
+
+    var count: Int { boxes.count }
+
+    subscript(id: JobID) -> JobRecord? {
+        get { boxes[id.rawValue]?.record }
+        set {
+            let box = newValue.map(Box.init)
+            var old: Box?
+            boxes.update(id.rawValue) { (old, $0) = ($0, box) }
+            regroup(from: old, to: box)
+            dependents.replace(old?.record, by: newValue)
+            names.move(id, from: old.map { NameKey($0.record) }, to: newValue.map(NameKey.init))
+            submissions.move(id, from: old?.record.submissionKey, to: newValue?.submissionKey)
+            textByteCount += (newValue?.textByteCount ?? 0) - (old?.record.textByteCount ?? 0)
+            listByteCount += (box?.listByteCount ?? 0) - (old?.listByteCount ?? 0)
+            if let old { stateCounts[old.record.state, default: 0] -= 1 }
+            if let newValue { stateCounts[newValue.state, default: 0] += 1 }
+        }
+    }
+
+    private mutating func regroup(from old: Box?, to new: Box?) {
+        let places = new?.record.places ?? []
+        for place in old?.record.places ?? [] where !places.contains(where: { $0 == place }) {
+            groups.update(place.group) { members in
+                members?[place.mark] = nil
+                if members?.isEmpty == true { members = nil }
+            }
+        }
+        for place in places {
+            groups.update(place.group) { members in
+                if members == nil { members = SortedMap() }
+                members?[place.mark] = new
+            }
+        }
+    }
+
+    func count(of group: JobGroup) -> Int {
+        if case .after(let name) = group { return dependents[name].count }
+        return groups[group]?.count ?? 0
+    }
+
+    func jobs(in group: JobGroup, after mark: JobMark? = nil) -> JobSequence {
+        var members = groups[group] ?? SortedMap()
+        if case .after(let name) = group {
+            for (mark, _) in dependents[name] { members[mark] = boxes[mark.id.rawValue] }
+        }
+        return JobSequence(entries: members.entries { key in mark.map { key > $0 } ?? true })
+    }
+
+    /// The keys of the groups ``JobGroup/environment(key:)`` that have jobs.
+    var environmentKeys: [UInt64] {
+        var keys: [UInt64] = []
+        for entry in groups.entries(from: { $0 >= .environment(key: 0) }) {
+            guard case .environment(let key) = entry.key else { break }
+            keys.append(key)
+        }
+        return keys
+    }
+
+    /// The live job of that name, else the newest ended one.
+    func job(named name: String) -> JobRecord? {
+        var found = names.entries { $0.name >= name }
+        return found.next().flatMap { $0.key.name == name ? self[$0.value] : nil }
+    }
+
+    func job(submittedBy user: UserID, withKey key: String) -> JobID? { submissions["\(user) \(key)"] }
+
+    func ids(beginningWith text: String) -> [JobID] {
+        boxes.entries { $0 >= text }.prefix { $0.key.hasPrefix(text) }.map { JobID(rawValue: $0.key) }
+    }
+
+    func changed(since older: Self) -> [JobID] {
+        boxes.keys(differingFrom: older.boxes) { $0 === $1 }.map(JobID.init(rawValue:))
+    }
+
+    static func == (left: Self, right: Self) -> Bool {
+        left.count == right.count
+            && left.boxes.keys(differingFrom: right.boxes) { $0 === $1 || $0.record == $1.record }.isEmpty
+    }
+}
+
+/// The jobs of a group as they were when it was asked for; a record is copied only when its turn comes.
+package struct JobSequence: Sequence, IteratorProtocol, Sendable {
+    fileprivate var entries: SortedMap<JobMark, RecordTable.Box>.Iterator
+
+    package mutating func next() -> JobRecord? { entries.next()?.value.record }
+}
+
+extension JobRecord {
+    /// Bytes of what makes some records a thousand times as large as others.
+    fileprivate var textByteCount: Int {
+        var count = sealedEnvironment?.box.utf8.count ?? 0
+        for word in specification.command + specification.arguments { count += word.utf8.count + 3 }
+        for variable in specification.environment { count += variable.name.utf8.count + variable.value.utf8.count }
+        for label in specification.labels { count += label.value.utf8.count }
+        return count
+    }
+
+    /// Bytes of its inline files and other long lists, which count towards the state's size from version 10.
+    fileprivate var listByteCount: Int {
+        // A dependency is stored twice, with an ID, an owner and two names.
+        var count = 200 * (specification.after?.count ?? 0)
+        for mount in specification.mounts { count += mount.source.utf8.count + mount.target.utf8.count }
+        for input in specification.files.inputs ?? [] {
+            count += input.target.utf8.count
+            switch input.source {
+            case .text(let text), .url(let text), .upload(let text): count += text.utf8.count
+            case .storage(let place): count += place.key.utf8.count
+            case .folder: break
+            }
+        }
+        return count
+    }
+
+    /// A user's name has no space.
+    fileprivate var submissionKey: String? { idempotencyKey.map { "\(submitter) \($0)" } }
+
+    fileprivate var places: [(group: JobGroup, mark: JobMark)] {
+        groups.map { ($0, $0 == .leaving ? JobMark(time: ended ?? submitted, id: id) : mark) }
+    }
+}
+
+extension SortedMap where Value == JobID {
+    fileprivate mutating func move(_ id: JobID, from old: Key?, to new: Key?) {
+        guard old != new else { return }
+        if let old, self[old] == id { self[old] = nil }
+        if let new { self[new] = id }
+    }
+}

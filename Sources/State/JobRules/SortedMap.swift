@@ -1,0 +1,126 @@
+import JobModel
+
+/// Values in the order of their keys, cheap to change after a copy.
+///
+/// Every reader of the state holds a copy of it while the next command is applied, and a dictionary would then be
+/// copied whole. Here a change copies one chunk and the list of chunks.
+package struct SortedMap<Key: Comparable & Sendable, Value: Sendable>: Sendable {
+    /// A key with its value.
+    package typealias Entry = (key: Key, value: Value)
+
+    /// None is empty.
+    private var chunks: [[Entry]] = []
+    /// How many keys have a value.
+    package private(set) var count = 0
+
+    /// About the root of the largest count.
+    private static var chunkLimit: Int { 384 }
+
+    /// Holds nothing.
+    package init() {}
+
+    /// Whether it holds nothing.
+    package var isEmpty: Bool { count == 0 }
+
+    /// The value of a key; nil removes it.
+    package subscript(key: Key) -> Value? {
+        get {
+            let (chunk, index) = place { $0 >= key }
+            return chunk < chunks.count && chunks[chunk][index].key == key ? chunks[chunk][index].value : nil
+        }
+        set { update(key) { $0 = newValue } }
+    }
+
+    /// Changes, adds or removes a value without a copy of it.
+    package mutating func update(_ key: Key, _ change: (inout Value?) -> Void) {
+        var (chunk, index) = place { $0 >= key }
+        if chunks.isEmpty { chunks = [[]] }
+        if chunk == chunks.count { (chunk, index) = (chunk - 1, chunks[chunk - 1].count) }
+        count -= chunks[chunk].count
+        let isThere = index < chunks[chunk].count && chunks[chunk][index].key == key
+        var value = isThere ? chunks[chunk].remove(at: index).value : nil
+        change(&value)
+        if let value { chunks[chunk].insert((key, value), at: index) }
+        count += chunks[chunk].count
+        balance(chunk)
+    }
+
+    private mutating func balance(_ chunk: Int) {
+        let (size, half) = (chunks[chunk].count, Self.chunkLimit / 2)
+        if size > Self.chunkLimit {
+            chunks.replaceSubrange(chunk...chunk, with: [Array(chunks[chunk][..<half]), Array(chunks[chunk][half...])])
+        } else if size == 0 {
+            chunks.remove(at: chunk)
+        } else if chunk > 0, chunks[chunk - 1].count + size < half {
+            let rest = chunks.remove(at: chunk)
+            chunks[chunk - 1] += rest
+        }
+    }
+
+    private func place(where belongs: (Key) -> Bool) -> (chunk: Int, index: Int) {
+        let chunk = chunks.firstSortedIndex { belongs($0[$0.count - 1].key) }
+        return (chunk, chunk < chunks.count ? chunks[chunk].firstSortedIndex { belongs($0.key) } : 0)
+    }
+
+    /// The entries from the first key on that `belongs`; all later keys must belong too.
+    package func entries(from belongs: (Key) -> Bool) -> Iterator {
+        let (chunk, index) = place(where: belongs)
+        return Iterator(chunks: chunks, chunk: chunk, index: index)
+    }
+
+    /// The keys that only one of the maps has, or whose values are not the same; chunks that they share are not read.
+    package func keys(differingFrom other: Self, isSame: (Value, Value) -> Bool) -> [Key] {
+        var (left, right) = (makeIterator(), other.makeIterator())
+        var keys: [Key] = []
+        while left.chunk < chunks.count, right.chunk < other.chunks.count {
+            if left.index == 0, right.index == 0, Self.isShared(chunks[left.chunk], other.chunks[right.chunk]) {
+                left.chunk += 1
+                right.chunk += 1
+                continue
+            }
+            let (own, others) = (chunks[left.chunk][left.index], other.chunks[right.chunk][right.index])
+            if own.key == others.key {
+                if !isSame(own.value, others.value) { keys.append(own.key) }
+                left.advance()
+                right.advance()
+            } else if own.key < others.key {
+                keys.append(own.key)
+                left.advance()
+            } else {
+                keys.append(others.key)
+                right.advance()
+            }
+        }
+        return keys + left.map(\.key) + right.map(\.key)
+    }
+
+    private static func isShared(_ left: [Entry], _ right: [Entry]) -> Bool { left.span.isIdentical(to: right.span) }
+}
+
+extension SortedMap: Sequence {
+    /// Walks the map as it was when the walk began.
+    package struct Iterator: IteratorProtocol, Sequence, Sendable {
+        fileprivate let chunks: [[Entry]]
+        fileprivate var chunk = 0
+        fileprivate var index = 0
+
+        package mutating func next() -> Entry? {
+            guard chunk < chunks.count else { return nil }
+            defer { advance() }
+            return chunks[chunk][index]
+        }
+
+        fileprivate mutating func advance() {
+            index += 1
+            if index == chunks[chunk].count { (chunk, index) = (chunk + 1, 0) }
+        }
+    }
+
+    package func makeIterator() -> Iterator { Iterator(chunks: chunks) }
+}
+
+extension SortedMap: Equatable where Value: Equatable {
+    package static func == (left: Self, right: Self) -> Bool {
+        left.count == right.count && left.keys(differingFrom: right, isSame: ==).isEmpty
+    }
+}

@@ -1,0 +1,132 @@
+package import ClusterModel
+import StateCore
+
+/// What administrators have set for a class: machines that are alike, and the rules by which they come and go.
+package struct ClassSettings: Sendable, Codable, Equatable {
+    /// A DNS label; its machines are `NAME-1`, `NAME-2`, and so on, unless it has ``nodes``.
+    package let name: String
+    /// As the agents of ``via`` call it.
+    package var provider = ""
+    /// The agents that may call the provider, sorted.
+    package var via: [NodeID] = []
+    /// For the provider; sorted by key.
+    package var options: [Label] = []
+    /// Where its machines stand.
+    package var site: SiteID
+    /// That its machines get; sorted by key.
+    package var labels: [Label] = []
+    /// Of one machine, for jobs.
+    package var vcpus = VCPUCount.zero
+    /// Of one machine, for jobs.
+    package var memory = ByteCount.zero
+    /// Of one machine.
+    package var gpus = 0
+    /// What they are, for jobs that ask.
+    package var gpuKind = GPUKind()
+    /// So many are on, whatever that costs.
+    package var minimum = 0
+    /// No more are paid for at any moment.
+    package var maximum = 0
+    /// So many more than the jobs need are kept on.
+    package var spare = 0
+    /// The same in vCPUs.
+    package var spareVCPUs = VCPUCount.zero
+    /// A machine goes after so long without a job; nil: after as long as it takes to come back, a minute at least.
+    package var idle: Duration?
+    /// From the order until a machine takes jobs; holds until one has been timed.
+    package var boot = Duration.seconds(120)
+    /// Whether machines keep their disks when they go.
+    package var suspends = false
+    /// A machine that has not joined after so long has failed; nil: three times `boot`, ten minutes at least.
+    package var bootLimit: Duration?
+    /// An order to stop that is not carried out after so long is given again.
+    package var shutdownLimit = Duration.seconds(300)
+    /// No machine is started for so long after a failure; twice as long after each further one.
+    package var pause = Duration.seconds(30)
+    /// Of one machine for an hour.
+    package var price = 0.0
+    /// A word that stands behind amounts; nothing is converted.
+    package var currency = ""
+    /// For all its machines in a day of UTC.
+    package var dayBudget: Double?
+    /// The same for a month.
+    package var monthBudget: Double?
+    /// Machines that have an agent and a certificate of their own, in the order in which they are used.
+    package var nodes: [NodeID] = []
+    /// Where new machines join, as `HOST:PORT`; empty: at agents of their site.
+    package var join: [String] = []
+    /// Of the certificates that its machines get.
+    package var certificateLife = Duration.seconds(30 * 86400)
+    /// Whether the leader starts and stops nothing of its own accord.
+    package internal(set) var isPaused = false
+
+    /// Has no machine yet.
+    package init(name: String, site: SiteID) { (self.name, self.site) = (name, site) }
+
+    /// How long a machine may take to join.
+    package var effectiveBootLimit: Duration { bootLimit ?? max(.seconds(600), boot * 3) }
+
+    /// An amount of money as people read it.
+    package func money(_ amount: Double) -> String {
+        amount.text(decimals: 2) + (currency.isEmpty ? "" : " \(currency)")
+    }
+
+    /// Which of its machines a node is, from 0, whatever the maximum is; nil for other nodes.
+    package func number(of node: NodeID) -> Int? {
+        guard nodes.isEmpty else { return nodes.firstIndex(of: node) }
+        guard node.rawValue.hasPrefix(name + "-"), let number = Int(node.rawValue.dropFirst(name.count + 1)),
+            (1...MachineTable.placeLimit).contains(number), machine(number - 1) == node
+        else { return nil }
+        return number - 1
+    }
+
+    /// The name of one of its machines, counted from 0.
+    package func machine(_ number: Int) -> NodeID {
+        nodes.isEmpty ? NodeID(rawValue: "\(name)-\(number + 1)") : nodes[number]
+    }
+
+    func check() throws(Refusal) {
+        func require(_ holds: Bool, _ remedy: String) throws(Refusal) {
+            guard holds else { throw Refusal(.invalid, "Class '\(name.prefix(70))' cannot be set: \(remedy).") }
+        }
+        try require(isLabel(name) && name.count <= 50, "name it with up to 50 of a-z, 0-9 and -")
+        try require(isLabel(provider), "say which provider has its machines, with --provider")
+        try require(isLabel(site.rawValue), "write --site as the certificates of that site have it")
+        try require((1...16).contains(via.count), "name 1 to 16 agents with --via")
+        try require((0.1...65_536).contains(vcpus.rawValue), "give a machine's --cpus, 0.1 to 65536")
+        try require((1 << 20...1 << 50).contains(memory.rawValue), "give a machine's --memory, such as 16GiB")
+        try require((0...64).contains(gpus) && gpuKind.model?.utf8.count ?? 0 <= 256, "give --gpus 0 to 64")
+        let most = nodes.isEmpty ? MachineTable.placeLimit : nodes.count
+        try require((0...most).contains(maximum), "give --maximum 0 to \(most)")
+        try require((0...maximum).contains(minimum), "give --minimum 0 to the maximum, \(maximum)")
+        try require((0...most).contains(spare), "give --spare 0 to \(most)")
+        try require((0...1e6).contains(spareVCPUs.rawValue), "give --spare-cpus 0 to 1000000")
+        let week = Duration.seconds(7 * 86400)
+        try require((.zero...week).contains(idle ?? .zero), "give --idle up to 7d")
+        for (option, time) in [("boot", boot), ("boot-limit", bootLimit ?? boot), ("shutdown-limit", shutdownLimit)]
+            + [("pause", pause)]
+        {
+            try require((.seconds(1)...week).contains(time), "give --\(option) 1s to 7d")
+        }
+        try require((.seconds(30)...week * 520).contains(certificateLife), "give --certificate-life 30s to 3640d")
+        for amount in [price, dayBudget ?? 0, monthBudget ?? 0] {
+            try require((0...1e9).contains(amount), "give prices and budgets of 0 to 1000000000")
+        }
+        try require(price > 0 || dayBudget == nil && monthBudget == nil, "a budget needs a --price")
+        try require(currency.count <= 8 && isPlain(currency), "give a --currency such as EUR")
+        try require(Set(nodes).count == nodes.count && nodes.allSatisfy { isLabel($0.rawValue) }, "name each node once")
+        try require(nodes.isEmpty || suspends, "nodes with agents of their own are suspended, never destroyed")
+        try require(!via.contains { number(of: $0) != nil }, "name --via agents that are none of its machines")
+        try require(join.count <= 16 && join.allSatisfy { $0.count <= 300 && isPlain($0) }, "give --join HOST:PORT")
+        let areShort = (labels + options).allSatisfy {
+            (1...63).contains($0.key.utf8.count) && $0.value.utf8.count <= 1024 && isPlain($0.key + $0.value)
+        }
+        try require(
+            areShort && labels.count + options.count <= 60,
+            "give up to 60 labels and options, each on one line"
+        )
+        try require(!labels.contains { $0.key.hasPrefix("godwit-") }, "choose labels that do not begin with godwit-")
+    }
+
+    private func isPlain(_ text: String) -> Bool { !text.unicodeScalars.contains(where: \.isControl) }
+}

@@ -1,0 +1,151 @@
+package import ClusterModel
+import StateCore
+
+/// Says that a node comes or goes, and whether it may be given work.
+package enum NodeCommand: SubsystemCommand {
+    /// Says who a node is and what it has; repeating it changes nothing.
+    case registerNode(NodeRegistration)
+    /// A node goes for good.
+    case nodeLeft(NodeDeparture)
+    /// A node has not answered for so long that nothing of the cluster can run there any more.
+    case nodeLost(node: NodeID, reason: String, time: Timestamp)
+    /// Gives a node no new jobs.
+    case cordon(node: NodeID, by: UserID, time: Timestamp)
+    /// Gives a node no new jobs, takes back those that have not begun, and lets the others end.
+    ///
+    /// `restartsJobs` does not wait: jobs whose `checkpoint.recovery` allows a new start are stopped and begun anew
+    /// elsewhere.
+    case drain(node: NodeID, restartsJobs: Bool, by: UserID, time: Timestamp)
+    /// Ends both `cordon` and `drain`.
+    case undrain(node: NodeID, by: UserID, time: Timestamp)
+
+    /// The names in the stored form.
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case registerNode, nodeLeft, nodeLost, cordon, drain, undrain
+    }
+
+    package var requiredVersion: Int {
+        switch self {
+        case .registerNode(let registration) where registration.gpus != nil: 9
+        case .registerNode(let registration) where registration.platform != nil: 6
+        case .registerNode(let registration) where registration.network != nil: 5
+        case .registerNode, .nodeLeft, .nodeLost, .cordon, .drain, .undrain: StateVersion.oldest
+        }
+    }
+
+    package var safeVersion: Int {
+        // Version 6 would drop the length of a page, and place memory where it cannot go on.
+        if case .registerNode(let registration) = self, registration.platform?.largePageBytes != nil {
+            return max(7, requiredVersion)
+        }
+        return requiredVersion
+    }
+
+    package var time: Timestamp? {
+        switch self {
+        case .nodeLost(_, _, let time), .cordon(_, _, let time), .drain(_, _, _, let time), .undrain(_, _, let time):
+            time
+        case .registerNode(let registration): registration.time
+        case .nodeLeft(let departure): departure.time
+        }
+    }
+}
+
+/// What a node says about itself when it joins, when it is ready, and whenever something of it changes.
+package struct NodeRegistration: Sendable, Codable, Equatable {
+    package var node: NodeID
+    /// Never 0; see `ClusterState.nextMember`.
+    package var member: UInt64
+    package var site: SiteID
+    package var role: NodeRole
+    /// `host:port`, at most 300 characters.
+    package var address: String
+    /// vCPUs that jobs may use.
+    package var vcpus: VCPUCount
+    /// Memory that jobs may use.
+    package var memory: ByteCount
+    /// GPU devices that jobs may use; at most 4096.
+    package var deviceCount: Int
+    /// What each of them is; version 9.
+    package var gpus: [GPUKind]?
+    /// Whether it takes jobs that do not ask for it by node or role.
+    package var takesJobs: Bool
+    /// What it offers to containers with an address of their own; version 5.
+    package var network: NodeNetwork?
+    /// What processes that run there may depend on; version 6.
+    package var platform: NodePlatform?
+    /// At most 64, each key once.
+    package var labels: [Label]
+    /// The version of the program, for people.
+    package var version: String
+    /// `StateVersion.newest` of the node's program.
+    package var speaks: Int
+    /// Whether it is caught up and can take jobs; one that was ready stays so.
+    package var isReady: Bool
+    package var time: Timestamp
+
+    /// Takes the values as they are; `apply(_:)` checks them.
+    package init(
+        node: NodeID,
+        member: UInt64,
+        site: SiteID,
+        role: NodeRole = .worker,
+        address: String,
+        vcpus: VCPUCount,
+        memory: ByteCount,
+        deviceCount: Int = 0,
+        takesJobs: Bool = true,
+        network: NodeNetwork? = nil,
+        platform: NodePlatform? = nil,
+        labels: [Label] = [],
+        version: String = productVersion,
+        speaks: Int = StateVersion.newest,
+        isReady: Bool = true,
+        time: Timestamp
+    ) {
+        self.node = node
+        self.member = member
+        self.site = site
+        self.role = role
+        self.address = address
+        self.vcpus = vcpus
+        self.memory = memory
+        self.deviceCount = deviceCount
+        self.takesJobs = takesJobs
+        self.network = network
+        self.platform = platform
+        self.labels = labels.sorted { $0.key < $1.key }
+        self.version = version
+        self.speaks = speaks
+        self.isReady = isReady
+        self.time = time
+    }
+
+    /// Without what a cluster of this version does not know yet; the node says the rest once the version has risen.
+    package func reduced(to version: Int) -> NodeRegistration {
+        var reduced = self
+        if version < 9 { reduced.gpus = nil }
+        if version < 7 { reduced.platform?.largePageBytes = nil }
+        if version < 6 { reduced.platform = nil }
+        if version < 5 { reduced.network = nil }
+        return reduced
+    }
+}
+
+/// A node that goes for good.
+package struct NodeDeparture: Sendable, Codable, Equatable {
+    package var node: NodeID
+    /// The administrator who removes it; nil when it leaves by itself.
+    package var by: UserID?
+    /// Whether it may take the only checkpoints of jobs with it.
+    package var abandonsCheckpoints: Bool
+    package var time: Timestamp
+
+    /// Takes the values as they are.
+    package init(node: NodeID, by: UserID? = nil, abandonsCheckpoints: Bool = false, time: Timestamp) {
+        self.node = node
+        self.by = by
+        self.abandonsCheckpoints = abandonsCheckpoints
+        self.time = time
+    }
+}

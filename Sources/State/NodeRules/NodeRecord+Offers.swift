@@ -1,0 +1,41 @@
+package import ClusterModel
+
+// What an agent says of itself by labels, which older agents pass on without knowing them.
+extension NodeRecord {
+    /// Of an agent that signs certificates.
+    package static let issuerLabel = Label(key: "godwit-issuer", value: "yes")
+
+    /// Of an agent with output of jobs that could not be stored.
+    package static let keptOutputLabel = Label(key: "godwit-output", value: "kept")
+    /// The version of the state from which the leader takes that output off a machine that is to stop.
+    package static let keptOutputMovesSince = 10
+
+    /// Of an agent that can call a provider.
+    package static func label(provider: String) -> Label {
+        .init(key: "godwit-provider-\(provider)", value: "yes")
+    }
+
+    /// Of an agent that has to run at this moment, or soon after, to renew its certificate.
+    package static func label(renewal: Timestamp) -> Label {
+        .init(key: renewalKey, value: renewal.secondsText)
+    }
+
+    /// Of an agent whose jobs may be promised so much of its disk.
+    package static func label(disk: ByteCount) -> Label {
+        .init(key: diskKey, value: disk.documentText)
+    }
+
+    private static let (renewalKey, diskKey) = ("godwit-renewal", "godwit-disk-size")
+
+    /// What of its disk jobs may be promised; nil when it did not say.
+    package var disk: ByteCount? { label(Self.diskKey).flatMap { try? ByteCount(text: $0) } }
+
+    /// Whether it has said that it signs certificates.
+    package var isIssuer: Bool { labels.contains(Self.issuerLabel) }
+
+    /// Whether it has said that it can call a provider.
+    package func has(provider: String) -> Bool { labels.contains(Self.label(provider: provider)) }
+
+    /// When it has to run to renew its certificate; nil when it did not say.
+    package var renewal: Timestamp? { label(Self.renewalKey).flatMap(Timestamp.init(text:)) }
+}

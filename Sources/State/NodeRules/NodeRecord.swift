@@ -1,0 +1,110 @@
+package import ClusterModel
+
+/// Everything the cluster knows about one node: who it is, what it has, and whether it may be given work.
+package struct NodeRecord: Sendable, Codable, Equatable {
+    /// Where a node is in its life.
+    package enum State: String, Sendable, Codable, CaseIterable {
+        /// Admitted to the cluster; has not said yet that it is ready.
+        case joining
+        /// Ready; the only state in which containers may be begun there.
+        case active
+        /// Has not answered for so long that no container of the cluster runs there any more; may come back.
+        case lost
+        /// Gone for good; the name is free.
+        case left
+
+        /// Whether the node counts as there.
+        package var isLive: Bool { self == .joining || self == .active }
+    }
+
+    package let node: NodeID
+    /// The node's number in the Raft group; never 0.
+    package internal(set) var member: UInt64
+    package internal(set) var site: SiteID
+    package internal(set) var role: NodeRole
+    /// Where other agents reach it, as `host:port`.
+    package internal(set) var address: String
+    /// vCPUs that jobs may use.
+    package internal(set) var vcpus: VCPUCount
+    /// Memory that jobs may use.
+    package internal(set) var memory: ByteCount
+    /// GPU devices that jobs may use.
+    package internal(set) var deviceCount: Int
+    /// What each of them is; nil without any, and before version 9.
+    package internal(set) var gpus: [GPUKind]?
+    /// What follows for it from the settings of administrators, so that a record alone tells which jobs fit.
+    var givenLabels: [Label]?
+    var queues: [QueueID]?
+    /// When it is given jobs among the machines that come and go, the least first; nil for a node that stays.
+    package internal(set) var machineRank: Int?
+    /// Whether it takes jobs that do not ask for it by node or role (`limits.schedulesJobs`).
+    package internal(set) var takesJobs: Bool
+    /// What it offers to containers with an address of their own; nil means nothing, as from agents before version 5.
+    package internal(set) var network: NodeNetwork?
+    /// What processes that ran there may depend on; nil when it did not say, as agents before version 6.
+    package internal(set) var platform: NodePlatform?
+    /// Sorted by key.
+    package internal(set) var labels: [Label]
+    /// The version of the program, for people.
+    package internal(set) var version: String
+    /// The newest version of commands and state that its program knows.
+    package internal(set) var speaks: Int
+    package internal(set) var state: State
+    /// Whether it is given no new jobs.
+    package internal(set) var isCordoned = false
+    /// Whether it is to become empty; a draining node is cordoned as well.
+    package internal(set) var isDraining = false
+    /// When it first registered.
+    package internal(set) var joined: Timestamp
+    /// Since when it is in its state.
+    package internal(set) var since: Timestamp
+    /// Why it is in its state, for people; empty when there is nothing to say.
+    package internal(set) var reason = ""
+
+    package init(_ registration: NodeRegistration) {
+        node = registration.node
+        member = registration.member
+        site = registration.site
+        role = registration.role
+        address = registration.address
+        vcpus = registration.vcpus
+        memory = registration.memory
+        deviceCount = registration.deviceCount
+        gpus = registration.gpus
+        takesJobs = registration.takesJobs
+        network = registration.network
+        platform = registration.platform
+        labels = registration.labels
+        version = registration.version
+        speaks = registration.speaks
+        state = registration.isReady ? .active : .joining
+        joined = registration.time
+        since = registration.time
+    }
+
+    mutating func update(_ registration: NodeRegistration) {
+        var updated = NodeRecord(registration)
+        if state == .active { updated.state = .active }
+        (updated.isCordoned, updated.isDraining) = (isCordoned, isDraining)
+        (updated.givenLabels, updated.queues, updated.machineRank) = (givenLabels, queues, machineRank)
+        if state != .left { updated.joined = joined }
+        if state == .left { (updated.isCordoned, updated.isDraining) = (false, false) }
+        if updated.state == state { (updated.since, updated.reason) = (since, reason) }
+        self = updated
+    }
+
+    /// Whether new jobs may be assigned here.
+    package var acceptsAssignments: Bool { state == .active && !isCordoned && !isDraining }
+
+    /// Those of its agent, and those of `godwit node label`.
+    package var allLabels: [Label] { givenLabels.map { $0 + labels } ?? labels }
+
+    /// Whether it has the labels of a queue.
+    package func serves(_ queue: QueueID) -> Bool { queues?.contains(queue) ?? false }
+
+    /// How many of its devices are of a kind.
+    package func gpuCount(of kind: GPUKind) -> Int { gpus?.count(where: kind.isMet) ?? 0 }
+
+    /// The text of a label; nil when the node does not have it.
+    package func label(_ key: String) -> String? { labels.first { $0.key == key }?.value }
+}

@@ -1,0 +1,244 @@
+package import ClusterModel
+package import StateCore
+
+/// The nodes by name.
+package struct NodeTable: Sendable, Equatable {
+    /// By name, so that who wants them all, which is often, gets them as they are.
+    package private(set) var all: [NodeRecord] = []
+    /// The greatest member number that a node ever had.
+    package private(set) var lastMember: UInt64
+
+    /// Takes the nodes as they were stored.
+    package init(_ records: [NodeRecord] = [], lastMember: UInt64 = 0) {
+        self.lastMember = lastMember
+        for record in records { self[record.node] = record }
+    }
+
+    /// The record of a node.
+    package private(set) subscript(node: NodeID) -> NodeRecord? {
+        get {
+            let place = place(of: node)
+            return place < all.count && all[place].node == node ? all[place] : nil
+        }
+        set {
+            let place = place(of: node)
+            let isKnown = place < all.count && all[place].node == node
+            switch (newValue, isKnown) {
+            case (let record?, true): all[place] = record
+            case (let record?, false): all.insert(record, at: place)
+            case (nil, true): all.remove(at: place)
+            case (nil, false): break
+            }
+        }
+    }
+
+    /// Where a node's record is or would be.
+    private func place(of node: NodeID) -> Int { all.firstSortedIndex { $0.node >= node } }
+
+    /// Whether a node is to become empty.
+    package func isDraining(_ node: NodeID?) -> Bool { node.flatMap { self[$0]?.isDraining } ?? false }
+}
+
+extension NodeTable {
+    /// Nodes that the state holds at most; those that left do not count.
+    package static let limit = 1024
+
+    /// The node that has a number in the Raft group; nil when none that is still of the cluster has it.
+    package func node(withMember member: UInt64) -> NodeRecord? {
+        all.first { $0.member == member && $0.state != .left }
+    }
+
+    /// Takes in what a node says about itself to a cluster of some `version`; says whether that is news.
+    package mutating func register(
+        _ registration: NodeRegistration,
+        version: Int,
+        audit: inout AuditLog
+    ) throws(Refusal) -> Bool {
+        try check(registration)
+        let node = registration.node
+        var registration = registration
+        registration.labels.sort { $0.key < $1.key }
+        let known = self[node]
+        if let known, known.state.isLive, known.member != registration.member {
+            throw Refusal(
+                .conflict,
+                "Node \(node) is \(known.state.rawValue) as member \(known.member), so member \(registration.member) "
+                    + "cannot be it too. If its disk was replaced, wait until it is lost, or remove it with `godwit "
+                    + "node remove \(node)`."
+            )
+        }
+        if let holder = self.node(withMember: registration.member), holder.node != node {
+            throw Refusal(
+                .conflict,
+                "Member \(registration.member) is node \(holder.node). A new node needs a number of its own: join "
+                    + "again."
+            )
+        }
+        guard registration.speaks >= version else {
+            throw Refusal(
+                .conflict,
+                "Node \(node) runs godwitd \(registration.version), which knows version \(registration.speaks) of the "
+                    + "state, and the cluster is at version \(version). Install a newer godwitd there."
+            )
+        }
+        let others = all.count { $0.state != .left && $0.node != node }
+        guard others < Self.limit else {
+            throw Refusal(.exhausted, "The cluster has \(others) nodes, which is the most that it can have.")
+        }
+        var record = known ?? NodeRecord(registration)
+        record.update(registration)
+        lastMember = max(lastMember, registration.member)
+        guard record != known else { return false }
+        self[node] = record
+        tell(record, after: known, at: registration.time, audit: &audit)
+        return true
+    }
+
+    private func check(_ registration: NodeRegistration) throws(Refusal) {
+        func require(_ holds: Bool, _ what: String) throws(Refusal) {
+            guard holds else { throw Refusal(.invalid, "Node \(registration.node) cannot register: \(what).") }
+        }
+        try require(isLabel(registration.node.rawValue), "its name is not a DNS label")
+        try require(isLabel(registration.site.rawValue), "its site is not a DNS label")
+        try require(registration.member != 0, "its member number is 0")
+        try require((3...300).contains(registration.address.utf8.count), "its address is not host:port")
+        try require(
+            registration.vcpus.rawValue.isFinite && (0...65_536).contains(registration.vcpus.rawValue),
+            "it has \(registration.vcpus) vCPUs"
+        )
+        try require(registration.memory >= .zero, "it has less than no memory")
+        try require((0...4096).contains(registration.deviceCount), "it has \(registration.deviceCount) devices")
+        if let gpus = registration.gpus {
+            let areShort = gpus.allSatisfy { $0.model?.utf8.count ?? 0 <= 256 }
+            try require(areShort && gpus.count == registration.deviceCount, "the list of its devices is wrong")
+        }
+        if let network = registration.network {
+            try require(
+                network.subnet.network == network.subnet && network.subnet.contains(network.range.first)
+                    && network.subnet.contains(network.range.last) && network.range.first <= network.range.last,
+                "the range of its network is not within the subnet"
+            )
+        }
+        if let platform = registration.platform {
+            try require(
+                (1...32).contains(platform.architecture.utf8.count),
+                "its architecture has no name of 1 to 32 bytes"
+            )
+            try require(platform.stateSize >= 0, "its processors have less than no state")
+        }
+        let keys = Set(registration.labels.map(\.key))
+        let isCountRight = keys.count == registration.labels.count && keys.count <= 64
+        try require(isCountRight, "it has more than 64 labels, or one twice")
+        let longest = registration.labels.map { max($0.key.utf8.count, $0.value.utf8.count) }.max() ?? 0
+        try require(longest <= 1024 && registration.version.utf8.count <= 64, "a text of it is too long")
+    }
+
+    private func tell(_ record: NodeRecord, after known: NodeRecord?, at time: Timestamp, audit: inout AuditLog) {
+        let place = "member \(record.member), site \(record.site), \(record.role.rawValue), \(record.address)"
+        let what: String? =
+            switch (known?.state, record.state) {
+            case (nil, _), (.left, _): "Node \(record.node) joined the cluster (\(place))."
+            case (.lost, _): "Node \(record.node) came back (\(place))."
+            case (.joining, .active): "Node \(record.node) is ready."
+            default: known?.address == record.address ? nil : "Node \(record.node) moved to \(record.address)."
+            }
+        if let what { audit.add(what, by: "node:\(record.node)", at: time) }
+    }
+
+    /// Lets a node go for good; whoever calls has made sure that nothing of the cluster is on it.
+    package mutating func leave(_ departure: NodeDeparture, audit: inout AuditLog) {
+        let node = departure.node
+        self[node]?.state = .left
+        self[node]?.since = departure.time
+        self[node]?.reason = departure.by.map { "Removed by \($0)." } ?? "It left by itself."
+        audit.add("Node \(node) left the cluster.", by: departure.by?.rawValue ?? "node:\(node)", at: departure.time)
+    }
+
+    /// Declares a node lost; returns the sentence that says so.
+    package mutating func lose(
+        _ node: NodeID,
+        reason: String,
+        at time: Timestamp,
+        audit: inout AuditLog
+    ) throws(Refusal) -> String {
+        var record = try known(node)
+        guard record.state.isLive else { throw Refusal(.stale, "Node \(node) is \(record.state.rawValue).") }
+        record.state = .lost
+        record.since = time
+        record.reason = reason
+        self[node] = record
+        let why = reason.isEmpty ? "" : ": " + (reason.hasSuffix(".") ? String(reason.dropLast()) : reason)
+        let sentence = "Node \(node) is lost\(why)."
+        audit.add(sentence, by: "leader", at: time)
+        return sentence
+    }
+
+    /// Sets what a node offers of the cluster's network, unless it has a bridge of its own; says whether that is news.
+    package mutating func offer(_ network: NodeNetwork?, on node: NodeID) -> Bool {
+        guard let record = self[node], record.network != network,
+            record.network == nil || record.network?.isRouted == true
+        else { return false }
+        self[node]?.network = network
+        return true
+    }
+
+    /// Gives a node no new jobs; says whether that is news.
+    package mutating func cordon(_ node: NodeID) throws(Refusal) -> Bool { try change(node) { $0.isCordoned = true } }
+
+    /// Begins or ends a drain, and with it the cordon; says whether that is news.
+    package mutating func setDraining(_ node: NodeID, _ drains: Bool) throws(Refusal) -> Bool {
+        try change(node) { ($0.isCordoned, $0.isDraining) = (drains, drains) }
+    }
+
+    private mutating func change(_ node: NodeID, _ body: (inout NodeRecord) -> Void) throws(Refusal) -> Bool {
+        var record = try present(node)
+        body(&record)
+        guard self[node] != record else { return false }
+        self[node] = record
+        return true
+    }
+
+    /// Takes note of the labels that administrators gave a node, and of its queues; says whether that is news.
+    package mutating func bind(_ node: NodeID, labels: [Label], queues: [QueueID], rank: Int?) -> Bool {
+        let isNews = try? change(node) {
+            $0.machineRank = rank
+            ($0.givenLabels, $0.queues) = (labels.isEmpty ? nil : labels, queues.isEmpty ? nil : queues)
+        }
+        return isNews ?? false
+    }
+
+    /// Gives a node another number in the Raft group, for a history that begins anew.
+    package mutating func renumber(_ node: NodeID, as member: UInt64) {
+        self[node]?.member = member
+        lastMember = max(lastMember, member)
+    }
+
+    /// Forgets nodes that left at least `retention` ago.
+    package mutating func prune(after retention: Duration, at time: Timestamp, into acceptance: inout Acceptance) {
+        for record in all where record.state == .left && record.since + retention <= time {
+            self[record.node] = nil
+            acceptance.changedNodes.append(record.node)
+        }
+    }
+
+    /// The record of a node, or a refusal that names the closest one.
+    package func known(_ node: NodeID) throws(Refusal) -> NodeRecord {
+        if let record = self[node] { return record }
+        var message = "There is no node \(node)."
+        if let closest = closestText(to: node.rawValue, among: all.map(\.node.rawValue)) {
+            message += " Did you mean '\(closest)'?"
+        }
+        throw Refusal(.notFound, message + " `godwit node list` shows every node.")
+    }
+
+    private func present(_ node: NodeID) throws(Refusal) -> NodeRecord {
+        let record = try known(node)
+        guard record.state != .left else {
+            throw Refusal(
+                .conflict,
+                "Node \(node) has left the cluster. It can join again with a certificate of this name."
+            )
+        }
+        return record
+    }
+}

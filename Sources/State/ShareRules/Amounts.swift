@@ -1,0 +1,57 @@
+package import JobModel
+
+/// So much of each resource; as usage, so much for one second.
+package struct Amounts: Sendable, Codable, Hashable, AdditiveArithmetic {
+    /// 1.5 is one vCPU and half of another.
+    package var vcpus: Double
+    /// Bytes.
+    package var memory: Double
+    /// Devices.
+    package var gpus: Double
+    /// Each job counts 1.
+    package var jobs: Double
+
+    /// Nothing.
+    package static let zero = Amounts()
+
+    package init(vcpus: Double = 0, memory: Double = 0, gpus: Double = 0, jobs: Double = 0) {
+        (self.vcpus, self.memory, self.gpus, self.jobs) = (vcpus, memory, gpus, jobs)
+    }
+
+    /// What one job asks for.
+    package init(_ resources: JobSpecification.Resources) {
+        let memory = Double(resources.memory?.rawValue ?? 0)
+        self.init(vcpus: resources.cpus.rawValue, memory: memory, gpus: Double(resources.gpus), jobs: 1)
+    }
+
+    package static func + (left: Self, right: Self) -> Self {
+        Amounts(
+            vcpus: left.vcpus + right.vcpus,
+            memory: left.memory + right.memory,
+            gpus: left.gpus + right.gpus,
+            jobs: left.jobs + right.jobs
+        )
+    }
+
+    package static func - (left: Self, right: Self) -> Self { left + right * -1 }
+
+    package static func * (left: Self, factor: Double) -> Self {
+        Amounts(
+            vcpus: left.vcpus * factor,
+            memory: left.memory * factor,
+            gpus: left.gpus * factor,
+            jobs: left.jobs * factor
+        )
+    }
+
+    /// The largest part that this is of any resource there is .
+    package func dominantShare(of capacity: Amounts) -> Double {
+        func part(_ amount: Double, _ whole: Double) -> Double { whole > 0 ? amount / whole : 0 }
+        return max(0, part(vcpus, capacity.vcpus), part(memory, capacity.memory), part(gpus, capacity.gpus))
+    }
+
+    /// Whether there is as much of each resource.
+    package func fits(into room: Amounts) -> Bool {
+        vcpus <= room.vcpus + 1e-6 && memory <= room.memory && gpus <= room.gpus
+    }
+}

@@ -1,0 +1,33 @@
+package import JobModel
+import StateCore
+
+/// What administrators set of accounts, queues, reservations and labels; a record replaces the one of its name.
+package enum ShareCommand: SubsystemCommand {
+    case setAccountShare(ShareAccount, by: UserID, time: Timestamp)
+    case removeAccountShare(AccountID, by: UserID, time: Timestamp)
+    case setHalfLife(Duration, by: UserID, time: Timestamp)
+    case setQueue(JobQueue, by: UserID, time: Timestamp)
+    case removeQueue(QueueID, by: UserID, time: Timestamp)
+    case reserve(Reservation, by: UserID, time: Timestamp)
+    case unreserve(ReservationID, by: UserID, time: Timestamp)
+    /// All labels that the node has beside those that its agent gives it, sorted by key.
+    case labelNode(NodeID, labels: [Label], by: UserID, time: Timestamp)
+
+    /// The names in the stored form.
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case setAccountShare, removeAccountShare, setHalfLife, setQueue, removeQueue, reserve, unreserve, labelNode
+    }
+
+    package var requiredVersion: Int { 9 }
+
+    package var time: Timestamp? { act.time }
+
+    var act: (by: UserID, time: Timestamp) {
+        switch self {
+        case .setAccountShare(_, let by, let time), .removeAccountShare(_, let by, let time),
+            .setHalfLife(_, let by, let time), .setQueue(_, let by, let time), .removeQueue(_, let by, let time),
+            .reserve(_, let by, let time), .unreserve(_, let by, let time), .labelNode(_, _, let by, let time):
+            (by, time)
+        }
+    }
+}

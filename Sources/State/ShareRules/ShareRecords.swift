@@ -1,0 +1,99 @@
+package import JobModel
+
+/// Users who share a part of the cluster.
+package struct ShareAccount: Sendable, Codable, Equatable {
+    /// The account whose settings hold for each user who is in none.
+    package static let standard = AccountID(rawValue: "default")
+
+    package var name: AccountID
+    /// Its fair share, against the weights of the others; 0.01...10000.
+    package var weight: Double
+    package var quota: Quota
+    /// Who may use it, beside the user of its name; sorted.
+    package var members: [UserID]
+    /// The most that they may give their jobs.
+    package var highestPriority = 0
+
+    package init(name: AccountID, weight: Double = 1, quota: Quota = Quota(), members: [UserID] = []) {
+        (self.name, self.weight, self.quota, self.members) = (name, weight, quota, members)
+    }
+}
+
+/// The most that the jobs of an account have at once; nil is no limit.
+package struct Quota: Sendable, Codable, Equatable {
+    package var vcpus: VCPUCount?
+    package var memory: ByteCount?
+    /// Devices of any kind.
+    package var gpus: Int?
+    /// Those that wait do not count.
+    package var jobs: Int?
+    /// Of each job.
+    package var longestRun: Duration?
+
+    package init(
+        vcpus: VCPUCount? = nil,
+        memory: ByteCount? = nil,
+        gpus: Int? = nil,
+        jobs: Int? = nil,
+        longestRun: Duration? = nil
+    ) {
+        (self.vcpus, self.memory, self.gpus, self.jobs, self.longestRun) = (vcpus, memory, gpus, jobs, longestRun)
+    }
+
+    /// The first limit that these amounts are over, such as `4.00 vCPUs`; nil when they fit.
+    package func exceeded(by amounts: Amounts) -> String? {
+        if let vcpus, amounts.vcpus > vcpus.rawValue + 1e-6 { return "\(vcpus) vCPUs" }
+        if let memory, amounts.memory > Double(memory.rawValue) { return "\(memory) of memory" }
+        if let gpus, amounts.gpus > Double(gpus) { return gpus == 1 ? "1 GPU" : "\(gpus) GPUs" }
+        if let jobs, amounts.jobs > Double(jobs) { return jobs == 1 ? "1 job" : "\(jobs) jobs" }
+        return nil
+    }
+}
+
+/// Jobs that wait for the same nodes.
+package struct JobQueue: Sendable, Codable, Equatable {
+    package var name: QueueID
+    /// What its nodes all have, sorted by key.
+    package var labels: [Label]
+    /// Added to that of each job.
+    package var priority: Int
+    package var longestRun: Duration?
+    /// Who may use it, sorted; empty means all.
+    package var accounts: [AccountID] = []
+    /// Whether it gets the jobs that name none.
+    package var isDefault = false
+    /// Whether it takes jobs and starts none.
+    package var isStopped = false
+
+    package init(name: QueueID, labels: [Label] = [], priority: Int = 0) {
+        (self.name, self.labels, self.priority) = (name, labels, priority)
+    }
+
+    /// Whether a node with these labels is one of its own.
+    package func isServed(by found: [Label]) -> Bool { labels.allSatisfy(found.contains) }
+}
+
+/// Room that is kept free for the jobs that name it, or for maintenance.
+package struct Reservation: Sendable, Codable, Equatable {
+    package var name: ReservationID
+    package var start: Timestamp
+    package var end: Timestamp
+    /// Sorted.
+    package var nodes: [NodeID]
+    /// What it takes of each node; nil is all.
+    package var each: Amounts?
+    /// Whose jobs may name it, sorted; none for maintenance.
+    package var accounts: [AccountID]
+
+    package init(
+        name: ReservationID,
+        start: Timestamp,
+        end: Timestamp,
+        nodes: [NodeID],
+        each: Amounts? = nil,
+        accounts: [AccountID] = []
+    ) {
+        (self.name, self.start, self.end) = (name, start, end)
+        (self.nodes, self.each, self.accounts) = (nodes, each, accounts)
+    }
+}

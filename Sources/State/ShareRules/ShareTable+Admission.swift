@@ -1,0 +1,117 @@
+package import JobModel
+package import StateCore
+
+// Which terms a job gets, and which it is refused.
+extension ShareTable {
+    /// A job with the account, queue and longest run that it gets where it names none.
+    ///
+    /// `before` are the terms of a job that is being updated: what was granted then is not judged again.
+    package func admit(
+        _ specification: JobSpecification,
+        of user: UserID,
+        isAdministrator: Bool,
+        before: SchedulingOptions? = nil,
+        at time: Timestamp
+    ) throws(Refusal) -> JobSpecification {
+        var terms = specification.terms
+        try check(priority: terms.priority, longestRun: terms.longestRun)
+        let isNewAccount = before == nil || before?.account != terms.account
+        if isNewAccount { terms.account = try choose(terms.account, for: user, isAdministrator: isAdministrator) }
+        let rules = rules(of: terms.account ?? AccountID(rawValue: user.rawValue))
+        if isNewAccount { try requireRoom(for: specification.resources, in: rules) }
+        if !isAdministrator, terms.priority > max(rules.highestPriority, isNewAccount ? 0 : before?.priority ?? 0) {
+            throw Refusal(
+                .invalid,
+                "Account '\(rules.name)' allows priorities up to \(rules.highestPriority). Ask for less, or have an "
+                    + "administrator run `godwit account set \(rules.name) --highest-priority \(terms.priority)`."
+            )
+        }
+        // Where the highest is below 0, a job that names none is lowered and not refused.
+        if !isAdministrator, isNewAccount { terms.priority = min(terms.priority, rules.highestPriority) }
+        let isNewQueue = isNewAccount || before?.queue != terms.queue
+        if isNewQueue {
+            terms.queue = terms.queue ?? queues.first(where: \.isDefault)?.name
+            if let name = terms.queue { try requireQueue(name, openTo: isAdministrator ? nil : rules.name) }
+        }
+        // An administrator may give one job more time than its account has.
+        let isNewRun = before?.longestRun != terms.longestRun
+        if before != nil && isNewRun ? !isAdministrator : isNewQueue { try boundRun(&terms, by: rules) }
+        if let name = terms.reservation, isNewAccount || before?.reservation != name {
+            try requireReservation(name, for: specification, openTo: isAdministrator ? nil : rules.name, at: time)
+        }
+        if before == nil, let run = terms.longestRun, case .cpuTime(let work, _) = specification.objective {
+            let least = work / specification.resources.cpus.rawValue
+            try require(
+                least <= run,
+                "Its CPU time takes at least \(least.text), and its longest run is \(run.text). Give it more time or vCPUs."
+            )
+        }
+        var admitted = specification
+        admitted.terms = terms
+        return admitted
+    }
+
+    private func choose(_ wanted: AccountID?, for user: UserID, isAdministrator: Bool) throws(Refusal) -> AccountID? {
+        let own = AccountID(rawValue: user.rawValue)
+        let usable = accounts.lazy.filter { $0.name == own || $0.members.contains(user) }.map(\.name)
+        guard let wanted else { return account(own) != nil ? own : usable.first }
+        // A member has no account of their own to evade the quotas with.
+        if usable.contains(wanted) || (wanted == own && usable.isEmpty) { return wanted }
+        guard account(wanted) != nil else { throw .unknown("account", wanted, among: accounts.map(\.name)) }
+        try require(wanted != ShareAccount.standard, "No job is counted to 'default'. Leave `account` out.")
+        try require(
+            isAdministrator,
+            "\(user) is no member of account '\(wanted)'. Have an administrator run `godwit account set \(wanted) "
+                + "--add-member \(user)`."
+        )
+        return wanted
+    }
+
+    private func requireRoom(for resources: JobSpecification.Resources, in rules: ShareAccount) throws(Refusal) {
+        try require(
+            rules.quota.memory == nil || resources.memory != nil,
+            "Account '\(rules.name)' has a quota of memory. Say what the job needs with `resources.memory`."
+        )
+        guard let limit = rules.quota.exceeded(by: Amounts(resources)) else { return }
+        throw Refusal(
+            .invalid,
+            "The job could never start: account '\(rules.name)' may have \(limit) at once. Ask for less, or have an "
+                + "administrator raise that with `godwit account set \(rules.name)`."
+        )
+    }
+
+    private func requireQueue(_ name: QueueID, openTo account: AccountID?) throws(Refusal) {
+        guard let queue = queue(name) else { throw .unknown("queue", name, among: queues.map(\.name)) }
+        guard let account, !queue.accounts.isEmpty, !queue.accounts.contains(account) else { return }
+        throw Refusal(.invalid, "Queue '\(name)' is not for account '\(account)'. Choose one of `godwit queue list`.")
+    }
+
+    private func boundRun(_ terms: inout SchedulingOptions, by rules: ShareAccount) throws(Refusal) {
+        var bounds = rules.quota.longestRun.map { [($0, "account '\(rules.name)'")] } ?? []
+        if let queue = terms.queue.flatMap(queue), let most = queue.longestRun {
+            bounds.append((most, "queue '\(queue.name)'"))
+        }
+        guard let (most, whose) = bounds.min(by: { $0.0 < $1.0 }) else { return }
+        let wanted = terms.longestRun ?? most
+        try require(wanted <= most, "The longest run of \(whose) is \(most.documentText). Ask for that or less.")
+        terms.longestRun = wanted
+    }
+
+    private func requireReservation(
+        _ name: ReservationID,
+        for job: JobSpecification,
+        openTo account: AccountID?,
+        at time: Timestamp
+    ) throws(Refusal) {
+        guard let reserved = reservation(name), reserved.end > time else {
+            throw .unknown("reservation", name, among: reservations.filter { $0.end > time }.map(\.name))
+        }
+        if let account, !reserved.accounts.contains(account) {
+            throw Refusal(.invalid, "Reservation '\(name)' is not for account '\(account)'. Leave `reservation` out.")
+        }
+        try require(
+            reserved.each.map(Amounts(job.resources).fits) ?? true,
+            "The job asks for more than reservation '\(name)' has of a node. `godwit queue list` shows how much that is."
+        )
+    }
+}

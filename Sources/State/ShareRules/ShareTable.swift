@@ -1,0 +1,235 @@
+package import JobModel
+package import StateCore
+
+/// Accounts, queues, reservations, and the labels that administrators gave to nodes.
+package struct ShareTable: Sendable, Codable, Equatable {
+    /// By name.
+    package private(set) var accounts: [ShareAccount] = []
+    /// By name.
+    package private(set) var queues: [JobQueue] = []
+    /// By name; those that are over stay until they are pruned.
+    package private(set) var reservations: [Reservation] = []
+    /// By the node's name; not in its record, since an agent that is alone has none.
+    private var labels: [String: [Label]] = [:]
+
+    /// Nothing is set.
+    package init() {}
+
+    /// An account that administrators have set.
+    package func account(_ name: AccountID) -> ShareAccount? {
+        let place = accounts.firstSortedIndex { $0.name >= name }
+        return place < accounts.count && accounts[place].name == name ? accounts[place] : nil
+    }
+
+    /// What holds for an account, set or not.
+    package func rules(of name: AccountID) -> ShareAccount {
+        var rules = account(name) ?? account(ShareAccount.standard) ?? ShareAccount(name: name)
+        rules.name = name
+        return rules
+    }
+
+    /// The queue of a name.
+    package func queue(_ name: QueueID) -> JobQueue? { queues.first { $0.name == name } }
+
+    /// The reservation of a name.
+    package func reservation(_ name: ReservationID) -> Reservation? { reservations.first { $0.name == name } }
+
+    /// What administrators call a node by, sorted by key.
+    package func labels(of node: NodeID) -> [Label] { labels[node.rawValue] ?? [] }
+
+    /// That of a job together with its queue's.
+    package func priority(of specification: JobSpecification) -> Int {
+        specification.terms.priority + (specification.terms.queue.flatMap(queue)?.priority ?? 0)
+    }
+
+    /// Refuses a reservation for which a node has no room beside the others.
+    package func requireRoom(for new: Reservation, on node: NodeID, of room: Amounts) throws(Refusal) {
+        try require(
+            (new.each ?? room).fits(into: room),
+            "Node \(node) has less than that; see `godwit node show \(node)`."
+        )
+        let others = reservations.filter {
+            $0.name != new.name && $0.start < new.end && new.start < $0.end && $0.nodes.contains(node)
+        }
+        for other in others {
+            // The most is reserved when one begins.
+            let moment = max(other.start, new.start)
+            let together = others.filter { $0.start <= moment && moment < $0.end } + [new]
+            if together.reduce(Amounts.zero, { $0 + ($1.each ?? room) }).fits(into: room) { continue }
+            throw Refusal(
+                .conflict,
+                "Reservation '\(other.name)' has node \(node) then. Choose another time, or end it with `godwit queue "
+                    + "unreserve \(other.name)`."
+            )
+        }
+    }
+
+    /// Forgets reservations that are over.
+    package mutating func prune(at time: Timestamp) { reservations.removeAll { $0.end <= time } }
+
+    /// Forgets the labels of a node that has left.
+    package mutating func forget(_ node: NodeID) { labels[node.rawValue] = nil }
+
+    /// Carries a command out, or refuses it and changes nothing.
+    package mutating func apply(
+        _ command: ShareCommand,
+        usage: inout UsageLedger,
+        audit: inout AuditLog
+    ) throws(Refusal) {
+        let sentence: String
+        switch command {
+        case .setAccountShare(let account, _, _): sentence = try set(account)
+        case .setQueue(let queue, _, _): sentence = try set(queue)
+        case .reserve(let reservation, _, let time): sentence = try set(reservation, at: time)
+        case .removeAccountShare(let name, _, _): sentence = try accounts.remove(name, at: \.name, "account")
+        case .removeQueue(let name, _, _): sentence = try queues.remove(name, at: \.name, "queue")
+        case .unreserve(let name, _, _): sentence = try reservations.remove(name, at: \.name, "reservation")
+        case .setHalfLife(let halfLife, _, let time):
+            try require(SchedulingOptions.runs.contains(halfLife), "The half-life is 1 s to 10 years.")
+            usage.setHalfLife(halfLife, at: time)
+            sentence = "Usage counts half after \(halfLife.text)."
+        case .labelNode(let node, let given, _, _):
+            try check(given)
+            let isOwn = given.contains { $0.key.hasPrefix("godwit-") }
+            try require(!isOwn, "Labels that begin with godwit- are the agent's own. Choose another key.")
+            labels[node.rawValue] = given.isEmpty ? nil : given
+            sentence = "Node \(node) has the labels: \(list(given.map { "\($0.key)=\($0.value)" }) ?? "none")."
+        }
+        audit.add(sentence, by: command.act.by.rawValue, at: command.act.time)
+    }
+
+    private mutating func set(_ account: ShareAccount) throws(Refusal) -> String {
+        let quota = account.quota
+        try require((0.01...10_000).contains(account.weight), "A weight is 0.01 to 10000.")
+        try require((0...1e9).contains(quota.vcpus?.rawValue ?? 0), "A quota is 0 to 1000000000 vCPUs.")
+        try require(
+            min(quota.gpus ?? 0, quota.jobs ?? 0) >= 0 && quota.memory ?? .zero >= .zero,
+            "A quota is at least 0."
+        )
+        try check(priority: account.highestPriority, longestRun: quota.longestRun)
+        try check(names: account.members)
+        try require(
+            account.name != ShareAccount.standard || account.members.isEmpty,
+            "The account 'default' stands for each user who is in no other, and has no members. Choose another name."
+        )
+        try accounts.put(account, at: \.name, "account", limit: 4096)
+        return sentence(
+            "Account '\(account.name)'",
+            [
+                "weight": account.weight, "vCPUs": quota.vcpus, "memory": quota.memory, "GPUs": quota.gpus,
+                "jobs": quota.jobs,
+                "longest run": quota.longestRun?.text, "highest priority": account.highestPriority,
+                "members": list(account.members),
+            ]
+        )
+    }
+
+    private mutating func set(_ queue: JobQueue) throws(Refusal) -> String {
+        try check(priority: queue.priority, longestRun: queue.longestRun)
+        try check(queue.labels)
+        try check(names: queue.accounts)
+        try queues.put(queue, at: \.name, "queue", limit: 64)
+        for index in queues.indices where queue.isDefault { queues[index].isDefault = queues[index].name == queue.name }
+        return sentence(
+            "\(queue.isDefault ? "The default queue" : "Queue") '\(queue.name)'",
+            [
+                "labels": list(queue.labels.map { "\($0.key)=\($0.value)" }), "priority": queue.priority,
+                "longest run": queue.longestRun?.text, "accounts": list(queue.accounts),
+                "state": queue.isStopped ? "stopped" : nil,
+            ]
+        )
+    }
+
+    private mutating func set(_ new: Reservation, at time: Timestamp) throws(Refusal) -> String {
+        try require(new.end > max(new.start, time), "A reservation ends after its start, and in the future.")
+        try require(!new.nodes.isEmpty, "No node would be reserved. `godwit node list` shows every node.")
+        try check(names: new.nodes)
+        try check(names: new.accounts)
+        if let each = new.each {
+            try require(each != .zero && Amounts.zero.fits(into: each), "Reserve more than nothing.")
+        }
+        var kept = reservations.filter { $0.end > time }
+        try kept.put(new, at: \.name, "reservation", limit: 256)
+        reservations = kept
+        return sentence(
+            "Reservation '\(new.name)'",
+            [
+                (new.each == nil ? "nodes" : "a part of nodes"): list(new.nodes), "from": new.start, "until": new.end,
+                "for": list(new.accounts) ?? "maintenance",
+            ]
+        )
+    }
+
+    func check(priority: Int, longestRun: Duration?) throws(Refusal) {
+        try require(SchedulingOptions.priorities.contains(priority), "A priority is -1000 to 1000.")
+        try require(longestRun.map(SchedulingOptions.runs.contains) ?? true, "A longest run is 1 s to 10 years.")
+    }
+
+    private func check(names: [some Identifier]) throws(Refusal) {
+        try require(names.count <= 1024, "A list has at most 1024 names.")
+        for name in names { try requireLabel(name) }
+    }
+
+    private func check(_ labels: [Label]) throws(Refusal) {
+        let fits = labels.allSatisfy { (1...63).contains($0.key.utf8.count) && $0.value.utf8.count <= 255 }
+        try require(fits && labels.count <= 64, "Give at most 64 labels, with keys of 1 to 63 bytes and texts of 255.")
+    }
+
+    private func list(_ names: [some CustomStringConvertible]) -> String? {
+        let some = names.prefix(20).map(\.description).joined(separator: ", ")
+        return names.isEmpty ? nil : names.count > 20 ? "\(some) and \(names.count - 20) more" : some
+    }
+
+    private func sentence(_ subject: String, _ settings: KeyValuePairs<String, Any?>) -> String {
+        "\(subject) is set: \(settings.compactMap { name, value in value.map { "\(name) \($0)" } }.joined(separator: "; "))."
+    }
+}
+
+func require(_ holds: Bool, _ message: @autoclosure () -> String) throws(Refusal) {
+    guard holds else { throw Refusal(.invalid, message()) }
+}
+
+private func requireLabel(_ name: some Identifier) throws(Refusal) {
+    try require(
+        isLabel(name.rawValue),
+        "'\(name.rawValue.prefix(70))' cannot be a name: use 1 to 63 of a-z, 0-9 and -."
+    )
+}
+
+extension Refusal {
+    /// That there is no `account`, `queue` or `reservation` of a name.
+    package static func unknown<Name: Identifier>(_ noun: String, _ name: Name, among known: [Name]) -> Refusal {
+        let name = String(name.rawValue.prefix(70))
+        let hint = closestText(to: name, among: known.map(\.rawValue)).map { " Did you mean '\($0)'?" } ?? ""
+        let command = noun == "account" ? "account" : "queue"
+        return Refusal(.notFound, "There is no \(noun) '\(name)'.\(hint) `godwit \(command) list` shows all.")
+    }
+}
+
+// Records that are sorted by their names.
+extension Array {
+    fileprivate mutating func put(
+        _ record: Element,
+        at name: (Element) -> some Identifier,
+        _ noun: String,
+        limit: Int
+    ) throws(Refusal) {
+        try requireLabel(name(record))
+        let place = firstSortedIndex { name($0) >= name(record) }
+        if place < count, name(self[place]) == name(record) { remove(at: place) }
+        guard count < limit else { throw Refusal(.exhausted, "There are \(limit) \(noun)s. Remove one first.") }
+        insert(record, at: place)
+    }
+
+    fileprivate mutating func remove<Name: Identifier>(
+        _ wanted: Name,
+        at name: (Element) -> Name,
+        _ noun: String
+    ) throws(Refusal) -> String {
+        guard let place = firstIndex(where: { name($0) == wanted }) else {
+            throw .unknown(noun, wanted, among: map(name))
+        }
+        remove(at: place)
+        return "The \(noun) '\(wanted)' is removed."
+    }
+}

@@ -1,0 +1,72 @@
+package import JobModel
+
+/// What each account holds, and has held; the past counts half after each half-life.
+///
+/// It is written only when a holding changes, and can be read for any later moment.
+package struct UsageLedger: Sendable, Codable, Equatable {
+    private struct Entry: Sendable, Codable, Equatable {
+        var held = Amounts.zero
+        var used = Amounts.zero
+        var time: Timestamp
+    }
+
+    private static let logOfTwo = 0.693_147_180_559_945_3
+
+    package private(set) var halfLife: Duration
+    /// By the account's name.
+    private var entries: [String: Entry] = [:]
+
+    /// Nothing was used.
+    package init(halfLife: Duration = .seconds(7 * 86400)) { self.halfLife = halfLife }
+
+    /// Those that have used anything, by name.
+    package var accounts: [AccountID] { entries.keys.sorted().map(AccountID.init) }
+
+    /// What an account's jobs with containers have asked for.
+    package func held(by account: AccountID) -> Amounts { entries[account.rawValue]?.held ?? .zero }
+
+    /// What an account has held times the seconds for which it did, decayed.
+    package func used(by account: AccountID, at time: Timestamp) -> Amounts {
+        entries[account.rawValue].map { advanced($0, to: time).used } ?? .zero
+    }
+
+    /// Takes note that an account holds more from a moment on, or less.
+    package mutating func add(_ change: Amounts, to account: AccountID, at time: Timestamp) {
+        var entry = advanced(entries[account.rawValue] ?? Entry(time: time), to: time)
+        // An agent that was away reports late.
+        entry.used += change * decay(over: entry.time.seconds - time.seconds).seconds
+        entry.held += change
+        // Rounding must leave nothing that counts for ever.
+        if entry.held.jobs < 0.5 { entry.held = .zero }
+        entries[account.rawValue] = entry
+    }
+
+    /// Changes the half-life from a moment on.
+    package mutating func setHalfLife(_ new: Duration, at time: Timestamp) {
+        entries = entries.mapValues { advanced($0, to: time) }
+        halfLife = new
+    }
+
+    /// Forgets idle accounts of whose usage less than a millionth is left.
+    package mutating func prune(at time: Timestamp) {
+        entries = entries.filter { $1.held != .zero || time.seconds - $1.time.seconds < 20 * halfLife.inSeconds }
+    }
+
+    private func advanced(_ entry: Entry, to time: Timestamp) -> Entry {
+        guard time > entry.time else { return entry }
+        let (factor, seconds) = decay(over: time.seconds - entry.time.seconds)
+        return Entry(held: entry.held, used: entry.used * factor + entry.held * seconds, time: time)
+    }
+
+    /// What is left after so many seconds, and how many of them count at their end.
+    ///
+    /// A series and not the C library, whose last bit differs between machines that must agree.
+    private func decay(over seconds: Double) -> (factor: Double, seconds: Double) {
+        let halvings = min(seconds / halfLife.inSeconds, 200)
+        let rest = (halvings.rounded(.down) - halvings) * Self.logOfTwo
+        var sum = 1.0
+        for term in (1...16).reversed() { sum = 1 + sum * rest / Double(term) }
+        let factor = Double(sign: .plus, exponent: -Int(halvings), significand: sum)
+        return (factor, (1 - factor) * halfLife.inSeconds / Self.logOfTwo)
+    }
+}

@@ -1,0 +1,55 @@
+package import JobModel
+package import StateCore
+
+/// The secret of a checkpoint key, sealed so that one node can open it.
+package struct KeyShare: Sendable, Codable, Equatable {
+    /// The public half of that node's sealing key, in base64.
+    package var recipient: String
+    /// In base64.
+    package var box: String
+
+    /// Takes the values as they are.
+    package init(recipient: String, box: String) { (self.recipient, self.box) = (recipient, box) }
+}
+
+extension CheckpointKey {
+    /// The public keys that it is sealed for.
+    package var recipients: Set<String> { Set((shares ?? []).map(\.recipient)) }
+}
+
+extension CheckpointKeys {
+    /// Whether the newest key is sealed for the voters; all later ones are, then.
+    package var areSealed: Bool { all.last?.shares != nil }
+
+    /// Adds a key whose secret never stood in the log.
+    package mutating func addSealed(
+        _ number: UInt64,
+        shares: [KeyShare],
+        gossipKey: UInt16,
+        at time: Timestamp,
+        audit: inout AuditLog
+    ) throws(Refusal) {
+        guard number == (all.last?.number ?? 0) + 1 else {
+            throw Refusal(.stale, "Checkpoint key \(number) does not follow the newest one.")
+        }
+        try Self.require(shares)
+        var key = CheckpointKey(number: number, secret: SecretBytes([]), gossipKey: gossipKey, time: time)
+        (key.shares, key.isPerJob) = (shares, true)
+        all.append(key)
+        audit.add("New checkpoints are sealed under checkpoint key \(number).", by: "leader", at: time)
+    }
+
+    /// Replaces the shares of a key, or its plain secret; returns the key as it was.
+    package mutating func share(_ number: UInt64, as shares: [KeyShare]) throws(Refusal) -> CheckpointKey {
+        guard areSealed, let index = all.firstIndex(where: { $0.number == number }) else {
+            throw Refusal(.stale, "Checkpoint key \(number) is not there, or no sealed one follows it.")
+        }
+        try Self.require(shares)
+        defer { (all[index].secret, all[index].shares) = (SecretBytes([]), shares) }
+        return all[index]
+    }
+
+    private static func require(_ shares: [KeyShare]) throws(Refusal) {
+        guard !shares.isEmpty else { throw Refusal(.invalid, "A key that is sealed for nobody would be lost.") }
+    }
+}

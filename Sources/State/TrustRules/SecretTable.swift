@@ -1,0 +1,123 @@
+package import JobModel
+package import StateCore
+
+/// What a user has stored for jobs; only voters can open it.
+package struct StoredSecret: Sendable, Codable, Equatable {
+    package var owner: UserID
+    /// One of its owner's.
+    package var name: String
+    /// The number of the checkpoint key that its key is derived from.
+    package var key: UInt64
+    /// In base64.
+    package var box: String
+    /// When its owner set it.
+    package var time: Timestamp
+
+    package init(owner: UserID, name: String, key: UInt64, box: String, time: Timestamp) {
+        (self.owner, self.name, self.key, self.box, self.time) = (owner, name, key, box, time)
+    }
+}
+
+/// Changes the secrets of users.
+package enum SecretCommand: SubsystemCommand {
+    /// Stores one, in the place of that of the same owner and name.
+    case setSecret(StoredSecret)
+    /// Forgets one.
+    case removeSecret(String, owner: UserID, by: UserID, time: Timestamp)
+    /// Puts one under a newer key, unless it was set anew since it was read.
+    case resealSecret(StoredSecret)
+
+    /// The names in the stored form.
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case setSecret, removeSecret, resealSecret
+    }
+
+    package var requiredVersion: Int { 9 }
+
+    package var time: Timestamp? {
+        switch self {
+        case .setSecret(let secret): secret.time
+        case .removeSecret(_, _, _, let time): time
+        case .resealSecret: nil
+        }
+    }
+}
+
+/// The secrets of all users.
+package struct SecretTable: Sendable, Codable, Equatable {
+    /// Every snapshot holds them: so many, and so many bytes in their sealed form, of one user and of all.
+    private static let limits = (ofUser: (count: 500, bytes: 2 << 20), all: (count: 20_000, bytes: 32 << 20))
+
+    /// By owner, then by name.
+    package private(set) var all: [StoredSecret] = []
+
+    /// Has none.
+    package init() {}
+
+    /// One secret of a user.
+    package func secret(_ name: String, of owner: UserID) -> StoredSecret? {
+        position(name, owner).map { all[$0] }
+    }
+
+    /// Says which of a job's secrets its owner lacks, with the remedy; nil when none.
+    package func lack(of job: JobSpecification, owner: UserID) -> String? {
+        job.files.secretNames.first { position($0, owner) == nil }.map { Self.lack(of: $0, owner: owner) }
+    }
+
+    /// The same of one secret.
+    package static func lack(of name: String, owner: UserID) -> String {
+        "\(owner) has no secret '\(name)'; store it with `godwit secret set \(name)`"
+    }
+
+    /// Carries a command out, or refuses it and changes nothing.
+    package mutating func apply(
+        _ command: SecretCommand,
+        keys: CheckpointKeys,
+        audit: inout AuditLog
+    ) throws(Refusal) -> Acceptance {
+        func requireKey(of secret: StoredSecret) throws(Refusal) {
+            guard keys.all.contains(where: { $0.number == secret.key && $0.isPerJob == true }) else {
+                throw Refusal(.stale, "Checkpoint key \(secret.key) seals no secret; try again.")
+            }
+        }
+        switch command {
+        case .setSecret(let secret):
+            try requireKey(of: secret)
+            var others = all.filter { $0.owner != secret.owner || $0.name != secret.name }
+            try Self.require(others.filter { $0.owner == secret.owner } + [secret], Self.limits.ofUser, "A user")
+            try Self.require(others + [secret], Self.limits.all, "A cluster")
+            others.insert(secret, at: others.count { ($0.owner, $0.name) < (secret.owner, secret.name) })
+            all = others
+            audit.add("Secret '\(secret.name)' of \(secret.owner) is set.", by: secret.owner.rawValue, at: secret.time)
+        case .removeSecret(let name, let owner, let user, let time):
+            guard let index = position(name, owner) else {
+                throw Refusal(.notFound, "\(owner) has no secret '\(name)'; `godwit secret list` has the names.")
+            }
+            all.remove(at: index)
+            audit.add("Secret '\(name)' of \(owner) is removed.", by: user.rawValue, at: time)
+        case .resealSecret(let secret):
+            try requireKey(of: secret)
+            guard let index = position(secret.name, secret.owner), all[index].time == secret.time else {
+                throw Refusal(.stale, "Secret '\(secret.name)' has changed.")
+            }
+            all[index] = secret
+        }
+        return Acceptance()
+    }
+
+    private func position(_ name: String, _ owner: UserID) -> Int? {
+        all.firstIndex { $0.name == name && $0.owner == owner }
+    }
+
+    private static func require(
+        _ secrets: [StoredSecret],
+        _ limit: (count: Int, bytes: Int),
+        _ who: String
+    ) throws(Refusal) {
+        guard secrets.count > limit.count || secrets.reduce(0, { $0 + $1.box.utf8.count }) > limit.bytes else { return }
+        throw Refusal(
+            .exhausted,
+            "\(who) has at most \(limit.count) secrets, of \(limit.bytes >> 20) MiB in all; make room with `godwit secret remove`."
+        )
+    }
+}

@@ -1,0 +1,125 @@
+package import JobModel
+import StateCore
+
+/// Changes who is trusted, and the secrets of the cluster.
+package enum TrustCommand: SubsystemCommand {
+    /// Gives the cluster its name, once.
+    case nameCluster(ClusterID, time: Timestamp)
+    case revoke(Revocation)
+    /// Replaces the keyring; refused unless the version follows the present one, so that of two rotations at once one
+    /// is told.
+    case setKeyring(StoredKeyring)
+    /// Seals checkpoints under another key from now on; refused unless its number follows the newest one's. Version 4.
+    case addCheckpointKey(CheckpointKey)
+    /// Destroys keys that no checkpoint needs. Version 4.
+    case dropCheckpointKeys(numbers: [UInt64], time: Timestamp)
+    case trust(TrustedAuthority)
+    case distrust(fingerprint: String, by: UserID, time: Timestamp)
+    /// Tells the audit what was done outside of the state, in one sentence of at most 512 characters; `by` as in
+    /// `AuditEntry`. Version 3.
+    case auditEntry(by: String, what: String, time: Timestamp)
+
+    /// The names in the stored form.
+    package enum CodingKeys: String, CodingKey, CaseIterable {
+        case nameCluster, revoke, setKeyring, addCheckpointKey, dropCheckpointKeys, trust, distrust, auditEntry
+    }
+
+    package var requiredVersion: Int {
+        switch self {
+        case .addCheckpointKey, .dropCheckpointKeys: 4
+        case .auditEntry: 3
+        case .nameCluster, .revoke, .setKeyring, .trust, .distrust: StateVersion.oldest
+        }
+    }
+
+    package var time: Timestamp? {
+        switch self {
+        case .nameCluster(_, let time), .dropCheckpointKeys(_, let time), .distrust(_, _, let time),
+            .auditEntry(_, _, let time):
+            time
+        case .revoke(let revocation): revocation.time
+        case .setKeyring(let keyring): keyring.time
+        case .addCheckpointKey(let key): key.time
+        case .trust(let authority): authority.time
+        }
+    }
+}
+
+/// The gossip keyring as the cluster agreed on it; only the gossip's own code reads the bytes.
+package struct StoredKeyring: Sendable, Codable, Equatable {
+    /// Rises by one with each change, from 1.
+    package var version: UInt64
+    package var secret: SecretBytes
+    package var by: UserID?
+    package var time: Timestamp
+
+    /// Takes the values as they are.
+    package init(version: UInt64, secret: SecretBytes, by: UserID? = nil, time: Timestamp) {
+        self.version = version
+        self.secret = secret
+        self.by = by
+        self.time = time
+    }
+}
+
+/// Certificates that are not to be trusted any more.
+package struct Revocation: Sendable, Codable, Equatable {
+    /// What is revoked.
+    package enum Subject: Sendable, Codable, Hashable, CustomStringConvertible {
+        /// One certificate, by its serial number in lower-case hexadecimal digits and the fingerprint of its issuer.
+        case certificate(serial: String, issuer: String)
+        /// Every certificate of an identity (a URI SAN) that was issued up to the moment of the revocation.
+        case identity(String)
+
+        package var description: String {
+            switch self {
+            case .certificate(let serial, _): "certificate \(serial)"
+            case .identity(let identity): identity
+            }
+        }
+    }
+
+    package var subject: Subject
+    package var by: UserID
+    package var time: Timestamp
+    /// Why, in the words of whoever revoked it; nil when nothing was said.
+    package var reason: String?
+    /// When the last certificate that this is about expires, and it can be forgotten; nil keeps it for ever.
+    package var expires: Timestamp?
+
+    /// Takes the values as they are.
+    package init(
+        _ subject: Subject,
+        by: UserID,
+        time: Timestamp,
+        reason: String? = nil,
+        expires: Timestamp? = nil
+    ) {
+        self.subject = subject
+        self.by = by
+        self.time = time
+        self.reason = reason
+        self.expires = expires
+    }
+}
+
+/// A certificate authority that the cluster trusts beside the one it began with.
+package struct TrustedAuthority: Sendable, Codable, Equatable {
+    /// The site whose nodes it may certify; nil allows every site.
+    package var site: SiteID?
+    /// SHA-256 of the certificate in lower-case hexadecimal digits: 64 characters.
+    package var fingerprint: String
+    /// One certificate, at most 64 KiB.
+    package var pem: String
+    package var by: UserID
+    package var time: Timestamp
+
+    /// Takes the values as they are; `apply(_:)` checks them.
+    package init(site: SiteID?, fingerprint: String, pem: String, by: UserID, time: Timestamp) {
+        self.site = site
+        self.fingerprint = fingerprint
+        self.pem = pem
+        self.by = by
+        self.time = time
+    }
+}

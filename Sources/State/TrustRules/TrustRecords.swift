@@ -1,0 +1,237 @@
+package import JobModel
+package import StateCore
+
+/// Who is trusted, and the secret that gossip is sealed with.
+package struct TrustRecords: Sendable, Codable, Equatable {
+    package private(set) var clusterID: ClusterID?
+    package private(set) var keyring: StoredKeyring?
+    /// In the order in which they came.
+    package private(set) var authorities: [TrustedAuthority] = []
+    package private(set) var revocations = RevocationTable()
+
+    /// Has no name and no secret.
+    package init() {}
+}
+
+/// Revocations in the order in which they came, each subject once; its stored form is the plain list.
+package struct RevocationTable: Sendable, Codable, Equatable {
+    package private(set) var all: [Revocation] = []
+    /// Whether a subject is among thousands must not take a look at each of them, on every member, for each that comes.
+    private var subjects: Set<Revocation.Subject> = []
+
+    init() {}
+
+    package init(from decoder: any Decoder) throws {
+        all = try decoder.singleValueContainer().decode([Revocation].self)
+        subjects = Set(all.map(\.subject))
+    }
+
+    package func encode(to encoder: any Encoder) throws {
+        var container = encoder.singleValueContainer()
+        try container.encode(all)
+    }
+
+    /// The revocation of a subject; nil when it is not revoked.
+    package subscript(subject: Revocation.Subject) -> Revocation? {
+        subjects.contains(subject) ? all.first { $0.subject == subject } : nil
+    }
+
+    /// Adds a revocation, or puts it in the place of an older one about the same subject, at the end.
+    mutating func set(_ revocation: Revocation) {
+        if !subjects.insert(revocation.subject).inserted { all.removeAll { $0.subject == revocation.subject } }
+        all.append(revocation)
+    }
+
+    /// Forgets what is over; says whether anything was.
+    mutating func prune(at time: Timestamp) -> Bool {
+        let count = all.count
+        all.removeAll { revocation in revocation.expires.map { $0 <= time } ?? false }
+        guard all.count < count else { return false }
+        subjects = Set(all.map(\.subject))
+        return true
+    }
+}
+
+extension TrustRecords {
+    /// Authorities beside the first one.
+    package static let authorityLimit = 256
+    /// Revocations that are kept; they go when what they are about has expired.
+    package static let revocationLimit = 10_000
+    /// Bytes of a stored keyring.
+    package static let keyringByteLimit = 65_536
+
+    /// Carries a command out, or refuses it and changes nothing.
+    ///
+    /// `neededKeys` are the numbers of those `keys` that some checkpoint is sealed under.
+    package mutating func apply(
+        _ command: TrustCommand,
+        keys: inout CheckpointKeys,
+        neededKeys: () -> Set<UInt64>,
+        audit: inout AuditLog
+    ) throws(Refusal) -> Acceptance {
+        switch command {
+        case .nameCluster(let id, let time): try nameCluster(id, at: time, audit: &audit)
+        case .revoke(let revocation): try revoke(revocation, audit: &audit)
+        case .setKeyring(let keyring): try setKeyring(keyring, audit: &audit)
+        case .addCheckpointKey(let key): try keys.add(key, audit: &audit)
+        case .dropCheckpointKeys(let numbers, let time):
+            try keys.drop(numbers, needed: neededKeys(), at: time, audit: &audit)
+        case .trust(let authority): try trust(authority, audit: &audit)
+        case .distrust(let fingerprint, let user, let time):
+            try distrust(fingerprint, by: user, at: time, audit: &audit)
+        case .auditEntry(let author, let sentence, let time): try note(sentence, by: author, at: time, audit: &audit)
+        }
+    }
+
+    private func note(
+        _ sentence: String,
+        by author: String,
+        at time: Timestamp,
+        audit: inout AuditLog
+    ) throws(Refusal) -> Acceptance {
+        for text in [sentence, author] where !(1...512).contains(text.utf8.count) {
+            throw Refusal(.invalid, "An entry of the audit has 1 to 512 characters, and so has who made it.")
+        }
+        audit.add(sentence, by: author, at: time)
+        return Acceptance()
+    }
+
+    private mutating func nameCluster(
+        _ id: ClusterID,
+        at time: Timestamp,
+        audit: inout AuditLog
+    ) throws(Refusal) -> Acceptance {
+        guard isLabel(id.rawValue) else {
+            throw Refusal(
+                .invalid,
+                "'\(id)' cannot name a cluster: use 1 to 63 of a-z, 0-9 and -, not - at either end."
+            )
+        }
+        var acceptance = Acceptance()
+        if let known = clusterID {
+            guard known == id else {
+                throw Refusal(.conflict, "This cluster is named '\(known)', and a name cannot be changed.")
+            }
+            return acceptance
+        }
+        clusterID = id
+        acceptance.changedTrust = true
+        audit.add("The cluster is named \(id).", by: "leader", at: time)
+        return acceptance
+    }
+
+    private mutating func revoke(_ revocation: Revocation, audit: inout AuditLog) throws(Refusal) -> Acceptance {
+        var acceptance = Acceptance()
+        let known = revocations[revocation.subject]
+        if let known {
+            // A certificate stays revoked; an identity may have been given new certificates since, which go now too.
+            guard case .identity = revocation.subject, known.time < revocation.time else { return acceptance }
+        }
+        guard known != nil || revocations.all.count < Self.revocationLimit else {
+            throw Refusal(
+                .exhausted,
+                "\(Self.revocationLimit) certificates are revoked, and no more can be. Replace the authority instead."
+            )
+        }
+        try checkText(revocation.subject.description, "what is revoked")
+        if let reason = revocation.reason { try checkText(reason, "why it is revoked") }
+        revocations.set(revocation)
+        acceptance.changedTrust = true
+        let why = revocation.reason.map { ": \($0)" } ?? ""
+        audit.add("Revoked \(revocation.subject)\(why).", by: revocation.by.rawValue, at: revocation.time)
+        return acceptance
+    }
+
+    /// Forgets revocations of what has expired.
+    package mutating func pruneRevocations(at time: Timestamp, into acceptance: inout Acceptance) {
+        if revocations.prune(at: time) { acceptance.changedTrust = true }
+    }
+
+    private mutating func setKeyring(_ keyring: StoredKeyring, audit: inout AuditLog) throws(Refusal) -> Acceptance {
+        let present = self.keyring?.version ?? 0
+        guard keyring.version == present + 1 else {
+            throw Refusal(
+                .conflict,
+                "The keyring is at version \(present), so version \(keyring.version) does not follow it: somebody else "
+                    + "changed it. Read it again and repeat the rotation."
+            )
+        }
+        guard (1...Self.keyringByteLimit).contains(keyring.secret.bytes.count) else {
+            throw Refusal(.invalid, "A keyring has 1 to \(Self.keyringByteLimit) bytes.")
+        }
+        self.keyring = keyring
+        var acceptance = Acceptance()
+        acceptance.changedTrust = true
+        audit.add(
+            "The gossip keyring is at version \(keyring.version).",
+            by: keyring.by?.rawValue ?? "leader",
+            at: keyring.time
+        )
+        return acceptance
+    }
+
+    private mutating func trust(_ authority: TrustedAuthority, audit: inout AuditLog) throws(Refusal) -> Acceptance {
+        guard authority.fingerprint.utf8.count == 64, authority.fingerprint.utf8.allSatisfy(Self.isHexadecimal) else {
+            throw Refusal(
+                .invalid,
+                "An authority's fingerprint is the SHA-256 of its certificate: 64 hexadecimal digits."
+            )
+        }
+        guard (1...65_536).contains(authority.pem.utf8.count) else {
+            throw Refusal(.invalid, "An authority's certificate has at most 64 KiB.")
+        }
+        var acceptance = Acceptance()
+        if let known = authorities.first(where: { $0.fingerprint == authority.fingerprint }) {
+            guard known.site == authority.site else {
+                throw Refusal(
+                    .conflict,
+                    "That authority is trusted for \(Self.scope(known.site)). Remove it first, then add it for "
+                        + "\(Self.scope(authority.site))."
+                )
+            }
+            return acceptance
+        }
+        guard authorities.count < Self.authorityLimit else {
+            throw Refusal(
+                .exhausted,
+                "\(Self.authorityLimit) authorities are trusted, and no more can be. Remove one first."
+            )
+        }
+        authorities.append(authority)
+        acceptance.changedTrust = true
+        audit.add(
+            "Trusts authority \(authority.fingerprint.prefix(16)) for \(Self.scope(authority.site)).",
+            by: authority.by.rawValue,
+            at: authority.time
+        )
+        return acceptance
+    }
+
+    private mutating func distrust(
+        _ fingerprint: String,
+        by user: UserID,
+        at time: Timestamp,
+        audit: inout AuditLog
+    ) throws(Refusal) -> Acceptance {
+        guard let index = authorities.firstIndex(where: { $0.fingerprint == fingerprint }) else {
+            throw Refusal(.notFound, "No trusted authority has the fingerprint \(fingerprint.prefix(64)).")
+        }
+        authorities.remove(at: index)
+        var acceptance = Acceptance()
+        acceptance.changedTrust = true
+        audit.add("Does not trust authority \(fingerprint.prefix(16)) any more.", by: user.rawValue, at: time)
+        return acceptance
+    }
+
+    private func checkText(_ text: String, _ what: String) throws(Refusal) {
+        guard (1...512).contains(text.utf8.count) else {
+            throw Refusal(.invalid, "The name of \(what) has 1 to 512 characters.")
+        }
+    }
+
+    private static func isHexadecimal(_ byte: UInt8) -> Bool {
+        (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte) || (UInt8(ascii: "a")...UInt8(ascii: "f")).contains(byte)
+    }
+
+    private static func scope(_ site: SiteID?) -> String { site.map { "site \($0)" } ?? "every site" }
+}

@@ -1,0 +1,158 @@
+import AgentConfiguration
+import SubsystemCore
+import Cluster
+import JobModel
+import ClusterState
+import Containers
+import Control
+import GPU
+import Jobs
+import LinuxSystem
+import Logging
+import Metrics
+import NIO
+import Replication
+import ResourceSamples
+import Secrets
+import Storage
+import TLS
+import Telemetry
+
+// `godwitd run`: opens what the machine has, and runs the assembled agent on it.
+extension AgentProgram {
+    /// Runs the agent until it is told to stop.
+    ///
+    /// `settings` are words of the form `section.key=value`, which override the file and the environment.
+    package static func run(configurationPath: String, settings: [String] = []) async throws {
+        let (configuration, first) = try readIdentity(configurationPath: configurationPath, settings: settings)
+        let bundle = try await enrol(first, configuration)
+        guard case .node(let cluster, let site, let node, let role) = bundle.identity else {
+            throw Failure(
+                "\(configuration.identity.bundle) is the certificate of \(bundle.identity), and an agent needs one of a node; make it "
+                    + "with `godwit ca issue --node NAME --site SITE --role worker`",
+                exitCode: 78
+            )
+        }
+        let mark = DepartureMark(folder: configuration.folders.state)
+        if let objection = mark.objection { throw Failure(objection, exitCode: 78) }
+        if !configuration.identity.issuer.isEmpty {
+            do { _ = try CertificateAuthority.load(from: configuration.identity.issuer) } catch {
+                throw Failure("identity.issuer cannot be used: \(error)", exitCode: 78)
+            }
+        }
+        let registry = MetricsRegistry()
+        let past = StructuredLogHandler.Past()
+        let logger = bootstrap(configuration, registry: registry, past: past)
+        try prepareFolders(configuration)
+
+        if let problem = await CRIUKernelCache.renew(criuCandidates(configuration)) {
+            logger.debug("criu.cache.failed", metadata: ["error": "\(problem)"])
+        }
+        let probed = await probe(configuration)
+        let reports = probed.capabilities
+        for report in reports where !report.isPresent {
+            logger.log(
+                level: report.isRequired ? .warning : .info,
+                "node.capability.missing",
+                metadata: ["capability": "\(report.name)", "cost": "\(report.cost)", "remedy": "\(report.remedy)"]
+            )
+        }
+        let facts = OwnNode(
+            cluster: cluster,
+            site: site,
+            node: node,
+            role: role,
+            kernel: Machine.kernelRelease,
+            capabilities: reports,
+            startedAt: .now
+        )
+        let inventory = GPUInventory()
+        let monitor = await ResourceMonitor(inventory: inventory)
+        let devices = await monitor.reading.devices.filter { $0.problem == nil }
+        let settings = try assemblySettings(configuration, facts, devices: devices, platform: probed.facts.platform)
+        let store = try await openStore(configuration, logger: logger)
+        let base = try await AgentBase(
+            settings,
+            store: store,
+            keys: try OwnKeys(folder: configuration.folders.state),
+            registry: registry,
+            logger: logger,
+            recentLines: past.lines,
+            now: { WallClock.now() }
+        )
+        let host = try SystemContainerHost(
+            configuration,
+            criu: probed.facts.criu,
+            capacity: settings.controller.capacity,
+            inventory: inventory,
+            clusterVersion: { [replica = base.replica] in await replica.state.versionOfFiles },
+            logger: logger
+        )
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: min(4, Machine.processorCount))
+        let agent = try await SystemAgent(configuration, base, host: host, monitor: monitor, group: group)
+        let departure = try await agent.run()
+        host.releaseHelpers()
+        try await store.close()
+        if let departure {
+            try mark.leave(departure, now: base.now())
+            logger.notice("node.left", metadata: ["reason": "\(departure)"])
+        }
+        try await group.shutdownGracefully()
+        logger.notice("agent.stopped")
+    }
+
+    /// An agent alone stores new forms at once, so its way back from an upgrade is a copy that is made here.
+    private static func openStore(_ configuration: AgentConfiguration, logger: Logger) async throws -> StateStore {
+        let (store, stored) = try await StateStore.open(folder: configuration.folders.state + "/state")
+        if let copy = try await store.upgrade(to: ClusterState.newestVersion, keepsCopy: stored.isOfAgentAlone()) {
+            logger.notice("state.copied", metadata: ["folder": "\(copy)"])
+        }
+        return store
+    }
+
+    /// Reads the configuration twice: its defaults depend on the role, and the certificate that it names says the role.
+    private static func readIdentity(
+        configurationPath: String,
+        settings: [String]
+    ) throws -> (AgentConfiguration, IdentityBundle) {
+        let first = try readConfiguration(path: configurationPath, role: .worker, settings: settings)
+        let bundle: IdentityBundle
+        do { bundle = try IdentityBundle.load(first.identity.bundle) } catch {
+            throw Failure("the node's certificate cannot be used: \(error)", exitCode: 78)
+        }
+        guard case .node(_, _, _, let role) = bundle.identity, role != .worker else { return (first, bundle) }
+        return (try readConfiguration(path: configurationPath, role: role, settings: settings), bundle)
+    }
+
+    private static func bootstrap(
+        _ configuration: AgentConfiguration,
+        registry: MetricsRegistry,
+        past: StructuredLogHandler.Past
+    ) -> Logger {
+        let level = Logger.Level(rawValue: configuration.log.level.rawValue) ?? .info
+        let format: StructuredLogHandler.Format = configuration.log.format == .json ? .json : .text
+        LoggingSystem.bootstrap { label in
+            StructuredLogHandler(label: label, level: level, format: format, past: past) {
+                WallClock.now().description
+            }
+        }
+        MetricsSystem.bootstrap(registry)
+        return Logger(label: "godwitd")
+    }
+
+    private static func prepareFolders(_ configuration: AgentConfiguration) throws {
+        for (folder, mode) in [
+            (configuration.folders.state, mode_t(0o700)), (configuration.folders.runtime, 0o700),
+            (configuration.checkpoints.tmpfs, 0o700),
+        ] {
+            do { try FileSystem.createFolder(folder, mode: mode) } catch {
+                throw Failure("\(error); godwitd runs as root, or give it folders that it may write (folders.*)")
+            }
+        }
+        try PrivateFolder.require(
+            configuration.checkpoints.tmpfs,
+            setting: "checkpoints.tmpfs",
+            because: "the memory of jobs lies in it during a checkpoint"
+        )
+    }
+}

@@ -1,0 +1,209 @@
+import AgentConfiguration
+import SubsystemCore
+import Cluster
+import JobModel
+import ClusterState
+import Copies
+import ImageStore
+import Jobs
+import LinuxSystem
+import Logging
+import Peers
+import Placement
+import QoS
+import Replication
+import ResourceSamples
+import Secrets
+import Sites
+import Transport
+
+// What the configuration means to each part of the agent.
+extension AgentProgram {
+    static func assemblySettings(
+        _ configuration: AgentConfiguration,
+        _ facts: OwnNode,
+        devices: [DeviceSample],
+        platform: NodePlatform?
+    ) throws -> AssemblySettings {
+        let hasBridge = facts.capabilities.contains { $0.name == "network.bridge" && $0.isPresent }
+        let network = hasBridge ? configuration.network.offered : nil
+        var settings = AssemblySettings(
+            facts: facts,
+            seeds: configuration.cluster.join,
+            controller: try nodeSettings(configuration, facts, devices: devices, network: network)
+        )
+        settings.snapshotInterval = configuration.limits.snapshotEntries
+        settings.limits.liveJobs = configuration.limits.jobs
+        settings.limits.endedJobs = configuration.limits.endedJobs
+        settings.archivedJobs = configuration.limits.archivedJobs
+        settings.limits.endedRetention = configuration.limits.endedRetention
+        settings.fencing = FencingConfiguration(partitionTimeout: configuration.cluster.partitionTimeout)
+        settings.voters = VoterPlan(settle: configuration.cluster.voterAfter)
+        settings.mayVote = configuration.cluster.voter == .auto
+        settings.policy = policyConfiguration(configuration)
+        settings.copies = copySettings(configuration)
+        settings.rates = (configuration.checkpoints.copyRate, configuration.checkpoints.migrationRate)
+        settings.gossip = configuration.gossip.profile
+        (settings.notify, settings.sendmail) = (configuration.notify, configuration.programs.sendmail)
+        settings.platform = platform
+        settings.issuerFolder = configuration.identity.issuer.isEmpty ? nil : configuration.identity.issuer
+        return settings
+    }
+
+    static func nodeSettings(
+        _ configuration: AgentConfiguration,
+        _ facts: OwnNode,
+        devices: [DeviceSample],
+        network: NodeNetwork?
+    ) throws -> NodeControllerSettings {
+        let own = VCPUCount(Double(Machine.processorCount))
+        let wanted = configuration.qos.capacity > .zero ? configuration.qos.capacity : own - configuration.qos.reserve
+        guard wanted.rawValue >= 0.1 else {
+            throw Failure("qos.reserve leaves \(wanted) of \(own) vCPUs for jobs; reserve less", exitCode: 78)
+        }
+        var settings = NodeControllerSettings(
+            capacity: wanted,
+            memory: try Machine.memory().total,
+            devices: devices.map(\.index)
+        )
+        for device in devices {
+            settings.deviceKinds[device.index] = GPUKind(model: device.name, memory: device.memoryTotal)
+        }
+        settings.period = configuration.sampling.period
+        settings.controlPeriod = configuration.qos.controlPeriod
+        settings.recordPeriod = configuration.sampling.recordPeriod
+        settings.policyMemory = PolicyMemory(path: configuration.folders.runtime + "/policy.json")
+        settings.startsContainers = configuration.limits.schedulesJobs
+        settings.network = network
+        (settings.site, settings.role) = (facts.site, facts.role)
+        settings.labels = NodeOffer.labels(
+            isIssuer: !configuration.identity.issuer.isEmpty,
+            mayVote: configuration.cluster.voter == .auto
+        )
+        settings.allowedCapabilities = configuration.limits.capabilities
+        settings.labels += LinuxCapability.labels(allowing: settings.allowedCapabilities)
+        let disk = StateDisk(folder: configuration.folders.state)
+        settings.disk = configuration.limits.disk > .zero ? configuration.limits.disk : disk.room
+        settings.diskProblem = { disk.problem() }
+        settings.processorTimes = { try? Machine.processors().all }
+        settings.containerLimit = configuration.limits.containers
+        settings.checkpointLimit = configuration.checkpoints.concurrency
+        settings.intervalByCost = true
+        return settings
+    }
+
+    static func copySettings(_ configuration: AgentConfiguration) -> CopySettings {
+        var settings = CopySettings()
+        let period = configuration.checkpoints.scrubPeriod
+        settings.scrubPeriod = period > .zero ? period : nil
+        settings.scrubRate = configuration.checkpoints.scrubRate.rawValue
+        return settings
+    }
+
+    static func checkpointStore(
+        _ configuration: AgentConfiguration,
+        _ replica: Replica,
+        _ secrets: SecretKeeper
+    ) throws -> SystemCheckpointStore {
+        let threads = configuration.checkpoints.compressionThreads
+        return SystemCheckpointStore(
+            store: try ImageStore(
+                folder: configuration.folders.state + "/checkpoints",
+                configuration: ImageStoreConfiguration(
+                    workerThreads: threads == 0 ? nil : threads,
+                    contentHashes: true,
+                    reserve: configuration.checkpoints.minimumFree
+                )
+            ),
+            spaceLimit: configuration.checkpoints.spaceLimit,
+            keys: { await replica.state.checkpointKeys },
+            openKey: { try await secrets.checkpointKey(of: $0, for: $1) },
+            sharesData: { await replica.state.versionOfFiles >= 6 }
+        )
+    }
+
+    /// Where other agents reach this one.
+    static func advertisedAddress(_ configuration: AgentConfiguration, port: Int) throws -> PeerAddress {
+        if let told = configuration.cluster.advertise { return told.with(port: told.port ?? port) }
+        if let own = try? PeerAddress(configuration.listen.address) { return own.with(port: port) }
+        let addresses = Machine.addresses()
+        guard let first = addresses.first, let address = try? PeerAddress(first) else {
+            return try PeerAddress("127.0.0.1").with(port: port)
+        }
+        return address.with(port: port)
+    }
+
+    /// Where other sites may try to dial this agent; which of them leads here only they can find out.
+    static func linkAddresses(
+        _ configuration: AgentConfiguration,
+        advertised: PeerAddress,
+        ports: [Int]
+    ) -> [PeerAddress] {
+        let bound = try? PeerAddress(configuration.listen.address)
+        let hosts = bound.map { [$0] } ?? Machine.addresses().prefix(4).compactMap { try? PeerAddress($0) }
+        var seen: Set<PeerAddress> = []
+        return ([advertised] + ([advertised] + hosts).flatMap { ports.map($0.with(port:)) }).filter {
+            seen.insert($0).inserted
+        }
+    }
+
+    static func relaySettings(_ configuration: AgentConfiguration) throws -> RelaySettings {
+        let cluster = configuration.cluster
+        let secret = try cluster.proxyCredentials.map { path in
+            guard let status = FileSystem.status(path, followingLinks: true), status.mode & 0o077 == 0,
+                let line = try? FileSystem.readLine(path), line.contains(":")
+            else {
+                throw Failure(
+                    "cluster.proxyCredentials cannot be used: write USER:PASSWORD into \(path), and run `chmod 600 \(path)`",
+                    exitCode: 78
+                )
+            }
+            return line
+        }
+        return RelaySettings(seeds: cluster.join, proxy: cluster.proxy, proxyCredentials: secret)
+    }
+
+    static func policyConfiguration(_ configuration: AgentConfiguration) -> QoS::QoSConfiguration {
+        var policy = QoS::QoSConfiguration()
+        policy.workUncertainty = configuration.qos.workUncertainty
+        policy.deadlineGuard = configuration.qos.deadlineGuard
+        policy.minimumAllocation = configuration.qos.minimumAllocation.rawValue
+        policy.paperInterval = configuration.qos.paperInterval
+        return policy
+    }
+
+    static func serverConfiguration(
+        _ configuration: AgentConfiguration,
+        handler: RoutingHandler,
+        logger: Logger
+    ) -> RPCServerConfiguration {
+        var limits = RPCLimits.agent
+        limits.maximumConnections = configuration.limits.connections
+        return RPCServerConfiguration(
+            software: "godwitd \(productVersion)",
+            limits: limits,
+            observe: { event in
+                switch event {
+                case .opened(let peer, let address):
+                    logger.debug("connection.opened", metadata: ["peer": "\(peer)", "address": "\(address)"])
+                case .refused(let address, let reason):
+                    logger.info("connection.refused", metadata: ["address": "\(address)", "reason": "\(reason)"])
+                }
+            },
+            isEndless: handler.isEndless
+        )
+    }
+
+    static func log(_ event: PeerEvent, _ logger: Logger) {
+        switch event {
+        case .refused(let node, let failure):
+            logger.error("peer.refused", metadata: ["by": "\(node)", "reason": "\(failure.message)"])
+        case .certificateRefused(let node, let failure):
+            logger.error(
+                "peer.certificate.refused",
+                metadata: ["node": "\(node)", "reason": "\(failure.message)"]
+            )
+        case .connected, .closed, .unreachable: logger.debug("peer", metadata: ["event": "\(event)"])
+        }
+    }
+}

@@ -1,0 +1,85 @@
+import SubsystemCore
+import JobModel
+import ClusterState
+import Control
+import Copies
+import Logging
+import Peers
+import Replication
+import Secrets
+import Storage
+import TLS
+import Telemetry
+
+/// What all capabilities of an agent share; opened first, since links and stores of checkpoints need the replica.
+struct AgentBase: Sendable {
+    let settings: AssemblySettings
+    let store: any StateStoring
+    let keys: OwnKeys
+    let replica: Replica
+    let hub = ChangeHub()
+    let directory = PeerDirectory()
+    let refusals = PeerRefusals()
+    let raftLink = LateRaftLink()
+    let registry: MetricsRegistry
+    let metrics: AgentMetrics
+    let logger: Logger
+    /// What `logger` has written of late.
+    let recentLines: RecentLines
+    let now: @Sendable () -> Timestamp
+    /// Whether this agent was the whole cluster when it started.
+    let isAlone: Bool
+
+    var node: NodeID { settings.facts.node }
+
+    /// The secrets of jobs, as far as this node may have them.
+    func secrets(over link: any PeerLink) -> SecretKeeper {
+        SecretKeeper(node: node, keys: keys, replica: replica, link: link, directory: directory)
+    }
+
+    /// Reads the log; `clock` counts the promises between members.
+    init(
+        _ settings: AssemblySettings,
+        store: any StateStoring,
+        keys: OwnKeys,
+        registry: MetricsRegistry,
+        logger: Logger,
+        recentLines: RecentLines,
+        clock: @escaping @Sendable () -> ContinuousClock.Instant = { .now },
+        now: @escaping @Sendable () -> Timestamp
+    ) async throws {
+        (self.settings, self.store, self.registry, self.logger, self.now) = (settings, store, registry, logger, now)
+        (self.keys, self.recentLines) = (keys, recentLines)
+        metrics = AgentMetrics(registry: registry)
+        replica = try await Replica(
+            store: store,
+            link: raftLink,
+            founds: settings.seeds.isEmpty,
+            raft: settings.raft,
+            metrics: metrics,
+            logger: logger,
+            snapshotInterval: settings.snapshotInterval,
+            patience: settings.proposalTimeout,
+            summary: ControlService.archivedSummary,
+            clock: clock
+        )
+        isAlone = await replica.isAlone
+        await replica.listen { [hub] jobs in hub.publish(jobs) }
+        directory.lineage = await replica.lineage
+        guard isAlone else { return }
+        // Before any other command, so that a crash leaves it closed or new; earlier releases stored a key at once.
+        if await replica.state == ClusterState() {
+            try await replica.propose(.access(.setGates(AccessGate.allCases, closed: true, by: nil, time: now())))
+        }
+        if await replica.state.limits != settings.limits {
+            try await replica.propose(.job(.configure(settings.limits)))
+        }
+        try await keys.begin(alone: replica, as: node, at: now())
+        let steps = try CheckpointKeyController.steps(await replica.state, at: now()) { try SecureRandom.bytes($0) }
+        for case .propose(let command, let notice, let metadata) in steps {
+            if try await replica.propose(command).acceptance != nil, let notice {
+                logger.notice(notice, metadata: metadata)
+            }
+        }
+    }
+}

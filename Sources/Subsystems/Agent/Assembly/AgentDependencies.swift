@@ -1,0 +1,55 @@
+import AgentConfiguration
+import Certificates
+import Cluster
+import JobModel
+import Control
+import Copies
+import Files
+import Jobs
+import NIO
+import Peers
+import Ports
+import Providers
+import Sites
+import TLS
+import Tunnels
+
+/// Where an agent touches its machine and the network; the tests put twins here.
+struct AgentDependencies: Sendable {
+    var host: any ContainerHost
+    var output: any LogSource
+    var images: any CheckpointStore
+    var link: any PeerLink
+    var signer: any Signer
+    var lease: LeaseFile
+    var monitor: ResourceMonitor
+    var group: any EventLoopGroup
+    /// The machine's interfaces and routes, with the folders and ports that go with them.
+    var network: (kernel: any KernelNetwork, configuration: AgentConfiguration)
+    /// The machine's packet filter.
+    var filter: any PacketFilter = InMemoryFilter()
+    /// The firewalls of other programs on the machine.
+    var hostFirewall: any HostFirewall = InMemoryHostFirewall()
+    /// Answers for the cluster's names.
+    var nameServer: any NameServer = InMemoryNameServer()
+    /// Whether the disk of the checkpoints is mounted.
+    var hasCheckpointDisk: @Sendable () -> Bool = { true }
+    /// What is known of a job's container before it is dumped.
+    var migrationFacts: @Sendable (JobID) -> MigrationFacts = { _ in MigrationFacts() }
+    /// What users reach with `forward` and `job exec`.
+    var containers = JobContainers()
+    /// The certificates and the connections that they vouch for; nil on a network in memory, which has neither.
+    var tls: (context: ReloadableTLSContext, server: LateServer, peers: PeerConnections)?
+    /// What this agent can call, by name.
+    var providers: [String: any Provider] = [:]
+    /// Says whether this machine is taken back; nil where nobody does that.
+    var reclaimNotice: (@Sendable () async throws -> Bool)?
+    /// Where the output of ended containers lies; nil in memory.
+    var outputFolders: OutputFolders?
+    /// Where the files of jobs lie; by default nowhere that can be written.
+    var fileStore = FileStore(folder: "/dev/null/files", limit: .zero)
+    /// The host again, where it is the real one: only that takes files, and lends images.
+    var systemHost: SystemContainerHost?
+    /// The links between sites; nil on a network in memory.
+    var relay: Relay?
+}

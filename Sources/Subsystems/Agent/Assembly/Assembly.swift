@@ -1,0 +1,147 @@
+import SubsystemCore
+import Certificates
+import Cluster
+import JobModel
+import Control
+import Copies
+import Files
+import Gossip
+import Jobs
+import Network
+import Notifications
+import Peers
+import Ports
+import Secrets
+import ServiceLifecycle
+import Sites
+
+/// An agent, put together from its capabilities: `godwitd run` and the clusters of the tests both get theirs here.
+struct Assembly: Sendable {
+    /// In the order in which their services start.
+    let capabilities: [Subsystem]
+    let leader: LeaderLoop
+    let routes: RouteTable
+    /// Answers everything that arrives at the agent's port.
+    let handler: RoutingHandler
+    let gate: AgentReadiness
+    let fence: LeaderFence
+    let keeper: CopyKeeper
+    let controller: NodeController
+    let cluster: ClusterNode
+    let departure: DepartureService
+    let sites: SiteService
+    let network: NetworkService
+    let trust: TrustService?
+    let control: ControlService
+
+    /// Makes the parts; none of their services runs yet.
+    ///
+    /// An agent that is alone takes over its containers here and lets users in. One among others has to find them
+    /// first.
+    init(_ base: AgentBase, _ dependencies: AgentDependencies) async throws {
+        let (parts, settings) = (Parts(base, dependencies), base.settings)
+        let endpoint = MigrationEndpoint(
+            bytesPerSecond: settings.rates.migrations.rawValue,
+            facts: dependencies.migrationFacts
+        )
+        let files = parts.files()
+        dependencies.systemHost?.connect(files)
+        fence = await parts.fence()
+        keeper = parts.keeper()
+        controller = parts.controller(keeper, endpoint, fence)
+        let gossip = parts.gossip(controller)
+        let leadership = parts.leadership(gossip)
+        cluster = parts.cluster(leadership, fence, gossip, keeper)
+        departure = parts.departure()
+        sites = parts.sites()
+        let networking = parts.network(cluster)
+        network = networking.service
+        trust = parts.trust()
+        // Before any port opens.
+        await trust?.look()
+
+        let listed: [Subsystem?] = [
+            .jobs(controller: controller),
+            .migrations(endpoint: endpoint, settings: controller.settings),
+            .secrets(parts.secrets, store: base.store, logger: base.logger, now: base.now),
+            .files(files),
+            .copies(keeper: keeper, sender: parts.sender()),
+            .siteSettings(cluster),
+            .cluster(cluster, departure: departure, voters: settings.voters, keys: base.keys, refusals: base.refusals),
+            .gossip(gossip),
+            .sites(sites),
+            .archive(
+                ArchiveService(replica: base.replica, store: base.store, link: dependencies.link, logger: base.logger),
+                limits: settings.limits
+            ),
+            .notifications(
+                NotificationService(
+                    replica: base.replica,
+                    notifier: Notifier(settings.notify, sendmail: settings.sendmail),
+                    unsealed: { [secrets = parts.secrets] in try await secrets.specification(of: $0) },
+                    now: base.now
+                )
+            ),
+            parts.upkeep(),
+            trust.map(parts.certificates),
+            parts.scaling(cluster),
+            .access(of: base.node, replica: base.replica, now: base.now),
+            .ports(
+                of: base.node,
+                replica: base.replica,
+                link: dependencies.link,
+                group: dependencies.group,
+                containers: dependencies.containers
+            ),
+            .nodeLogs(base.recentLines, of: base.node, replica: base.replica),
+        ]
+        let others = listed.compactMap(\.self) + networking.capabilities
+        control = parts.control(controller, leadership, gossip, departure, keeper, reportingOn: others)
+        capabilities = others + [.control(control)]
+
+        leader = LeaderLoop(
+            capabilities.flatMap(\.controllers),
+            leadership: leadership,
+            replica: base.replica,
+            hub: base.hub,
+            logger: base.logger
+        )
+        gate = AgentReadiness(
+            problems: { [cluster] in
+                [cluster.obstacle].compactMap(\.self) + base.refusals.problems
+                    + (dependencies.relay?.seedProblems ?? [])
+            },
+            refuses: { [trust] in trust?.refuses($0) ?? false }
+        )
+        routes = RouteTable(
+            capabilities.flatMap(\.routes),
+            directory: base.directory,
+            gate: gate,
+            metrics: base.metrics
+        )
+        handler = RoutingHandler(
+            node: base.node,
+            routes: routes,
+            link: dependencies.link,
+            routing: cluster,
+            authenticator: Authenticator(
+                node: base.node,
+                replica: base.replica,
+                signer: dependencies.signer,
+                now: base.now
+            ),
+            leaderTimeout: settings.leaderTimeout
+        )
+        await cluster.learn()
+        base.raftLink.connect(
+            PeerRaftLink(peers: dependencies.link) { [directory = base.directory] in directory.node(of: $0) }
+        )
+        guard base.isAlone else { return }
+        await network.prepare()
+        try await controller.open()
+        gate.open()
+    }
+
+    /// Everything that runs, in the order of starting; the leader stops before what it decides for.
+    var services: [any Service] { capabilities.flatMap(\.services) + [leader] }
+}

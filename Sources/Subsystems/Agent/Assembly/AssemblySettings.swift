@@ -1,0 +1,43 @@
+import AgentConfiguration
+import SubsystemCore
+import JobModel
+import ClusterState
+import Copies
+import Jobs
+import Placement
+import QoS
+import Raft
+
+/// What the configuration and the machine mean to the parts of an agent.
+struct AssemblySettings: Sendable {
+    var facts: OwnNode
+    /// Agents to join through; without any, an empty log founds a cluster.
+    var seeds: [PeerAddress]
+    var controller: NodeControllerSettings
+    var raft = RaftConfiguration()
+    /// Entries of the log between two snapshots.
+    var snapshotInterval = 2000
+    /// How long a change may take before its fate is called unknown.
+    var proposalTimeout = Duration.seconds(15)
+    /// How long a call waits for a leader.
+    var leaderTimeout = Duration.seconds(2)
+    /// How long an answer to a user waits for what only another node knows.
+    var nodeTimeout = Duration.seconds(2)
+    /// In force when the agent starts alone; in a cluster see `ArchiveController`.
+    var limits = StateLimits()
+    /// Jobs that this agent's archive holds at most.
+    var archivedJobs = Int.max
+    var fencing = FencingConfiguration()
+    var voters = VoterPlan()
+    var mayVote = true
+    var policy = QoS::QoSConfiguration()
+    var copies = CopySettings()
+    /// What copies and moves may send in a second; zero is no bound.
+    var rates = (copies: ByteCount.zero, migrations: ByteCount.zero)
+    var gossip = GossipConfiguration.Profile.lan
+    var notify = NotifyRules()
+    var sendmail = AgentConfiguration(role: .worker).programs.sendmail
+    var platform: NodePlatform?
+    /// The folder of the authority with which this agent renews certificates; nil on most agents.
+    var issuerFolder: String?
+}

@@ -1,0 +1,63 @@
+import AgentConfiguration
+import SubsystemCore
+import Cluster
+import JobModel
+import NIOCore
+import Network
+import Tunnels
+
+extension Parts {
+    /// The cluster's network, with the capabilities of its parts.
+    func network(_ cluster: ClusterNode) -> (service: NetworkService, capabilities: [Subsystem]) {
+        let context = NetworkContext(
+            own: base.settings.facts,
+            replica: base.replica,
+            kernel: dependencies.network.kernel,
+            folder: dependencies.network.configuration.folders.runtime + "/network",
+            logger: base.logger,
+            now: base.now
+        )
+        let paths = Paths(
+            context,
+            dependencies.network.configuration,
+            relay: dependencies.relay,
+            peers: dependencies.link
+        )
+        let configuration = dependencies.network.configuration
+        let (port, outside) = (configuration.listen.tunnelPort, configuration.cluster.tunnelAddress)
+        let guests = GuestPart(
+            context,
+            wireGuard: dependencies.relay == nil ? InMemoryWireGuard(context.kernel) : SystemWireGuard(context.kernel),
+            keyFile: configuration.folders.state + "/guests.key",
+            outside: (outside.flatMap { IPAddress($0.host) }, UInt16(outside?.port ?? port))
+        )
+        let service = NetworkService(
+            context,
+            hub: base.hub,
+            guards: [FirewallPart(context, filter: dependencies.filter, tunnelPort: port)],
+            parts: [
+                HostFirewallPart(dependencies.hostFirewall, tunnelPort: port), paths, guests,
+                NamePart(dependencies.nameServer),
+            ]
+        ) {
+            guard let host = cluster.advertised?.host else { return nil }
+            return try underlay(of: host)
+        }
+        // The tunnels stop last: until then this gateway may hold the address of its site.
+        return (service, [.paths(paths), .network(service), .perimeter(replica: base.replica, now: base.now)])
+    }
+}
+
+/// The address that other nodes send a node's packets to, by the host that it advertises.
+func underlay(of host: String) throws -> IPAddress? {
+    let found = try SocketAddress.makeAddressResolvingHost(host, port: 0).ipAddress.flatMap { IPAddress($0) }
+    // Debian's /etc/hosts gives a machine's own name a loopback address, which is another machine to each node.
+    if IPAddress(host) == nil, let found, found.ipv4?.isForInterfaces == false || found == IPAddress("::1") {
+        throw LoopbackName(description: "\(host) is \(found) on this machine, where no other node finds it")
+    }
+    return found
+}
+
+private struct LoopbackName: Error, CustomStringConvertible {
+    var description: String
+}

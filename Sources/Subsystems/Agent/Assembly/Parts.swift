@@ -1,0 +1,288 @@
+import SubsystemCore
+import Certificates
+import Cluster
+import JobModel
+import ClusterState
+import Control
+import Copies
+import Files
+import Gossip
+import Jobs
+import Peers
+import Replication
+import Scaling
+import Secrets
+import Sites
+import TLS
+import Telemetry
+
+/// Makes each part of an agent from what all share and from the parts that it needs.
+struct Parts: Sendable {
+    let base: AgentBase
+    let dependencies: AgentDependencies
+    private let copyMetrics: CopyMetrics
+    private var settings: AssemblySettings { base.settings }
+    var secrets: SecretKeeper { base.secrets(over: dependencies.link) }
+
+    init(_ base: AgentBase, _ dependencies: AgentDependencies) {
+        (self.base, self.dependencies) = (base, dependencies)
+        copyMetrics = CopyMetrics(registry: base.registry)
+    }
+
+    func fence() async -> LeaderFence {
+        // After a recovery others may go on for a while with what this log says is ours.
+        let isSettling = await base.replica.state.isSettling
+        return LeaderFence(
+            settings.fencing,
+            lease: dependencies.lease,
+            isAlone: base.isAlone && !isSettling,
+            logger: base.logger,
+            clock: base.replica.clock
+        )
+    }
+
+    func keeper() -> CopyKeeper {
+        CopyKeeper(
+            node: base.node,
+            replica: base.replica,
+            images: dependencies.images,
+            link: dependencies.link,
+            hub: base.hub,
+            settings: settings.copies,
+            metrics: copyMetrics,
+            logger: base.logger,
+            now: base.now
+        )
+    }
+
+    func files() -> FileService {
+        FileService(
+            node: base.node,
+            replica: base.replica,
+            link: dependencies.link,
+            secrets: secrets,
+            store: dependencies.fileStore,
+            host: dependencies.systemHost,
+            logger: base.logger,
+            now: base.now
+        )
+    }
+
+    func sender() -> CopySender {
+        CopySender(images: dependencies.images, bytesPerSecond: settings.rates.copies.rawValue, metrics: copyMetrics)
+    }
+
+    func controller(_ keeper: CopyKeeper, _ endpoint: MigrationEndpoint, _ fence: LeaderFence) -> NodeController {
+        NodeController(
+            node: base.node,
+            replica: base.replica,
+            host: dependencies.host,
+            images: dependencies.images,
+            qos: settings.policy,
+            hub: base.hub,
+            metrics: base.metrics,
+            settings: settings.controller,
+            copies: keeper,
+            unsealed: { try await secrets.specification(of: $0) },
+            link: PeerMigrationLink(peers: dependencies.link),
+            endpoint: endpoint,
+            fence: fence,
+            logger: base.logger,
+            now: base.now
+        )
+    }
+
+    func gossip(_ controller: NodeController) -> GossipService {
+        let startedAt = base.now()
+        return GossipService(
+            facts: settings.facts,
+            replica: base.replica,
+            peers: dependencies.link,
+            ways: dependencies.relay,
+            group: dependencies.group,
+            profile: settings.gossip,
+            registry: base.registry,
+            logger: base.logger,
+            now: base.now,
+            summary: { await .present(settings.facts, controller, dependencies.monitor, startedAt: startedAt) }
+        )
+    }
+
+    func leadership(_ gossip: GossipService) -> Leadership {
+        Leadership(
+            node: base.node,
+            replica: base.replica,
+            fencing: settings.fencing,
+            suspects: { await gossip.suspects() },
+            logger: base.logger,
+            now: base.now
+        )
+    }
+
+    func cluster(
+        _ leadership: Leadership,
+        _ fence: LeaderFence,
+        _ gossip: GossipService,
+        _ keeper: CopyKeeper
+    ) -> ClusterNode {
+        let node = settings.controller
+        var offer = NodeOffer(
+            vcpus: node.capacity,
+            memory: node.memory,
+            deviceCount: node.devices.count,
+            takesJobs: node.startsContainers,
+            network: node.network,
+            platform: settings.platform,
+            hasRoom: { node.diskProblem() == nil && dependencies.hasCheckpointDisk() },
+            mayVote: settings.mayVote,
+            isIssuer: settings.issuerFolder != nil,
+            passingLabels: {
+                keeper.labels + machineLabels + LinuxCapability.labels(allowing: node.allowedCapabilities)
+                    + (node.disk.map { [NodeRecord.label(disk: $0)] } ?? [])
+                    + (dependencies.systemHost?.keptOutputProblem == nil ? [] : [NodeRecord.keptOutputLabel])
+            }
+        )
+        offer.gpus = node.gpus
+        return ClusterNode(
+            facts: settings.facts,
+            seeds: settings.seeds,
+            replica: base.replica,
+            leadership: leadership,
+            fence: fence,
+            directory: base.directory,
+            peers: dependencies.link,
+            gossip: gossip,
+            offer: offer,
+            logger: base.logger,
+            now: base.now
+        )
+    }
+
+    /// What the leader must know of this node to start machines, and to wake it in time if it is one.
+    private var machineLabels: [Label] {
+        let offered = dependencies.providers.keys.map { NodeRecord.label(provider: $0) }
+        guard !settings.mayVote, let certificate = dependencies.tls?.context.certificate else { return offered }
+        // Every node has begun to ask by then.
+        return offered + [NodeRecord.label(renewal: certificate.issued + certificate.lifetime * 0.6)]
+    }
+
+    func scaling(_ cluster: ClusterNode) -> Subsystem {
+        var means = ScalingMeans(
+            facts: settings.facts,
+            replica: base.replica,
+            link: dependencies.link,
+            logger: base.logger,
+            now: base.now
+        )
+        (means.providers, means.output) = (dependencies.providers, dependencies.outputFolders)
+        (means.tls, means.issuerFolder) = (dependencies.tls?.context, settings.issuerFolder)
+        return .scaling(means, notice: dependencies.reclaimNotice, enlist: { try await cluster.enlist() })
+    }
+
+    func sites() -> SiteService {
+        SiteService(
+            settings.facts,
+            relay: dependencies.relay,
+            replica: base.replica,
+            peers: dependencies.link,
+            fencing: settings.fencing
+        )
+    }
+
+    func departure() -> DepartureService {
+        DepartureService(
+            node: base.node,
+            replica: base.replica,
+            directory: base.directory,
+            peers: dependencies.link,
+            keys: base.keys,
+            forget: { node in
+                await dependencies.link.forget(node)
+                base.refusals.forget(node)
+            },
+            logger: base.logger,
+            now: base.now
+        )
+    }
+
+    func upkeep() -> Subsystem {
+        let maintenance = MaintenanceService(
+            replica: base.replica,
+            store: base.store,
+            host: dependencies.host,
+            logger: base.logger,
+            now: base.now,
+            archivedJobs: base.settings.archivedJobs
+        )
+        return Subsystem("upkeep", services: [maintenance, dependencies.monitor])
+    }
+
+    func trust() -> TrustService? {
+        guard let tls = dependencies.tls else { return nil }
+        return TrustService(
+            replica: base.replica,
+            tls: tls.context,
+            server: tls.server,
+            peers: tls.peers,
+            sources: TrustSources(seeds: settings.seeds, directory: base.directory, link: dependencies.link),
+            logger: base.logger,
+            now: base.now
+        )
+    }
+
+    func certificates(_ trust: TrustService) -> Subsystem {
+        let issuer = settings.issuerFolder.map { folder in
+            CertificateIssuer(
+                node: base.node,
+                folder: folder,
+                replica: base.replica,
+                revocations: trust.tls.revocations,
+                logger: base.logger,
+                now: base.now
+            )
+        }
+        let renewal = RenewalService(
+            node: base.node,
+            replica: base.replica,
+            tls: trust.tls,
+            peers: dependencies.link,
+            issuer: issuer,
+            metrics: base.metrics,
+            logger: base.logger,
+            now: base.now
+        )
+        return .certificates(of: base.node, trust: trust, renewal: renewal, issuer: issuer)
+    }
+
+    func control(
+        _ controller: NodeController,
+        _ leadership: Leadership,
+        _ gossip: GossipService,
+        _ departure: DepartureService,
+        _ keeper: CopyKeeper,
+        reportingOn others: [Subsystem]
+    ) -> ControlService {
+        ControlService(
+            node: settings.facts,
+            replica: base.replica,
+            controller: controller,
+            store: base.store,
+            hub: base.hub,
+            containerLogs: dependencies.output,
+            resources: dependencies.monitor,
+            metrics: base.metrics,
+            leader: leadership,
+            fencing: settings.fencing,
+            gossip: gossip,
+            reported: { await others.problems() },
+            trust: dependencies.tls.map { tls in TrustView(tls: tls.context) { tls.server.certificates } },
+            departure: departure,
+            checkpoints: CheckpointAccess(images: dependencies.images, link: dependencies.link, keeper: keeper),
+            secrets: secrets,
+            others: OtherNodes(settings.facts, link: dependencies.link, patience: settings.nodeTimeout),
+            notifyRules: settings.notify,
+            logger: base.logger,
+            now: base.now
+        )
+    }
+}

@@ -1,0 +1,206 @@
+import AgentConfiguration
+import JobModel
+import ClusterState
+import Jobs
+import LinuxSystem
+import Logging
+import Raft
+import Replication
+import ServiceLifecycle
+import Storage
+import Transport
+
+/// Hands the cluster over to another agent before this one stops, so that nobody has to wait for an election.
+///
+/// It stops before all others that need the network: who is to lead next answers through the server that is about to
+/// close.
+struct LeadershipService: Service {
+    let replica: Replica
+
+    func run() async throws {
+        try? await gracefulShutdown()
+        await replica.handOver()
+    }
+}
+
+/// Serves the control plane until the agent stops, then lets open calls finish.
+struct ControlServerService: Service {
+    let server: RPCServer
+    let grace: Duration
+    let replica: Replica
+
+    func run() async throws {
+        try? await gracefulShutdown()
+        await server.shutdown(grace: grace)
+        // No answer of another member arrives any more, so what stops next must not wait long for one.
+        await replica.hurry()
+    }
+}
+
+/// Keeps history within its bounds, and writes the last snapshot when the agent stops.
+struct MaintenanceService: Service {
+    let replica: Replica
+    let store: any StateStoring
+    let host: any ContainerHost
+    let logger: Logger
+    let now: @Sendable () -> Timestamp
+    /// Jobs that the archive holds at most.
+    var archivedJobs = Int.max
+
+    func run() async throws {
+        await cancelWhenGracefulShutdown {
+            // By then everything has started.
+            try? await Task.sleep(for: .seconds(2))
+            ProcessMemory.releaseStartPages()
+            for minute in 0... {
+                try? await Task.sleep(for: .seconds(60))
+                if Task.isCancelled { return }
+                // With an archive there may be the output of very many jobs to look through.
+                let isSmall = await replica.state.lastArchived < 1000
+                await pass(sweeps: isSmall || minute.isMultiple(of: 60))
+            }
+        }
+        await replica.saveLastSnapshot()
+    }
+
+    /// Forgets jobs whose time is over, with all that is left of them, and thins the history.
+    func pass(sweeps: Bool = true) async {
+        do {
+            if await replica.status.isLeader, await mayPrune() {
+                let outcome = try await replica.propose(.job(.prune(time: now())))
+                for job in outcome.acceptance?.pruned ?? [] { await forget(job) }
+            }
+            await replica.replaceOversizedSnapshot()
+            try await releaseImages()
+            try await expire()
+            if sweeps { try await sweep() }
+            try await store.maintain(now: now())
+        } catch {
+            logger.warning("maintenance.failed", metadata: ["error": "\(error)"])
+        }
+    }
+
+    /// An entry that changes nothing must not wake a cluster that rests.
+    private func mayPrune() async -> Bool {
+        let state = await replica.state
+        guard state.count(of: .live) == 0 else { return true }
+        var pruned = state
+        _ = pruned.apply(.job(.prune(time: now())))
+        return pruned != state
+    }
+
+    /// Lets the image cache remove the images of ended jobs.
+    private func releaseImages() async throws {
+        let (holders, state) = (host.jobsWithImages(), await replica.state)
+        let absent = holders.filter { state.job($0) == nil }
+        // A job that neither state nor archive has may be one that this replica has yet to hear of.
+        let archived = absent.isEmpty ? [] : Set(absent).subtracting(try await replica.archive().unknown(among: absent))
+        await host.releaseImages(of: holders.filter { state.job($0)?.state.isFinal ?? archived.contains($0) })
+    }
+
+    /// Forgets archived jobs, few in one write: the log waits for each.
+    private func expire() async throws {
+        let state = await replica.state
+        let oldest = state.lastArchived + 1 - min(state.lastArchived, UInt64(archivedJobs))
+        while state.lastArchived > 0, !Task.isCancelled {
+            let over = try await replica.archive().expired(
+                endedBy: now() - state.limits.endedRetention,
+                orBelow: oldest,
+                limit: 100
+            )
+            guard !over.isEmpty else { return }
+            try await store.commit(StateBatch(forgotten: over))
+            for job in over { await forget(job) }
+        }
+    }
+
+    /// Deletes the output of jobs that another agent pruned, or that a crash or a failed deletion left.
+    private func sweep() async throws {
+        // Listed before the state is read: a job that comes meanwhile is known by then.
+        let kept = try await host.archivedJobs()
+        let state = await replica.state
+        // Those that are still to be fetched are not forgotten.
+        guard try await replica.archiveGaps().isEmpty else { return }
+        for job in try await store.archive.unknown(among: kept.filter { state.job($0) == nil }) { await forget(job) }
+    }
+
+    private func forget(_ job: JobID) async {
+        do { try await host.forget(job) } catch {
+            logger.warning("job.forget.failed", metadata: ["job": "\(job)", "error": "\(error)"])
+        }
+    }
+}
+
+/// Tells systemd that the agent is ready, alive and stopping, and how it is in a sentence.
+struct NotifierService: Service {
+    /// nil when no service manager listens.
+    private let send: (@Sendable (ServiceNotifier.Message) -> Void)?
+    private let watchdogInterval: Duration?
+    private let status: @Sendable () async -> String
+    /// How often the sentence is looked at.
+    private let period: Duration
+
+    init(_ notifier: ServiceNotifier?, logger: Logger, status: @escaping @Sendable () async -> String) {
+        let send = notifier.map { notifier in
+            { @Sendable (message: ServiceNotifier.Message) in
+                do { try notifier.send(message) } catch {
+                    logger.warning("service.notify.failed", metadata: ["error": "\(error)"])
+                }
+            }
+        }
+        self.init(send, watchdogInterval: notifier?.watchdogInterval, status: status)
+    }
+
+    init(
+        _ send: (@Sendable (ServiceNotifier.Message) -> Void)?,
+        watchdogInterval: Duration? = nil,
+        period: Duration = .seconds(5),
+        status: @escaping @Sendable () async -> String
+    ) {
+        (self.send, self.watchdogInterval, self.status, self.period) = (send, watchdogInterval, status, period)
+    }
+
+    func run() async throws {
+        guard let send else {
+            try? await gracefulShutdown()
+            return
+        }
+        await cancelWhenGracefulShutdown { await tell() }
+        send(.stopping)
+    }
+
+    /// While the agent looks for its cluster, until it is cancelled.
+    ///
+    /// It is ready after one `period` at the latest: other machines may take for ever, and whoever starts the service,
+    /// as the package does, must not wait for them. One `period`, so that nodes that are restarted one after the other
+    /// are back before the next one goes.
+    func tellWaiting() async {
+        send?(.status(await status()))
+        try? await Task.sleep(for: period)
+        if !Task.isCancelled { await tell() }
+    }
+
+    private func tell() async {
+        guard let send else { return }
+        var told = await status()
+        send(.ready(status: told))
+        while !Task.isCancelled {
+            try? await Task.sleep(for: min(period, watchdogInterval ?? period))
+            if watchdogInterval != nil { send(.watchdog) }
+            let now = await status()
+            guard now != told, !Task.isCancelled else { continue }
+            send(.status(now))
+            told = now
+        }
+    }
+}
+
+extension ReplicaStatus {
+    /// What keeps this agent from its cluster, to be said after "waits for"; nil when nothing does.
+    func awaited(from seeds: [PeerAddress]) -> String? {
+        if membership.isEmpty {
+            return "the cluster to let it join, through \(seeds.map { $0.text() }.joined(separator: " or "))"
+        }
+        return leader == nil ? "a majority of the cluster's voters to answer" : nil
+    }
+}

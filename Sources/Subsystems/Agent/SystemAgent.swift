@@ -1,0 +1,219 @@
+import AgentConfiguration
+import SubsystemCore
+import Certificates
+import Cluster
+import JobModel
+import Containers
+import Control
+import Copies
+import Files
+import Jobs
+import LinuxSystem
+import Logging
+import NIO
+import Network
+import Peers
+import Ports
+import Providers
+import Replication
+import ServiceLifecycle
+import Sites
+import TLS
+import Telemetry
+import Transport
+import Tunnels
+import UnixSignals
+
+/// An agent on a real machine: the assembly behind a port, with signals and the service manager.
+struct SystemAgent: Sendable {
+    private let configuration: AgentConfiguration
+    private let base: AgentBase
+    private let group: any EventLoopGroup
+    private let relay: Relay
+    private let peers: PeerConnections
+    private let assembly: Assembly
+    private let server: RPCServer
+
+    init(
+        _ configuration: AgentConfiguration,
+        _ base: AgentBase,
+        host: SystemContainerHost,
+        monitor: ResourceMonitor,
+        group: any EventLoopGroup
+    ) async throws {
+        (self.configuration, self.base, self.group) = (configuration, base, group)
+        let tls = try ReloadableTLSContext(path: configuration.identity.bundle)
+        relay = Relay(
+            try AgentProgram.relaySettings(configuration),
+            tls: (tls.server, tls.client),
+            eventLoop: group.next(),
+            logger: base.logger,
+            now: base.now
+        )
+        peers = PeerConnections(
+            node: base.node,
+            member: base.replica.member,
+            address: nil,
+            directory: base.directory,
+            software: "godwitd \(productVersion)",
+            group: group,
+            ways: relay,
+            generator: SeededGenerator(seed: .random(in: .min ... .max)),
+            tls: { tls.client },
+            observe: { event in
+                base.refusals.note(event)
+                if case .closed(let node) = event {
+                    Task(name: "replica.disconnected") { await base.replica.lostConnection(to: node) }
+                }
+                AgentProgram.log(event, base.logger)
+            }
+        )
+        let lateServer = LateServer()
+        let images = try AgentProgram.checkpointStore(configuration, base.replica, base.secrets(over: peers))
+        var dependencies = AgentDependencies(
+            host: host,
+            output: host,
+            images: images,
+            link: peers,
+            signer: tls.server,
+            lease: LeaseFile(configuration),
+            monitor: monitor,
+            group: group,
+            network: (SystemNetwork(), configuration),
+            filter: Nftables(),
+            nameServer: Dnsmasq(addressFile: SystemContainerHost.containersConfiguration(configuration).nameServerFile),
+            hasCheckpointDisk: { images.disk.absence() == nil },
+            migrationFacts: { host.migrationFacts(of: $0) },
+            containers: JobContainers(
+                processes: { host.processes(of: $0) },
+                run: { try host.run($0, in: $1, terminal: $2) }
+            ),
+            tls: (tls, lateServer, peers),
+            relay: relay
+        )
+        dependencies.hostFirewall = SystemHostFirewall()
+        dependencies.providers = try AgentProgram.providers(configuration)
+        if let notice = configuration.machines.noticeAddress.map(SpotNotice.init(address:)) {
+            dependencies.reclaimNotice = { try await notice.read() != nil }
+        }
+        dependencies.outputFolders = OutputFolders(stateFolder: configuration.folders.state)
+        dependencies.fileStore = FileStore(
+            folder: configuration.folders.state + "/files",
+            limit: configuration.limits.fileCache
+        )
+        dependencies.systemHost = host
+        assembly = try await Assembly(base, dependencies)
+        var serving = AgentProgram.serverConfiguration(configuration, handler: assembly.handler, logger: base.logger)
+        serving.prelude = { [relay] in relay.greetingReader() }
+        server = RPCServer(configuration: serving, tls: tls.server, group: group, handler: assembly.handler)
+        lateServer.connect(server)
+    }
+
+    /// Listens, finds its cluster and works until it is told to stop; says why if its node has left for good.
+    func run() async throws -> String? {
+        let address = try await server.start(host: configuration.listen.address, port: configuration.listen.port)
+        let reachable = try AgentProgram.advertisedAddress(
+            configuration,
+            port: address.port ?? configuration.listen.port
+        )
+        assembly.cluster.isReached(at: reachable)
+        let linking = try await startLinks(reachable, port: address.port ?? configuration.listen.port)
+        defer { linking.cancel() }
+        let intake = Task(name: "cluster.intake") { await assembly.cluster.takeIn() }
+        defer { intake.cancel() }
+        let (node, cluster) = (base.node, base.settings.facts.cluster)
+        let notifier = NotifierService(ServiceNotifier(), logger: base.logger) {
+            let place = "node \(node) of cluster \(cluster) answers on \(reachable.text())"
+            return await base.replica.status.awaited(from: base.settings.seeds).map { "waits for \($0); \(place)" }
+                ?? place
+        }
+        if try await enter(telling: notifier) {
+            let shutdown = ShutdownService(
+                notifier: ServiceNotifier(),
+                controller: assembly.controller,
+                limit: configuration.shutdown.checkpointTime
+            )
+            // One without a name is called by all that reflection finds in it, which is slow and not for a log.
+            let named = (services + [shutdown, notifier]).map {
+                ServiceGroupConfiguration.ServiceConfiguration(service: $0, serviceName: "\(type(of: $0))")
+            }
+            let running = ServiceGroup(
+                configuration: .init(
+                    services: named,
+                    gracefulShutdownSignals: [.sigterm, .sigint],
+                    logger: base.logger
+                )
+            )
+            base.logger.notice(
+                "agent.ready",
+                metadata: [
+                    "node": "\(node)", "cluster": "\(cluster)", "address": "\(address)", "version": "\(productVersion)",
+                ]
+            )
+            assembly.departure.onEnd { Task(name: "agent.end") { await running.triggerGracefulShutdown() } }
+            try await running.run()
+        } else {
+            await server.shutdown(grace: .zero)
+        }
+        if assembly.departure.reason != nil { await assembly.network.remove() }
+        await base.replica.close()
+        await peers.shutdown()
+        linking.cancel()
+        await linking.value
+        await relay.close()
+        return assembly.departure.reason
+    }
+
+    /// Opens the second port, and keeps links until the task is cancelled.
+    private func startLinks(_ reachable: PeerAddress, port: Int) async throws -> Task<Void, Never> {
+        var ports = [port]
+        if ![0, port].contains(configuration.listen.secondPort) {
+            try await server.start(host: configuration.listen.address, port: configuration.listen.secondPort)
+            ports.append(configuration.listen.secondPort)
+        }
+        let addresses = AgentProgram.linkAddresses(configuration, advertised: reachable, ports: ports)
+        await relay.start(server, at: addresses) { [peers] in peers.foundWay(to: $0) }
+        return Task(name: "sites.follow") {
+            await assembly.sites.follow(remembering: configuration.folders.state + "/gateways")
+        }
+    }
+
+    /// Finds the other agents, takes over the node's containers and lets users in; false when the node was removed
+    /// meanwhile.
+    private func enter(telling notifier: NotifierService) async throws -> Bool {
+        if base.isAlone { return true }
+        let waiting = Task(name: "service.notify") { await notifier.tellWaiting() }
+        // One whose certificate has expired is let in as soon as it has the next.
+        let trusting = Task(name: "cluster.trust") { await assembly.trust?.watch() }
+        defer {
+            waiting.cancel()
+            trusting.cancel()
+        }
+        let isMember = try await assembly.departure.begin {
+            try await assembly.cluster.enter(within: configuration.cluster.partitionTimeout)
+            await assembly.network.prepare()
+            try await assembly.controller.open()
+        }
+        await assembly.trust?.look()
+        if isMember { assembly.gate.open() }
+        return isMember
+    }
+
+    /// The last of these is the first to stop.
+    private var services: [any Service] {
+        var services = assembly.services
+        services.append(
+            ControlServerService(server: server, grace: configuration.shutdown.grace, replica: base.replica)
+        )
+        services.append(LeadershipService(replica: base.replica))
+        guard configuration.metrics.isEnabled else { return services }
+        let metrics = MetricsService(
+            host: configuration.metrics.address,
+            port: configuration.metrics.port,
+            group: group,
+            registry: base.registry,
+            problems: { await assembly.control.problems() }
+        )
+        return services + [metrics]
+    }
+}

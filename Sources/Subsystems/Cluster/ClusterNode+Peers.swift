@@ -1,0 +1,148 @@
+import AgentConfiguration
+import SubsystemCore
+package import ClusterModel
+import ClusterState
+import struct Containers.HeldFrames
+package import Peers
+package import Raft
+import Replication
+import Synchronization
+package import TLS
+import Transport
+
+// What other agents ask of this one.
+extension ClusterNode: PeerDelegate {
+    package func receive(_ messages: [[UInt8]], from member: RaftMemberID) {
+        let decoded = messages.compactMap { bytes -> Raft.Message? in
+            guard let message = try? Raft.Message.decode(bytes.span), message.from == member else { return nil }
+            return message
+        }
+        inboxEntry.yield(decoded)
+    }
+
+    package func renewRightToRun(of node: NodeID, keeping revision: UInt64, pause: Duration) async -> LogIndex? {
+        await leadership.renew(node, keeping: revision, pause: pause)
+    }
+
+    package func propose(_ commands: [[UInt8]], of identity: PeerIdentity) async throws -> ProposeAnswer {
+        guard case .node(_, let site, let node, let role) = identity else {
+            throw RPCFailure(.forbidden, "only a node can propose commands")
+        }
+        do throws(Refusal) {
+            if let place = try await replica.take(commands, of: node, site: site, role: role) {
+                return .appended(term: place.term, index: place.lastIndex)
+            }
+        } catch {
+            throw RPCFailure(.forbidden, error.message, wasNotBegun: true)
+        }
+        let leader = await replica.leader.flatMap(directory.node(of:))
+        return .notLeader(leader: leader, address: leader.flatMap { directory.addresses(of: $0).first })
+    }
+
+    package func join(_ request: JoinRequest, from identity: PeerIdentity) async throws -> JoinAnswer {
+        guard case .node(_, let site, let node, let role) = identity else {
+            throw RPCFailure(.forbidden, "only a node can join a cluster")
+        }
+        guard await replica.isUpToDate() else { throw RPCFailure(.unavailable, "this agent does not lead; try again") }
+        // The number of a voter that has just left still has its vote.
+        if await replica.status.membership.contains(request.member),
+            await replica.state.node(node)?.member != request.member.rawValue
+        {
+            throw RPCFailure(
+                .conflict,
+                "member \(request.member) is another node; remove the state folder of node \(node) and join again"
+            )
+        }
+        // A newcomer's silence counts from now, not from the beginning of the reign: over a long line it asks late.
+        if await replica.state.node(node)?.state.isLive != true { _ = await leadership.renew(node) }
+        // Until the first other node comes, an agent alone needs no list of nodes.
+        try await enlist()
+        try await accepted(
+            .node(
+                .registerNode(
+                    NodeRegistration(
+                        node: node,
+                        member: request.member.rawValue,
+                        site: site,
+                        role: role,
+                        address: request.address.text(),
+                        vcpus: request.capacity,
+                        memory: request.memory,
+                        deviceCount: request.deviceCount,
+                        takesJobs: role == .worker,
+                        labels: request.labels.map { Label(key: $0.key, value: $0.value) },
+                        version: request.version,
+                        speaks: request.speaks,
+                        isReady: false,
+                        time: now()
+                    )
+                )
+            )
+        )
+        directory.learn(node, member: request.member, address: request.address, from: .joined)
+        view.withLock { $0.isTakingIn = true }
+        defer { view.withLock { $0.isTakingIn = false } }
+        fence.note(isAlone: false, applied: await replica.status.applied)
+        try await makeMember(request.member)
+        await learn()
+        let status = await replica.status
+        let records = await replica.state.nodes.filter { $0.state != .left }
+        return JoinAnswer(
+            members: records.compactMap { record in
+                guard let address = try? PeerAddress(record.address) else { return nil }
+                let member = RaftMemberID(rawValue: record.member)
+                return PeerMember(
+                    node: record.node,
+                    member: member,
+                    address: address,
+                    isVoter: status.membership.isVoter(member)
+                )
+            },
+            leader: facts.node,
+            keyring: [],
+            index: status.lastIndex,
+            lineage: await replica.state.lineage
+        )
+    }
+
+    private func accepted(_ command: Command) async throws {
+        if let refusal = try await replica.propose(command).refusal { throw RPCFailure(refusal) }
+    }
+
+    /// Makes it a learner, together with all others that wait for that; another change may be under way for a moment.
+    private func makeMember(_ member: RaftMemberID) async throws {
+        view.withLock { _ = $0.entering.insert(member) }
+        defer { view.withLock { _ = $0.entering.remove(member) } }
+        let deadline = replica.clock() + .seconds(10)
+        while true {
+            let status = await replica.status
+            if status.membership.contains(member) { return }
+            do throws(MembershipError) {
+                let others = view.withLock { $0.entering.filter { $0 != member && !status.membership.contains($0) } }
+                let steps = ([member] + others.sorted()).map { MembershipChange.Step.learner($0) }
+                _ = try await replica.changeMembership(MembershipChange(steps))
+                return
+            } catch {
+                guard case .changeInProgress = error, replica.clock() < deadline else {
+                    throw RPCFailure(.unavailable, "the node cannot become a member now: \(error)")
+                }
+                try await Task.sleep(for: .milliseconds(20))
+            }
+        }
+    }
+
+    package func hasLeft(_ node: NodeID, member: RaftMemberID) -> Bool { view.withLock { $0.departed[node] == member } }
+
+    package func standing() -> PeerRuntimeStatus {
+        view.withLock(\.standing)
+            ?? PeerRuntimeStatus(
+                member: nil,
+                term: 0,
+                leads: false,
+                leader: nil,
+                applied: 0,
+                version: productVersion,
+                time: now()
+            )
+    }
+}

@@ -1,0 +1,416 @@
+package import AgentConfiguration
+package import SubsystemCore
+package import ClusterModel
+import ClusterState
+import struct Containers.HeldFrames
+package import Gossip
+package import Logging
+package import Peers
+import Raft
+package import Replication
+import ServiceLifecycle
+import Synchronization
+import Transport
+
+/// What makes this agent one of many: it answers the other agents, lets new ones in while it leads, keeps its own right
+/// to run containers alive, and knows who leads and where everybody is.
+package final class ClusterNode: CallRouting, Service {
+    let facts: OwnNode
+    private let seeds: [PeerAddress]
+    let replica: Replica
+    let leadership: Leadership
+    let fence: LeaderFence
+    let directory: PeerDirectory
+    let peers: any PeerLink
+    let gossip: GossipService
+    private let offer: NodeOffer
+    private let witnesses: VoterWitnesses
+    private let logger: Logger
+    let now: @Sendable () -> Timestamp
+
+    private let inbox: AsyncStream<[Raft.Message]>
+    let inboxEntry: AsyncStream<[Raft.Message]>.Continuation
+    let view = Mutex(View())
+
+    /// What other agents are told at once, without asking the replica.
+    struct View {
+        var standing: PeerRuntimeStatus?
+        var isAlone = true
+        var obstacle: String?
+        /// Whether the first other member is being taken in: from before that on, this one's right to run must end some
+        /// day.
+        var isTakingIn = false
+        var isRegistering = false
+        /// Members that are to become learners.
+        var entering: Set<RaftMemberID> = []
+        /// Where others reach this agent; known when it listens.
+        var address: PeerAddress?
+        /// What the directory was told last.
+        var learned: (nodes: [NodeRecord], membership: Raft.Membership)?
+        var left = Derived<NodeRecord, [(NodeID, RaftMemberID)]>()
+        /// Nodes that left, whose members are out of the group.
+        var departed: [NodeID: RaftMemberID] = [:]
+    }
+
+    /// Deliveries that may wait to be taken in; Raft repeats what is dropped.
+    private static let inboxLimit = 4096
+
+    package init(
+        facts: OwnNode,
+        seeds: [PeerAddress],
+        replica: Replica,
+        leadership: Leadership,
+        fence: LeaderFence,
+        directory: PeerDirectory,
+        peers: any PeerLink,
+        gossip: GossipService,
+        offer: NodeOffer,
+        logger: Logger,
+        now: @escaping @Sendable () -> Timestamp
+    ) {
+        self.facts = facts
+        self.seeds = seeds
+        self.replica = replica
+        self.leadership = leadership
+        self.fence = fence
+        self.directory = directory
+        self.peers = peers
+        self.gossip = gossip
+        self.offer = offer
+        self.logger = logger
+        self.now = now
+        witnesses = VoterWitnesses(replica: replica, directory: directory, peers: peers, logger: logger)
+        (inbox, inboxEntry) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(Self.inboxLimit))
+    }
+
+    // MARK: A life among others
+
+    /// Takes note of the address under which others reach this agent.
+    package func isReached(at address: PeerAddress) {
+        view.withLock { $0.address = address }
+        gossip.isReached(at: address)
+    }
+
+    /// That address; nil until the agent listens.
+    package var advertised: PeerAddress? { view.withLock(\.address) }
+    private var address: String { advertised?.text() ?? "" }
+
+    /// Becomes a member, or finds the cluster again, and catches up; gives up waiting after a while, since what runs
+    /// here has to be looked after in any case.
+    ///
+    /// A newcomer never gives up: it does not know yet who was revoked.
+    package func enter(within limit: Duration) async throws {
+        let isNewcomer = await replica.state.node(facts.node)?.member != replica.member.rawValue
+        try await join()
+        view.withLock { $0.obstacle = Self.notCaughtUp }
+        defer { view.withLock { $0.obstacle = nil } }
+        var deadline = replica.clock() + limit
+        var end: LogIndex?
+        while isNewcomer || replica.clock() < deadline {
+            if await replica.waitUntilReady(for: .milliseconds(500)) {
+                await learn()
+                // The lowest, since a busy log runs ahead and a new leader may cut it.
+                end = [end, await leadersEnd()].compactMap(\.self).min()
+                if let end, await replica.waitUntilReady(for: .milliseconds(500), through: end) {
+                    await look()
+                    await register()
+                    return
+                }
+            }
+            await learn()
+            await tell(replica.status)
+            if isNewcomer, replica.clock() >= deadline {
+                logger.warning("cluster.catchup.waiting", metadata: ["reason": "\(Self.notCaughtUp)"])
+                deadline += .seconds(60)
+            }
+            try await Task.sleep(for: .milliseconds(20))
+        }
+        logger.warning(
+            "cluster.leader.missing",
+            metadata: [
+                "waited": "\(limit.text)", "remedy": "look at `godwit status`: a majority of the voters must answer",
+            ]
+        )
+    }
+
+    /// What keeps this agent from entering its cluster, for people; nil when nothing does.
+    package var obstacle: String? { view.withLock(\.obstacle) }
+
+    private static let notCaughtUp =
+        "It has not caught up with a leader: a majority of the voters must answer, and the leader must reach it "
+        + "(`cluster.advertise`); if its log says that the leader's certificate is refused, append the ca.crt of "
+        + "the leader's authority to its identity file"
+
+    /// How far the leader's log goes; Raft tells a follower only how much of what it has already is committed.
+    private func leadersEnd() async -> LogIndex? {
+        let status = await replica.status
+        if status.isLeader { return status.lastIndex }
+        guard let leader = status.leader.flatMap(directory.node(of:)) else { return nil }
+        if let end = try? await peers.renewRightToRun(from: leader, timeout: .seconds(2)) { return end }
+        // After a recovery nobody gets that right for a while.
+        guard await replica.state.isSettling else { return nil }
+        return try? await peers.ping(leader, timeout: .seconds(2)).applied
+    }
+
+    /// Becomes a member of the cluster whose agents are at the seeds, unless it is one already; tries until it is
+    /// cancelled.
+    func join() async throws {
+        guard await replica.status.membership.isEmpty else { return }
+        guard let address = view.withLock(\.address) else { preconditionFailure("an agent joins after it listens") }
+        var pause: Duration = .milliseconds(200)
+        while true {
+            for seed in seeds {
+                do {
+                    let request = JoinRequest(
+                        address: address,
+                        member: replica.member,
+                        capacity: offer.vcpus,
+                        memory: offer.memory,
+                        deviceCount: offer.deviceCount,
+                        version: productVersion,
+                        labels: Dictionary(offer.labels.map { ($0.key, $0.value) }) { first, _ in first }
+                    )
+                    let answer = try await peers.join(request, at: seed, timeout: .seconds(15))
+                    directory.replace(with: answer.members, from: .joined)
+                    witnesses.joined(answer)
+                    directory.lineage = answer.lineage
+                    logger.notice(
+                        "cluster.joined",
+                        metadata: ["through": "\(seed.text())", "members": "\(answer.members.count)"]
+                    )
+                    return
+                } catch {
+                    view.withLock { $0.obstacle = "It could not join through \(seed.text()): \(error)" }
+                    logger.warning("cluster.join.failed", metadata: ["seed": "\(seed.text())", "error": "\(error)"])
+                }
+                try Task.checkCancellation()
+            }
+            try await Task.sleep(for: pause)
+            pause = min(pause * 2, .seconds(10))
+        }
+    }
+
+    /// Takes in what others send; runs from before the join on.
+    package func takeIn() async {
+        for await messages in inbox {
+            guard let sender = messages.first?.from else { continue }
+            if await !replica.receive(messages, isVouchedFor: witnesses.vouch(for: sender)) {
+                witnesses.ask(about: sender)
+            }
+        }
+    }
+
+    package func run() async throws {
+        await repeatUntilShutdown(every: fence.configuration.period, unless: replica.idleBackoff) {
+            let isPausing = await self.look()
+            await self.registerInBackground()
+            return await self.replica.state.nodes.isEmpty ? .cluster : isPausing ? .jobs : nil
+        }
+        inboxEntry.finish()
+    }
+
+    /// One look at the group: learns addresses, tells others how things stand, and asks for the right to run.
+    ///
+    /// - Returns: whether the leader knows that the next look may wait while it is calm.
+    @discardableResult
+    func look() async -> Bool {
+        let status = await replica.status
+        await learn()
+        await tell(status)
+        guard await !replica.state.isSettling else {
+            // A node of before a recovery may still run what the log says is ours: nobody has a right until that is
+            // over.
+            fence.note(isAlone: false, applied: status.applied)
+            return false
+        }
+        guard !status.isAlone || view.withLock(\.isTakingIn) else {
+            fence.note(isAlone: true, applied: status.applied)
+            return false
+        }
+        let revision = await keepToSite()
+        let pause = await pause(under: status.isLeader ? facts.node : status.leader.flatMap(directory.node(of:)))
+        let sent = replica.clock()
+        var answer: LogIndex?
+        let grantor = await replica.leaseGrantor
+        if grantor == replica.member {
+            answer = await leadership.renew(facts.node, keeping: revision, pause: pause)
+        } else if let member = grantor, let leader = directory.node(of: member) {
+            answer = try? await peers.renewRightToRun(
+                from: leader,
+                keeping: revision,
+                pause: pause,
+                timeout: .seconds(2)
+            )
+            if answer != nil { await replica.wasAnswered(by: member, pause: pause) }
+        }
+        let applied = await replica.status.applied
+        _ = await keepToSite()
+        fence.note(isAlone: false, applied: applied, answer: answer.map { ($0, sent) })
+        return answer != nil && pause > .zero
+    }
+
+    /// A registration can wait for longer than a lease lasts, if this node or the leader cannot write its log.
+    private func registerInBackground() async {
+        guard await dueRegistration() != nil, !view.withLock({ exchange(&$0.isRegistering, with: true) }) else {
+            return
+        }
+        Task(name: "node.register") {
+            await register()
+            // A node that cannot write its log never sees it applied, and would fill the others' logs with repeats.
+            if await replica.lastFailure != nil { try? await Task.sleep(for: .seconds(30)) }
+            view.withLock { $0.isRegistering = false }
+        }
+    }
+
+    /// By how much the next look may come later than usual.
+    private func pause(under leader: NodeID?) async -> Duration {
+        let (idleBackoff, state) = (replica.idleBackoff, await replica.state)
+        guard let leader, idleBackoff.isCalm(minding: .jobs), state.mayPause(facts.node, under: leader) else {
+            return .zero
+        }
+        return fence.configuration.pause(askingEvery: idleBackoff.period)
+    }
+
+    /// Tells the fence the time of this node's site; gives the revision that may be confirmed to the leader, or 0.
+    private func keepToSite() async -> UInt64 {
+        let state = await replica.state
+        let timeout = state.timeout(keptBy: facts.node, member: replica.member.rawValue, at: facts.site)
+        return fence.keep(to: timeout) ? state.sites.revision : 0
+    }
+
+    /// Tells the directory which member is which node; first before the port opens, or any node could be any member.
+    package func learn() async {
+        let voters = await replica.status.membership
+        // Until there is a log, what was said at the join counts.
+        if let lineage = await replica.lineage { directory.lineage = lineage }
+        // Until a node that leaves is out of the group, its vote is needed.
+        let known = await replica.state.nodes
+        // Once a second, and mostly nothing is new; the same list as before is found to be so at once.
+        let isNew = view.withLock { view in
+            defer { view.learned = (known, voters) }
+            return view.learned.map { $0.nodes != known || $0.membership != voters } ?? true
+        }
+        guard isNew else { return }
+        let records = known.filter { $0.state != .left || voters.contains(RaftMemberID(rawValue: $0.member)) }
+        directory.replace(
+            with: records.compactMap { record in
+                guard let address = try? PeerAddress(record.address) else { return nil }
+                let member = RaftMemberID(rawValue: record.member)
+                return PeerMember(node: record.node, member: member, address: address, isVoter: voters.isVoter(member))
+            },
+            from: .replicated
+        )
+    }
+
+    private func tell(_ status: ReplicaStatus) async {
+        var standing = PeerRuntimeStatus(
+            member: status.membership.contains(status.member) ? status.member : nil,
+            term: status.term.rawValue,
+            leads: status.isLeader,
+            leader: status.leader.flatMap { $0 == status.member ? facts.node : directory.node(of: $0) },
+            applied: status.applied,
+            version: productVersion,
+            time: now()
+        )
+        standing.voters = status.membership.voters + status.membership.outgoingVoters
+        let records = await replica.state.nodes
+        view.withLock { view in
+            let left = view.left.value(of: records) { records in
+                records.filter { $0.state == .left }.map { ($0.node, RaftMemberID(rawValue: $0.member)) }
+            }
+            let departed = Dictionary(left.filter { !status.membership.contains($0.1) }) { first, _ in first }
+            view.standing = standing
+            view.isAlone = status.isAlone
+            view.departed = departed
+        }
+    }
+
+    /// Gives an agent that is alone the record of a node, as the first one that joins would; only a leader may ask.
+    package func enlist() async throws {
+        let state = await replica.state
+        guard state.node(facts.node) == nil else { return }
+        let command = Command.node(.registerNode(registration(isReady: true, version: state.version)))
+        if let refusal = try await replica.propose(command).refusal { throw RPCFailure(refusal) }
+    }
+
+    /// What this node has, when the cluster does not know it so: after a join, a move, or having been declared lost.
+    private func dueRegistration() async -> NodeRegistration? {
+        guard fence.mayRun else { return nil }
+        let state = await replica.state
+        let wanted = registration(isReady: true, version: state.version)
+        if let record = state.node(facts.node), record.state == .active, record.member == wanted.member,
+            record.address == wanted.address, record.vcpus == wanted.vcpus, record.memory == wanted.memory,
+            record.deviceCount == wanted.deviceCount, record.version == wanted.version, record.speaks == wanted.speaks,
+            record.takesJobs == wanted.takesJobs, record.labels == wanted.labels, record.gpus == wanted.gpus,
+            record.network == wanted.network ?? state.network.offer(of: facts.node), record.platform == wanted.platform
+        {
+            return nil
+        }
+        // A node that left does not come back as the same member: the agent ends.
+        if let record = state.node(facts.node), record.state == .left, record.member == wanted.member { return nil }
+        return state.nodes.isEmpty ? nil : wanted
+    }
+
+    private func register() async {
+        guard let wanted = await dueRegistration() else { return }
+        do {
+            if let refusal = try await replica.propose(.node(.registerNode(wanted))).refusal {
+                logger.error("node.registration.refused", metadata: ["reason": "\(refusal)"])
+            }
+        } catch {
+            logger.warning("node.registration.failed", metadata: ["error": "\(error)"])
+        }
+    }
+
+    /// `version` is that of the cluster: what its oldest member could not read is left out until that is upgraded.
+    func registration(isReady: Bool, version: Int) -> NodeRegistration {
+        var registration = NodeRegistration(
+            node: facts.node,
+            member: replica.member.rawValue,
+            site: facts.site,
+            role: facts.role,
+            address: address,
+            vcpus: offer.vcpus,
+            memory: offer.memory,
+            deviceCount: offer.deviceCount,
+            takesJobs: offer.takesJobs && offer.hasRoom(),
+            network: offer.network,
+            platform: offer.platform,
+            labels: offer.labels,
+            isReady: isReady,
+            time: now()
+        )
+        registration.gpus = offer.gpus
+        return registration.reduced(to: version)
+    }
+
+    // MARK: Where a call belongs
+
+    package func leader() async -> KnownLeader {
+        let leader = await replica.leader
+        if leader == replica.member { return .here }
+        if let node = leader.flatMap(directory.node(of:)) { return .at(node) }
+        let (voters, heard) = (await replica.status.membership.voters, await gossip.heard())
+        let silent = voters.count { voter in
+            voter != replica.member && !heard.isEmpty && !(directory.node(of: voter).map(heard.contains) ?? false)
+        }
+        return .unknown(votersAnswering: voters.count - silent, voterCount: voters.count)
+    }
+
+    package func isUpToDate() async -> Bool { await replica.isUpToDate() }
+
+    package func require(version: Int) async throws {
+        if let refusal = await replica.state.objection(toVersion: version) { throw RPCFailure(refusal) }
+    }
+
+    package func isCutOff(_ node: NodeID) async -> Bool {
+        let state = await replica.state
+        return state.node(node).map { $0.site != facts.site && state.sites[$0.site].cutOffSince != nil } ?? false
+    }
+
+    package func holder(ofJob reference: String) async -> JobHolder {
+        guard let record = try? await replica.state.resolve(reference) else { return .unknown }
+        guard record.state.mayHaveContainer, let holder = record.node else { return .nobody }
+        return holder == facts.node ? .here : .at(holder)
+    }
+}

@@ -1,0 +1,63 @@
+package import ClusterModel
+import ClusterState
+import Placement
+
+/// What a node offers to jobs.
+package struct NodeOffer: Sendable {
+    package var vcpus: VCPUCount
+    package var memory: ByteCount
+    var deviceCount: Int
+    /// What each device is.
+    package var gpus: [GPUKind]?
+    var takesJobs: Bool
+    /// What containers with an address of their own get here.
+    package var network: NodeNetwork?
+    /// What the memory of containers depends on here.
+    package var platform: NodePlatform?
+    /// Whether there is room on the disk for another container now.
+    package var hasRoom: @Sendable () -> Bool = { true }
+    /// Whether the leader may give the node a vote.
+    package var mayVote: Bool
+    /// Whether the node renews the certificates of others.
+    package var isIssuer = false
+    /// Labels that come and go: that there is no room for copies of checkpoints.
+    package var passingLabels: @Sendable () -> [Label] = { [] }
+
+    package init(
+        vcpus: VCPUCount,
+        memory: ByteCount,
+        deviceCount: Int,
+        takesJobs: Bool,
+        network: NodeNetwork? = nil,
+        platform: NodePlatform? = nil,
+        hasRoom: @escaping @Sendable () -> Bool = { true },
+        mayVote: Bool,
+        isIssuer: Bool = false,
+        passingLabels: @escaping @Sendable () -> [Label] = { [] }
+    ) {
+        self.vcpus = vcpus
+        self.memory = memory
+        self.deviceCount = deviceCount
+        self.takesJobs = takesJobs
+        self.network = network
+        self.platform = platform
+        self.hasRoom = hasRoom
+        self.mayVote = mayVote
+        self.isIssuer = isIssuer
+        self.passingLabels = passingLabels
+    }
+
+    /// What of it the others see as labels, by key.
+    var labels: [Label] {
+        passingLabels() + (hasRoom() ? [] : [UnschedulableReason.fullDiskLabel])
+            + Self.labels(isIssuer: isIssuer, mayVote: mayVote)
+    }
+
+    /// Labels that stay.
+    package static func labels(isIssuer: Bool, mayVote: Bool) -> [Label] {
+        (isIssuer ? [NodeRecord.issuerLabel] : []) + (mayVote ? [] : [noVote])
+    }
+
+    /// The label by which the others know that a node wants no vote.
+    package static let noVote = Label(key: "godwit-voter", value: "never")
+}

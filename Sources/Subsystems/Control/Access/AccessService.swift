@@ -1,0 +1,143 @@
+import Cluster
+import JobModel
+import ClusterState
+import ControlMessages
+import Peers
+import Raft
+import Replication
+import SwiftProtobuf
+import TLS
+import Transport
+
+/// Answers `godwit access`.
+struct AccessService: Sendable {
+    let node: NodeID
+    let replica: Replica
+    let now: @Sendable () -> Timestamp
+
+    func show() async -> WireAccessReply {
+        let state = await replica.state
+        let policy = state.access
+        var reply = WireAccessReply()
+        reply.closedGates = policy.closedGates.map(\.name)
+        reply.openGates = AccessGate.allCases.filter { !policy.isClosed($0) }.map(\.name)
+        reply.paths = policy.paths.map { allowed in
+            .with {
+                ($0.path, $0.isWritable, $0.user) = (allowed.path, allowed.isWritable, allowed.user?.rawValue ?? "")
+            }
+        }
+        reply.accounts = policy.accounts.sorted { $0.key < $1.key }.map { user, account in
+            .with { ($0.user, $0.uid, $0.gid, $0.groups) = (user, account.uid, account.gid, account.groups) }
+        }
+        reply.addresses = policy.openAddresses.map { open in
+            .with { ($0.network, $0.port, $0.node) = ("\(open.network)", UInt32(open.port), open.node?.rawValue ?? "") }
+        }
+        (reply.defaultImage, reply.runsOnNodes) = (policy.scripts?.image ?? "", policy.scripts?.runsOnNodes ?? false)
+        reply.allowedVoters = policy.voters.map(\.rawValue)
+        let unconfined = state.jobs(in: .live).filter { $0.account == nil && !$0.specification.pathsOnNode.isEmpty }
+        reply.unconfinedJobs = unconfined.prefix(1000).map(\.specification.name)
+        return reply
+    }
+
+    func setGates(_ request: WireAccessGatesRequest, _ call: RPCCall) async throws -> WireAccessReply {
+        let names = AccessGate.allCases.map(\.name)
+        guard request.gates.allSatisfy(names.contains), !(request.open && request.gates.isEmpty) else {
+            throw RPCFailure(.invalid, "name a gate: \(names.joined(separator: " or "))")
+        }
+        let gates = AccessGate.allCases.filter { request.gates.isEmpty || request.gates.contains($0.name) }
+        return try await change(call) { .setGates(gates, closed: !request.open, by: $0, time: $1) }
+    }
+
+    func setPath(_ request: WireAccessPathRequest, _ call: RPCCall) async throws -> WireAccessReply {
+        let user = request.path.user.isEmpty ? nil : try Self.user(request.path.user)
+        let allowed = AllowedPath(request.path.path, isWritable: request.path.isWritable, user: user)
+        return try await change(call) {
+            request.remove
+                ? .withdrawPath(allowed.path, user: user, by: $0, time: $1) : .allowPath(allowed, by: $0, time: $1)
+        }
+    }
+
+    func setAccount(_ request: WireAccessAccountRequest, _ call: RPCCall) async throws -> WireAccessReply {
+        let (wanted, user) = (request.account, try Self.user(request.account.user))
+        let account = request.remove ? nil : Account(uid: wanted.uid, gid: wanted.gid, groups: wanted.groups)
+        guard account?.isRoot != true || request.allowRoot else {
+            throw RPCFailure(
+                .invalid,
+                "with the number 0 jobs of \(user) have root's files in all allowed paths; say --allow-root to mean it"
+            )
+        }
+        return try await change(call) { .setAccount(account, user: user, by: $0, time: $1) }
+    }
+
+    func setAddress(_ request: WireAccessAddressRequest, _ call: RPCCall) async throws -> WireAccessReply {
+        let (wanted, state) = (request.address, await replica.state)
+        guard let network = IPv4Prefix(wanted.network) ?? IPv4Prefix(wanted.network + "/32"),
+            let port = UInt16(exactly: wanted.port), port > 0
+        else { throw RPCFailure(.invalid, "write an IPv4 address or network and a port, such as 10.1.0.0/16:5432") }
+        let from = wanted.node.isEmpty ? nil : NodeID(rawValue: wanted.node)
+        if let from, !request.remove, from != node, state.node(from) == nil {
+            throw RPCFailure.noNode(wanted.node, state)
+        }
+        let address = OpenAddress(network, port: port, node: from)
+        return try await change(call) { .setAddress(address, isOpen: !request.remove, by: $0, time: $1) }
+    }
+
+    func setScripts(_ request: WireAccessScriptsRequest, _ call: RPCCall) async throws -> WireAccessReply {
+        var rules = await replica.state.access.scripts ?? ScriptRules()
+        if request.hasImage { rules.image = request.image.isEmpty ? nil : request.image }
+        if request.hasRunsOnNodes { rules.runsOnNodes = request.runsOnNodes }
+        if let image = rules.image, !JobSpecification.ImageSource.isAbsolute(image) {
+            throw RPCFailure(
+                .invalid,
+                "write the name of an image, such as debian:12, or an absolute path on the nodes"
+            )
+        }
+        return try await change(call) { .setScripts(rules, by: $0, time: $1) }
+    }
+
+    func setVoters(_ request: WireAccessVotersRequest, _ call: RPCCall) async throws -> WireAccessReply {
+        guard request.anyNode == request.nodes.isEmpty else {
+            throw RPCFailure(.invalid, "name the nodes that may vote, or say --any")
+        }
+        let nodes = Set(request.nodes).sorted().map { NodeID(rawValue: $0) }
+        let (state, group) = await (replica.state, replica.status)
+        if let unknown = nodes.first(where: { $0 != node && state.node($0)?.state ?? .left == .left }) {
+            throw RPCFailure.noNode(unknown.rawValue, state)
+        }
+        guard request.anyNode || nodes.contains(where: { canVote($0, state, group) }) else {
+            throw RPCFailure(
+                .conflict,
+                "no voter would be left: name at least one node that answers and has not `cluster.voter: never`; "
+                    + "`godwit cluster voters` shows who answers"
+            )
+        }
+        return try await change(call) { .allowVoters(nodes, by: $0, time: $1) }
+    }
+
+    private func canVote(_ name: NodeID, _ state: ClusterState, _ group: ReplicaStatus) -> Bool {
+        if name == node { return true }
+        guard let record = state.node(name), record.state == .active,
+            record.label(NodeOffer.noVote.key) != NodeOffer.noVote.value,
+            let peer = group.peers.first(where: { $0.id.rawValue == record.member })
+        else { return false }
+        return peer.contact.duration(to: replica.clock()) < .seconds(2)
+    }
+
+    private func change(
+        _ call: RPCCall,
+        _ command: (UserID, Timestamp) -> AccessCommand
+    ) async throws -> WireAccessReply {
+        guard case .user(_, let user, _) = call.peer else {
+            throw RPCFailure(.forbidden, "this takes a user's certificate with the right admin; ask an administrator")
+        }
+        if let refusal = try await replica.propose(.access(command(user, now()))).refusal { throw refusal }
+        return await show()
+    }
+
+    private static func user(_ name: String) throws -> UserID {
+        guard isLabel(name) else {
+            throw RPCFailure(.invalid, "that is no user's name; write it as it was given to `godwit ca issue --user`")
+        }
+        return UserID(rawValue: name)
+    }
+}

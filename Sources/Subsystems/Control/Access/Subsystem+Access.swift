@@ -1,0 +1,27 @@
+package import SubsystemCore
+package import JobModel
+import Methods
+package import Replication
+
+extension Subsystem {
+    /// Lets administrators say what jobs may use and which nodes may vote.
+    package static func access(
+        of node: NodeID,
+        replica: Replica,
+        now: @escaping @Sendable () -> Timestamp
+    ) -> Subsystem {
+        let service = AccessService(node: node, replica: replica, now: now)
+        return Subsystem(
+            "access",
+            routes: [
+                Route(.accessAccount, service.setAccount),
+                Route(.accessAddress, service.setAddress),
+                Route(.accessGates, service.setGates),
+                Route(.accessPath, service.setPath),
+                Route(.accessScripts, service.setScripts),
+                Route(.accessShow) { _, _ in await service.show() },
+                Route(.accessVoters, service.setVoters),
+            ]
+        )
+    }
+}

@@ -1,0 +1,51 @@
+import SubsystemCore
+import JobModel
+import ClusterState
+import LinuxSystem
+
+/// Takes the turns of schedules; only here are the files of time zones read.
+struct ScheduleController: LeaderController {
+    let name = "job.schedule"
+
+    private static let folder = "/usr/share/zoneinfo"
+
+    func steps(_ view: LeaderView) -> [LeaderStep] {
+        // Schedules and failed starts may date from before an upgrade.
+        if let raise = view.state.versionRaise,
+            view.state.count(of: .scheduled) > 0
+                || view.state.jobs(in: .interrupted).contains(where: {
+                    $0.restoreObstacle != nil && $0.resumption == nil
+                })
+        {
+            return [.propose(raise)]
+        }
+        return view.state.dueTurns(at: view.now, zone: Self.zone).map { .propose($0) }
+    }
+
+    /// Where a new schedule stands, and a sentence with its first turns.
+    static func turns(of schedule: JobSpecification.Schedule, at now: Timestamp) throws -> (Turns, String) {
+        let rules = schedule.zone.flatMap(zone)
+        if let name = schedule.zone, rules == nil {
+            let remedy =
+                FileSystem.exists(folder)
+                ? "Write one such as Europe/Berlin; for an old name such as US/Eastern, install tzdata-legacy there"
+                : "Install tzdata there"
+            throw Refusal(.invalid, "schedule.zone: the leader has no time zone '\(name)' in \(folder). \(remedy).")
+        }
+        let recurrence = try Recurrence(text: schedule.when)
+        guard let first = recurrence.first(at: now, in: rules) else {
+            throw Refusal(.invalid, "schedule: '\(schedule.when)' has no run to come. Name days that lie ahead.")
+        }
+        let some = sequence(first: first) { recurrence.next(after: $0, submitted: now, in: rules) }.prefix(3)
+        let sentence = "Its first runs: \(some.map(\.secondsText).joined(separator: ", "))."
+        return (Turns(due: first, zone: rules), sentence)
+    }
+
+    private static func zone(_ name: String) -> ZoneRules? {
+        if name == "UTC" { return ZoneRules() }
+        // No way out of the folder, and no `localtime`, which differs from leader to leader.
+        guard name.first?.isUppercase == true, name.allSatisfy({ $0.isLetter || $0.isNumber || "/_+-".contains($0) })
+        else { return nil }
+        return (try? FileSystem.read("\(folder)/\(name)")).flatMap(ZoneRules.init(file:))
+    }
+}

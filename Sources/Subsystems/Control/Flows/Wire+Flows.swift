@@ -1,0 +1,45 @@
+import JobModel
+import ClusterState
+import ControlMessages
+import SwiftProtobuf
+
+extension JobRecord {
+    /// Adds its parent to a summary, and how far its children have come.
+    func addFlow(to summary: inout WireJobSummary) {
+        summary.parentID = parent?.rawValue ?? ""
+        guard let counts else { return }
+        summary.counts = .with {
+            ($0.done, $0.failed) = (UInt32(clamping: counts.done), UInt32(clamping: counts.failed))
+            ($0.skipped, $0.left) = (UInt32(clamping: counts.skipped), UInt32(clamping: counts.left))
+            $0.nextTurnUnixSeconds = flow?.turns?.due?.seconds ?? 0
+        }
+        let ended = counts.done + counts.failed + counts.skipped
+        summary.progress = flow?.turns?.due == nil ? Double(ended) / Double(max(1, ended + counts.left)) : -1
+        summary.state = shownState.rawValue
+    }
+
+    /// To users a parent runs from the start of its first child, as long as one is left.
+    var shownState: JobState {
+        state == .queued && firstStarted != nil && counts?.left ?? 0 > 0 ? .running : state
+    }
+
+    /// The tasks that did not succeed, by how they ended.
+    var wireFailedTasks: [WireFailedTasks] {
+        guard let tasks, tasks.counts.failed > 0, let indices = specification.array?.indices else { return [] }
+        var groups: [String: [Range<Int>]] = [:]
+        for (positions, mark) in tasks.runs where mark.end != nil && mark.end != .completed {
+            let end =
+                switch mark.exit {
+                case .exited(let code): "exit code \(code)"
+                case .signalled(let number, let isOutOfMemory): isOutOfMemory ? "out of memory" : "signal \(number)"
+                default: mark.end?.rawValue ?? ""
+                }
+            groups[end, default: []].append(positions)
+        }
+        return groups.sorted { $0.key < $1.key }.map { end, runs in
+            let texts = runs.prefix(1000).map { indices[$0].description } + (runs.count > 1000 ? ["..."] : [])
+            let count = UInt32(runs.map(\.count).reduce(0, +))
+            return .with { ($0.end, $0.count, $0.indices) = (end, count, texts.joined(separator: ",")) }
+        }
+    }
+}

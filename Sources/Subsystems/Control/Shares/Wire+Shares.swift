@@ -1,0 +1,194 @@
+import JobModel
+import ClusterState
+import ControlMessages
+import SwiftProtobuf
+import Transport
+
+// MARK: Requests
+
+/// A number of a request; nil for a negative one, which takes a limit away.
+private func bounded(_ number: Double, atMost most: Double) throws -> Double? {
+    guard number <= most else { throw RPCFailure(.invalid, "\(number) is too large; write less") }
+    return number < 0 ? nil : number
+}
+
+private func edited<Name: Identifier>(_ names: [Name], adding: [String], removing: [String] = []) throws -> [Name] {
+    let known = Set(names.map(\.rawValue))
+    if let absent = removing.first(where: { !known.contains($0) }) {
+        throw RPCFailure(.notFound, "'\(absent.prefix(70))' is not on the list, so it cannot be removed")
+    }
+    return known.subtracting(removing).union(adding).sorted().map { Name(rawValue: $0) }
+}
+
+extension Duration {
+    init?(limit seconds: Double) throws {
+        guard let seconds = try bounded(seconds, atMost: 1e9) else { return nil }
+        self = .milliseconds(Int64((seconds * 1000).rounded()))
+    }
+}
+
+extension ShareAccount {
+    func changed(by request: WireAccountSetRequest) throws -> ShareAccount {
+        var new = self
+        let (wire, limits) = (request.account, request.account.quota)
+        if wire.hasWeight { new.weight = try bounded(wire.weight, atMost: 1e9) ?? 0 }
+        if wire.hasHighestPriority { new.highestPriority = Int(wire.highestPriority) }
+        if wire.hasLongestRunSeconds { new.quota.longestRun = try Duration(limit: wire.longestRunSeconds) }
+        if limits.hasVcpus { new.quota.vcpus = try bounded(limits.vcpus, atMost: 1e9).map { VCPUCount($0) } }
+        if limits.hasGpus { new.quota.gpus = try bounded(limits.gpus, atMost: 1e9).map { Int($0) } }
+        if limits.hasJobs { new.quota.jobs = try bounded(limits.jobs, atMost: 1e9).map { Int($0) } }
+        if limits.hasMemoryBytes {
+            new.quota.memory = try bounded(limits.memoryBytes, atMost: 0x1p60).map { .bytes(Int64($0)) }
+        }
+        new.members = try edited(members, adding: wire.members, removing: request.removeMembers)
+        return new
+    }
+}
+
+extension JobQueue {
+    func changed(by request: WireQueueSetRequest) throws -> JobQueue {
+        var new = self
+        let wire = request.queue
+        if wire.hasPriority { new.priority = Int(wire.priority) }
+        if wire.hasLongestRunSeconds { new.longestRun = try Duration(limit: wire.longestRunSeconds) }
+        if wire.hasIsDefault { new.isDefault = wire.isDefault }
+        if wire.hasIsStopped { new.isStopped = wire.isStopped }
+        new.labels = try labels.setting(wire.labels, removing: request.removeLabels, called: "label")
+        new.accounts = try edited(accounts, adding: wire.accounts, removing: request.removeAccounts)
+        return new
+    }
+}
+
+extension Reservation {
+    init(_ wire: WireReservation) throws {
+        func moment(_ seconds: Double) throws -> Timestamp {
+            Timestamp(seconds: try bounded(seconds, atMost: 8e9) ?? 0)
+        }
+        func amount(_ number: Double) throws -> Double { try bounded(number, atMost: 0x1p60) ?? 0 }
+        try self.init(
+            name: ReservationID(rawValue: wire.name),
+            start: moment(wire.startUnixSeconds),
+            end: moment(wire.endUnixSeconds),
+            nodes: edited([], adding: wire.nodes),
+            accounts: edited([], adding: wire.accounts)
+        )
+        guard wire.hasEach else { return }
+        each = try Amounts(
+            vcpus: amount(wire.each.vcpus),
+            memory: amount(wire.each.memoryBytes),
+            gpus: amount(wire.each.gpus)
+        )
+    }
+}
+
+extension [Label] {
+    var wire: [String: String] { byKey }
+
+    func has(_ wanted: [String: String]) -> Bool { wanted.allSatisfy { contains(.init(key: $0, value: $1)) } }
+}
+
+// MARK: Replies
+
+extension WireSharesReply {
+    init(_ state: ClusterState, rooms: [NodeRoom], at time: Timestamp) {
+        self.init()
+        let (shares, ledger) = (state.shares, state.usage)
+        var waiting: [AccountID: UInt32] = [:]
+        var counts: [QueueID?: (running: UInt32, waiting: UInt32)] = [:]
+        func count(_ job: JobRecord) {
+            let waits = UInt32(job.tasks?.unbornCount ?? (job.state == .queued && !job.isParent ? 1 : 0))
+            waiting[job.shareAccount, default: 0] &+= waits
+            counts[job.specification.terms.queue, default: (0, 0)].waiting &+= waits
+            if job.state.mayHaveContainer { counts[job.specification.terms.queue]?.running += 1 }
+        }
+        for job in state.activeJobs { count(job) }
+        for job in state.waitingJobs { count(job) }
+
+        let capacity = rooms.reduce(Amounts.zero) { $0 + $1.amounts }
+        let all = Set(shares.accounts.map(\.name) + ledger.accounts + waiting.keys).sorted().map(shares.rules)
+        let used = all.map { ledger.used(by: $0.name, at: time) }
+        let weights = all.reduce(0) { $0 + ($1.name == ShareAccount.standard ? 0 : $1.weight) }
+        let usage = used.reduce(0) { $0 + $1.dominantShare(of: capacity) }
+        accounts = zip(all, used).map { account, used in
+            var wire = account.wire
+            (wire.held, wire.used) = (ledger.held(by: account.name).wire, used.wire)
+            wire.share = account.name == ShareAccount.standard ? 0 : account.weight / weights
+            wire.usage = usage > 0 ? used.dominantShare(of: capacity) / usage : 0
+            wire.waitingJobs = waiting[account.name] ?? 0
+            return wire
+        }
+        queues = shares.queues.map { queue in
+            var wire = queue.wire
+            wire.nodeCount = UInt32(rooms.count { queue.isServed(by: $0.labels) })
+            (wire.runningJobs, wire.waitingJobs) = counts[queue.name] ?? (0, 0)
+            return wire
+        }
+        reservations = shares.reservations.filter { $0.end > time }.sorted { $0.start < $1.start }.map(\.wire)
+        halfLifeSeconds = ledger.halfLife.inSeconds
+    }
+}
+
+extension Amounts {
+    fileprivate var wire: WireAmounts {
+        .with { ($0.vcpus, $0.memoryBytes, $0.gpus, $0.jobs) = (vcpus, memory, gpus, jobs) }
+    }
+}
+
+extension ShareAccount {
+    fileprivate var wire: WireShareAccount {
+        var wire = WireShareAccount()
+        (wire.name, wire.weight, wire.members) = (name.rawValue, weight, members.map(\.rawValue))
+        wire.highestPriority = Int32(highestPriority)
+        if let vcpus = quota.vcpus { wire.quota.vcpus = vcpus.rawValue }
+        if let memory = quota.memory { wire.quota.memoryBytes = Double(memory.rawValue) }
+        if let gpus = quota.gpus { wire.quota.gpus = Double(gpus) }
+        if let jobs = quota.jobs { wire.quota.jobs = Double(jobs) }
+        if let run = quota.longestRun { wire.longestRunSeconds = run.inSeconds }
+        return wire
+    }
+}
+
+extension JobQueue {
+    fileprivate var wire: WireQueue {
+        var wire = WireQueue()
+        (wire.name, wire.labels, wire.accounts) = (name.rawValue, labels.wire, accounts.map(\.rawValue))
+        (wire.priority, wire.isDefault, wire.isStopped) = (Int32(priority), isDefault, isStopped)
+        if let longestRun { wire.longestRunSeconds = longestRun.inSeconds }
+        return wire
+    }
+}
+
+extension Reservation {
+    fileprivate var wire: WireReservation {
+        var wire = WireReservation()
+        (wire.name, wire.startUnixSeconds, wire.endUnixSeconds) = (name.rawValue, start.seconds, end.seconds)
+        (wire.nodes, wire.accounts) = (nodes.map(\.rawValue), accounts.map(\.rawValue))
+        if let each { wire.each = each.wire }
+        return wire
+    }
+}
+
+extension JobRecord {
+    /// `held` or `paused`; nil when it is neither.
+    var haltWord: String? { isPaused ? "paused" : isOnHold ? "held" : nil }
+
+    /// Who has halted it, and how it goes on.
+    var haltSentence: String? {
+        guard let halt = pause ?? hold, state != .stopping else { return nil }
+
+        let name = specification.name.contains("[") ? "'\(specification.name)'" : specification.name
+        return isPaused
+            ? "Paused by \(halt.by); `godwit job resume \(name)` lets it go on."
+            : "Held by \(halt.by); `godwit job release \(name)` lets it go on."
+    }
+
+    func addTerms(to summary: inout WireJobSummary, at time: Timestamp) {
+        if let haltWord, let haltSentence { (summary.halt, summary.message) = (haltWord, haltSentence) }
+        guard specification.hasTerms else { return }
+        let terms = specification.terms
+        (summary.account, summary.queue) = (terms.account?.rawValue ?? "", terms.queue?.rawValue ?? "")
+        (summary.reservation, summary.priority) = (terms.reservation?.rawValue ?? "", Int32(clamping: terms.priority))
+        guard let limit = terms.longestRun else { return }
+        (summary.longestRunSeconds, summary.runSeconds) = (limit.inSeconds, runTime(at: time).inSeconds)
+    }
+}

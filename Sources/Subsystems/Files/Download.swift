@@ -1,0 +1,157 @@
+import JobModel
+import Digests
+import LinuxSystem
+import Providers
+import Synchronization
+
+/// Fetches what a server has into the store.
+struct Download: Sendable {
+    let store: FileStore
+    let http: any HTTPClient
+    let persistence: Persistence
+
+    /// What one answer has come to.
+    private struct Arrival {
+        var writer: PartWriter?
+        var total: Int64?
+        var failure: (any Error)?
+    }
+
+    /// Gives the digest of the content; `name` tells this source, with its login, from all others.
+    ///
+    /// With an `expected` digest no server is asked for what is here; without, it is asked whether that has changed.
+    func fetch(
+        _ name: String,
+        for owner: UserID,
+        expecting expected: String?,
+        _ progress: Progress,
+        request: () async throws -> HTTPRequest
+    ) async throws -> String {
+        let entry = store.entry("source-" + (try RunningDigest.of(text: name)), of: owner)
+        return try await store.holding(entry) {
+            if let expected, store.entry(expected, of: owner).hasContent { return expected }
+            let request = try await request()
+            return try await persistence.run(reached: { entry.partSize }) {
+                let known = (entry[note: "known"] ?? "").split(separator: "\n").map(String.init)
+                let isKnown = expected == nil && known.count == 2 && store.entry(known[0], of: owner).hasContent
+                guard try await ask(request, into: entry, unless: isKnown ? known[1] : nil, progress) else {
+                    return known[0]
+                }
+                let digest: String
+                do { digest = try await store.settle(entry, of: owner, expecting: expected) } catch let problem
+                    as FileProblem
+                {
+                    throw FileProblem("\(problem); correct `sha256`, or the file on the server")
+                }
+                try entry.set(note: "known", to: "\(digest)\n\(entry[note: "version"] ?? "")")
+                return digest
+            }
+        }
+    }
+
+    /// Completes the entry's part; false when the server says that it still has the version `unless`.
+    private func ask(
+        _ plain: HTTPRequest,
+        into entry: FileStore.Entry,
+        unless: String?,
+        isRedirected: Bool = false,
+        _ progress: Progress
+    ) async throws -> Bool {
+        var request = plain
+        // Without a version, the rest could be that of another file.
+        let version = entry[note: "version"] ?? ""
+        let offset = version.isEmpty ? 0 : entry.partSize
+        if offset > 0 {
+            request.headers["Range"] = "bytes=\(offset)-"
+            // S3 does not know If-Range.
+            request.headers[Self.isTag(version) ? "If-Match" : "If-Range"] = version
+        } else if let unless {
+            request.headers[Self.isTag(unless) ? "If-None-Match" : "If-Modified-Since"] = unless
+        }
+        let arrival = Shared(Arrival())
+        request.sink = { head, bytes in
+            arrival.value.withLock { arrival in
+                do {
+                    if arrival.writer == nil { arrival = try begin(head, into: entry, at: offset) }
+                    try arrival.writer?.append(bytes)
+                    progress.note(arrival.writer?.size ?? 0, of: arrival.total)
+                } catch { arrival.failure = error }
+                return arrival.failure == nil
+            }
+        }
+        let answer: HTTPAnswer
+        do { answer = try await http.send(request) } catch {
+            try Task.checkCancellation()
+            throw arrival.value.withLock(\.failure) ?? FileProblem(error)
+        }
+        if answer.status == 304, offset == 0, unless != nil { return false }
+        if offset > 0, [412, 416].contains(answer.status) {
+            try FileSystem.removeAll(entry.part)
+            return try await ask(plain, into: entry, unless: nil, progress)
+        }
+        if !isRedirected, let again = ObjectStorage.redirect(plain, after: answer) {
+            return try await ask(again, into: entry, unless: unless, isRedirected: true, progress)
+        }
+        guard answer.isSuccess else { throw FileProblem(answer) }
+        // An empty file has no piece.
+        if arrival.value.withLock(\.writer) == nil { _ = try begin(answer, into: entry, at: offset) }
+        return true
+    }
+
+    private func begin(_ head: HTTPAnswer, into entry: FileStore.Entry, at offset: Int64) throws -> Arrival {
+        let length = head.headers["content-length"].flatMap { Int64($0) }.map { min(max(0, $0), 1 << 60) }
+        try store.requireRoom(for: length ?? 0)
+        guard head.status == 206 else {
+            let writer = try store.writer(to: entry, anew: true)
+            let tag = head.headers["etag"].flatMap { Self.isTag($0) ? $0 : nil }
+            try entry.set(note: "version", to: tag ?? head.headers["last-modified"] ?? "")
+            return Arrival(writer: writer, total: length)
+        }
+        guard offset > 0, head.headers["content-range"]?.hasPrefix("bytes \(offset)-") == true else {
+            try FileSystem.removeAll(entry.part)
+            throw FileProblem("the server sent another part than it was asked for", mayPass: true)
+        }
+        return Arrival(writer: try store.writer(to: entry), total: length.map { offset + $0 })
+    }
+
+    /// Whether a version is a strong ETag, and no date.
+    private static func isTag(_ version: String) -> Bool { version.hasPrefix("\"") }
+}
+
+/// A value that a thread of libcurl shares with a task.
+final class Shared<Value: Sendable>: Sendable {
+    let value: Mutex<Value>
+    init(_ value: Value) { self.value = Mutex(value) }
+}
+
+extension FileProblem {
+    init(_ error: ProviderError) { self.init(error.description, mayPass: error.kind == .uncertain) }
+
+    /// Of an answer that is no success.
+    init(_ answer: HTTPAnswer) {
+        let name = answer.element("Code") ?? ""
+        let code = name.isEmpty ? "" : " (\(name.prefix(60)))"
+        let remedy =
+            switch (answer.status, name) {
+            case (_, "NoSuchBucket"): "; check the name of the bucket"
+            case (_, "RequestTimeTooSkewed"): "; set the clock of the node"
+            case (301, "PermanentRedirect"), (_, "AuthorizationHeaderMalformed"):
+                "; set AWS_REGION and AWS_ENDPOINT_URL in the secret of `login` to those of the bucket"
+            case (401, _), (403, _), (_, "ExpiredToken"): "; check `login`, its secret and what its key may do"
+            case (404, _): "; check its name"
+            default: ""
+            }
+        let mayPass =
+            [408, 429].contains(answer.status) || answer.status >= 500 && answer.status != 501 || answer.isSuccess
+            || ObjectStorage.transientCodes.contains(name)
+        self.init("the server answered with status \(answer.status)\(code)\(remedy)", mayPass: mayPass)
+    }
+}
+
+extension HTTPAnswer {
+    /// The text of the first element of a name, in the flat XML that S3 answers with.
+    func element(_ name: String) -> String? {
+        let text = text
+        return text.firstRange(of: "<\(name)>").map { String(text[$0.upperBound...].prefix { $0 != "<" }) }
+    }
+}

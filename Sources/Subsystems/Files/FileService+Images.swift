@@ -1,0 +1,145 @@
+import JobModel
+import ClusterState
+import Containers
+import ControlMessages
+import Digests
+import FoundationEssentials
+import Jobs
+import LinuxSystem
+import Methods
+import Peers
+import Placement
+import Replication
+import SwiftProtobuf
+import TLS
+import Transport
+
+// Images that one node has, or can fetch, and another needs.
+extension FileService {
+    /// Nodes that are asked whether they have an image, and nodes that are then asked for it.
+    private static let limits = (looks: 1024, atOnce: 64, tries: 4)
+
+    func findImage(_ request: WireImageFindRequest, _ call: RPCCall) async throws -> WireImageFindReply {
+        let (user, access) = (UserID(rawValue: call.peer.commonName), await replica.state.access)
+        let job = JobSpecification(name: "", kind: .batch, image: .rootArchive(path: request.path))
+        var securityContext: SecurityContext?
+        if call.peer.right != .admin {
+            do {
+                securityContext = try access.admit(job, of: user).map { access.securityContext(of: user, boundTo: $0) }
+            } catch {
+                return WireImageFindReply()
+            }
+        }
+        let isOnNode = await host?.images.has(job.image, under: securityContext, ImageAccess()) == true
+        return .with { $0.isOnNode = isOnNode }
+    }
+
+    // MARK: Giving
+
+    func offer(_ request: WireImageOfferRequest, _ call: RPCCall) async throws -> WireImageOfferReply {
+        let job = try await suppliedJob(request.job, call)
+        let securityContext = await replica.state.securityContext(of: job)
+        let lack = RPCFailure(.notFound, "node \(node) does not have the job's image")
+        guard let host else { throw lack }
+        guard request.step != .look else {
+            guard await host.hasImage(of: job, under: securityContext) else { throw lack }
+            return WireImageOfferReply()
+        }
+        return try await failing {
+            guard let image = try await host.lendImage(of: job, under: securityContext, mayFetch: true) else {
+                throw lack
+            }
+            let (description, digest) = (
+                try JSONEncoder().encode(image), request.step == .pack ? try await pack(image, for: job) : ""
+            )
+            return .with { ($0.description_p, $0.sha256) = (description, digest) }
+        }
+    }
+
+    private func packed(_ image: PreparedImage, for job: JobRecord) throws -> FileStore.Entry {
+        store.entry("image-" + (try RunningDigest.of(text: image.key.rawValue)), of: job.submitter)
+    }
+
+    private func pack(_ image: PreparedImage, for job: JobRecord) async throws -> String {
+        let entry = try packed(image, for: job)
+        return try await store.holding(entry) {
+            if let digest = entry[note: "known"], store.entry(digest, of: job.submitter).hasContent { return digest }
+            try store.requireRoom(for: image.size.rawValue)
+            try await host?.images.pack(image, to: entry.part)
+            let digest = try await store.settle(entry, of: job.submitter, expecting: nil)
+            try entry.set(note: "known", to: digest)
+            return digest
+        }
+    }
+
+    /// Whether a digest is that of the image which this node has for a job.
+    func isPacked(_ digest: String, for job: JobRecord) async -> Bool {
+        guard let image = try? await host?.lendImage(of: job, under: nil, mayFetch: false) else { return false }
+        return (try? packed(image, for: job))?[note: "known"] == digest
+    }
+
+    // MARK: Taking
+
+    /// The image of a job from another node; throws `lack`, with what was tried, when none gives it.
+    func borrow(for job: JobRecord, pinned: PinnedImage?, _ lack: ContainerError) async throws -> PreparedImage {
+        guard let images = host?.images, await replica.state.objection(toVersion: 9) == nil else { throw lack }
+        let all = await neighbours()
+        let trusted = all.filter { $0.votes || Self.mayGiveImage($0.record, to: job.specification) }
+        @Sendable func ask(_ step: WireImageOfferRequest.Step, of other: NodeID) async throws -> WireImageOfferReply {
+            try await link.call(.imageOffer, .with { ($0.job, $0.step) = (job.id.rawValue, step) }, on: other)
+        }
+        var (givers, rest) = ([NodeID](), trusted.prefix(Self.limits.looks).map(\.name)[...])
+        while givers.isEmpty, !rest.isEmpty {
+            givers = await holders(among: Array(rest.prefix(Self.limits.atOnce))) { _ = try await ask(.look, of: $0) }
+            rest = rest.dropFirst(Self.limits.atOnce)
+        }
+        if case .registry = job.specification.image {
+            // The farthest first: the nodes of one site mostly reach the same.
+            let others = trusted.reversed().filter(\.votes) + trusted.reversed().filter { !$0.votes }
+            givers = givers.prefix(2) + others.map(\.name).filter { !givers.contains($0) }
+        }
+        var failure = ""
+        for giver in givers.prefix(Self.limits.tries) {
+            do {
+                let described = try JSONDecoder().decode(
+                    PreparedImage.self,
+                    from: try await ask(.prepare, of: giver).description_p
+                )
+                guard described.key.origin == pinned?.key.origin ?? described.key.origin else { continue }
+                let image = try await images.take(described, from: giver) {
+                    let digest = try await ask(.pack, of: giver).sha256
+                    guard JobFiles.isDigest(digest) else { throw FileProblem("it names no digest") }
+                    return try await Progress.telling({
+                        await self.tell(job.id, "Its image comes from node \(giver): \($0).")
+                    }) {
+                        try await self.fetch(digest, of: job, $0, tries: self.persistence) { giver }.content
+                    }
+                }
+                await tell(job.id, "Node \(node) has its image from node \(giver).")
+                return image
+            } catch {
+                try Task.checkCancellation()
+                failure = " Node \(giver) said: \("\(error)".prefix(300))"
+            }
+        }
+        var lack = lack
+        if trusted.count < all.count {
+            lack.remedy +=
+                " Nodes that neither vote nor may run the job were not asked for it, since the job has variables, secrets, files or mounts."
+        } else if !all.isEmpty {
+            lack.remedy += " No other node has given it."
+        }
+        lack.remedy += failure
+        throw lack
+    }
+
+    /// Who gives the image chooses the program, and so reaches all that the job is given.
+    private static func mayGiveImage(_ other: NodeRecord, to job: JobSpecification) -> Bool {
+        let hasNothing =
+            job.environment.isEmpty && job.mounts.isEmpty && job.container.furtherCapabilities.isEmpty
+            && job.files.inputs == nil && job.files.secrets == nil && job.files.output == nil
+        return hasNothing
+            || UnschedulableReason.constraint(of: job, on: other) == nil
+                && !UnschedulableReason.isRefused(job, by: other)
+    }
+}

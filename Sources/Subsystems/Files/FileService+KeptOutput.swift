@@ -1,0 +1,255 @@
+import JobModel
+import ClusterState
+import ControlMessages
+import FoundationEssentials
+import Jobs
+import Logging
+import Methods
+import Peers
+import Replication
+import Secrets
+import SwiftProtobuf
+import Synchronization
+import TLS
+import Transport
+
+// Output that could not be stored. Users ask the leader, which checks them and instructs the nodes that keep it.
+extension FileService {
+    /// Bounds of one reply.
+    private static let listLimit = (count: 1000, bytes: 512 << 10)
+
+    // MARK: What users ask
+
+    func listKept(_ request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
+        let order = WireKeptOutputOrder.with {
+            ($0.id, $0.user) = (request.job, call.peer.right == .admin ? "" : call.peer.commonName)
+        }
+        let others = await replica.state.nodes.filter { $0.node != node }
+        var all = try await carryOut(order, on: node)
+        await withTaskGroup(of: WireKeptOutputReply.self) { group in
+            for other in others {
+                let isKnownToKeep = other.labels.contains(NodeRecord.keptOutputLabel)
+                // The label follows some seconds after the output, so those without are asked too.
+                guard isKnownToKeep || other.state == .active else { continue }
+                group.addTask(name: "output.list") {
+                    let silence = "Node \(other.node) keeps output and does not answer; see `godwit node list`."
+                    return (try? await self.carryOut(order, on: other.node))
+                        ?? .with { $0.warnings = isKnownToKeep ? [silence] : [] }
+                }
+            }
+            for await reply in group {
+                all.outputs += reply.outputs
+                all.warnings += reply.warnings
+            }
+        }
+        return Self.bounded(all)
+    }
+
+    func fetchKept(_ request: WireKeptOutputRequest, _ replies: Replies<WireKeptOutputPiece>) async throws {
+        var sent: Set<String> = []
+        // Two nodes have it while it is moved.
+        for kept in try await named(by: request, replies.call).outputs where sent.insert(kept.id).inserted {
+            guard kept.node != node.rawValue else {
+                try await failing { try await host?.keptOutputs.send(kept.id, replies.send) }
+                continue
+            }
+            try await link.stream(.keptRead, .with { $0.id = kept.id }, from: NodeID(rawValue: kept.node)) {
+                try await replies.send($0)
+            }
+        }
+    }
+
+    func discardKept(_ request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
+        try await change(request, call, verb: "discard") { kept in
+            _ = try await carryOut(.with { ($0.step, $0.id) = (.discard, kept.id) }, on: NodeID(rawValue: kept.node))
+            return "discarded its kept output"
+        }
+    }
+
+    func retryKept(_ request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
+        // A folder of the user's choice would bypass what the submission has checked.
+        guard request.to.isEmpty || StoragePlace(text: request.to) != nil else {
+            throw RPCFailure(.invalid, "write --to s3://BUCKET/PREFIX; for a folder use `godwit output fetch`")
+        }
+        return try await change(request, call, verb: "store") { kept in
+            try await store(&kept, as: request)
+            _ = try await carryOut(.with { ($0.step, $0.id) = (.discard, kept.id) }, on: NodeID(rawValue: kept.node))
+            return "stored its kept output in \(kept.destination)"
+        }
+    }
+
+    /// Destination, owner and rights come from the job's record: the node that keeps the output may be any worker.
+    private func store(_ kept: inout WireKeptOutput, as request: WireKeptOutputRequest) async throws {
+        guard let job = try await replica.job(JobID(rawValue: kept.job)), job.submitter.rawValue == kept.user,
+            let output = job.specification.files.output, let host
+        else { throw RPCFailure(.notFound, "the cluster has forgotten its job; use `godwit output fetch`") }
+        // What a later attempt has stored is not replaced.
+        let isLast = job.incarnation.rawValue == kept.incarnation
+        let names = job.outputSubfolders + (isLast ? [] : ["attempt-\(kept.incarnation)"])
+        let destination = StoragePlace(text: request.to).map(JobOutput.Destination.storage) ?? output.destination
+        let (holder, id) = (NodeID(rawValue: kept.node), kept.id)
+        switch destination {
+        case .folder(let path):
+            let order = try WireKeptOutputOrder.with {
+                ($0.step, $0.id, $0.user, $0.folder, $0.subfolders) = (.deliver, id, kept.user, path, names)
+                $0.account = try job.account.map(JSONEncoder().encode) ?? Data()
+            }
+            _ = try await carryOut(order, on: holder)
+            kept.destination = "\(destination.appending(names.joined(separator: "/"))) of node \(holder)"
+        case .storage(let bucket):
+            guard let name = request.login.isEmpty ? output.login : request.login else {
+                throw RPCFailure(.invalid, "name the secret with the storage's key in --login")
+            }
+            let place = bucket.appending(names.joined(separator: "/"))
+            let storage = try await ObjectStorage(secret: secrets.secret(name, of: job.submitter), named: name)
+            try await storage.probe(place, through: http, persistence)
+            // Only the node of a running job is given its secrets, so the output comes to the key.
+            if holder != node { try await host.keptOutputs.take(kept, from: holder, through: link) }
+            kept.node = node.rawValue
+            let links = try await upload(host.keptOutputs.folder(of: id), to: place, in: storage, for: job.id)
+            guard links.isEmpty else {
+                throw RPCFailure(
+                    .conflict,
+                    "its files are stored in \(place), but storage cannot hold links such as \(links[0].prefix(200)); "
+                        + "get them with `godwit output fetch \(id)`, or run `godwit output discard \(id)`"
+                )
+            }
+            kept.destination = place.description
+        }
+        kept.reason = ""
+    }
+
+    /// The kept output that a request names; there is at least one.
+    private func named(by request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
+        guard !request.job.isEmpty else { throw RPCFailure(.invalid, "name a job; `godwit output list` shows them") }
+        let found = try await listKept(request, call)
+        guard found.outputs.isEmpty else { return found }
+        if let job = try? await replica.resolve(request.job) { try call.request.requireOwner(of: job) }
+        throw RPCFailure(
+            .notFound,
+            "no output of '\(request.job.prefix(200))' is kept; see `godwit output list`"
+                + found.warnings.prefix(1).map { ". \($0)" }.joined()
+        )
+    }
+
+    /// Applies `body` to each kept output that a request names, and writes what it did into the job's history.
+    private func change(
+        _ request: WireKeptOutputRequest,
+        _ call: RPCCall,
+        verb: String,
+        _ body: (inout WireKeptOutput) async throws -> String
+    ) async throws -> WireKeptOutputReply {
+        var reply = try await named(by: request, call)
+        for (name, outputs) in Dictionary(grouping: reply.outputs, by: \.name) where Set(outputs.map(\.job)).count > 1 {
+            throw RPCFailure(
+                .conflict,
+                "several jobs called '\(name)' have kept output; name one by its ID, which `godwit output list` shows"
+            )
+        }
+        let (ids, user) = (Set(reply.outputs.map(\.id)), call.peer.commonName)
+        try busyOutputs.withLock { busy in
+            guard busy.isDisjoint(with: ids) else {
+                throw RPCFailure(.conflict, "another command is storing or discarding this output; wait for its end")
+            }
+            busy.formUnion(ids)
+        }
+        defer { busyOutputs.withLock { $0.subtract(ids) } }
+        // Nothing else of this changes the replicated state, so the audit log would not see it.
+        if let act = RunningAct.present, let first = reply.outputs.first {
+            let subject = ActSubject.job(
+                id: JobID(rawValue: first.job),
+                name: first.name,
+                node: NodeID(rawValue: first.node)
+            )
+            let what = "Asked to \(verb) the kept output of '\(request.job.prefix(200))'."
+            let command = Command.attributed(.handedOn(act: act, subject: subject, what: what))
+            if let refusal = try await replica.propose(command).refusal { throw refusal }
+        }
+        for index in reply.outputs.indices {
+            var kept = reply.outputs[index]
+            do {
+                let deed = try await failing { try await body(&kept) }
+                logger.info("output.kept.removed", metadata: ["output": "\(kept.id)", "by": "\(user)"])
+                await tell(JobID(rawValue: kept.job), "\(user) \(deed).")
+            } catch let failure as RPCFailure {
+                let before = index > 0 ? " (\(index) before it are done)" : ""
+                throw RPCFailure(
+                    failure.code,
+                    "the output of '\(kept.name)' is still kept\(before): \(failure.message)"
+                )
+            }
+            reply.outputs[index] = kept
+        }
+        return reply
+    }
+
+    private static func bounded(_ reply: WireKeptOutputReply) -> WireKeptOutputReply {
+        var (result, room) = (reply, listLimit.bytes)
+        result.outputs = reply.outputs.sorted { ($0.keptUnixSeconds, $0.id) < ($1.keptUnixSeconds, $1.id) }
+            .prefix(listLimit.count).prefix {
+                room -= ((try? $0.serializedBytes()) ?? [UInt8]()).count
+                return room > 0
+            }
+        if result.outputs.count < reply.outputs.count {
+            result.warnings.append("More output is kept than one command takes; these are the oldest.")
+        }
+        result.warnings = Array(Set(result.warnings).sorted().prefix(100))
+        return result
+    }
+
+    // MARK: What the leader asks
+
+    func answer(_ order: WireKeptOutputOrder, _ call: RPCCall) async throws -> WireKeptOutputReply {
+        try await requireVoter(call)
+        return try await failing { try await carryOutHere(order) }
+    }
+
+    func readKept(_ order: WireKeptOutputOrder, _ replies: Replies<WireKeptOutputPiece>) async throws {
+        try await requireVoter(replies.call)
+        try await failing { try await host?.keptOutputs.send(order.id, replies.send) }
+    }
+
+    private func requireVoter(_ call: RPCCall) async throws {
+        let caller = try call.request.callingNode()
+        guard await replica.votes(caller) else {
+            throw RPCFailure(.forbidden, "node \(caller) does not vote, and only a leader handles kept output")
+        }
+    }
+
+    private func carryOut(_ order: WireKeptOutputOrder, on holder: NodeID) async throws -> WireKeptOutputReply {
+        var reply = holder == node ? try await carryOutHere(order) : try await link.call(.keptOrder, order, on: holder)
+        for index in reply.outputs.indices { reply.outputs[index].node = holder.rawValue }
+        return reply
+    }
+
+    private func carryOutHere(_ order: WireKeptOutputOrder) async throws -> WireKeptOutputReply {
+        var reply = WireKeptOutputReply()
+        guard let host else { return reply }
+        switch order.step {
+        case .list:
+            for id in host.keptOutputs.ids {
+                var kept = try host.keptOutputs.description(of: id)
+                if kept.user.isEmpty, let job = try await replica.job(JobID(rawValue: kept.job)) {
+                    (kept.name, kept.user) = (job.specification.name, job.submitter.rawValue)
+                }
+                if order.user.isEmpty || order.user == kept.user, kept.isNamed(order.id) { reply.outputs.append(kept) }
+            }
+        case .deliver:
+            let account = order.account.isEmpty ? nil : try JSONDecoder().decode(Account.self, from: order.account)
+            let access = await replica.state.access
+            let securityContext = account.map { access.securityContext(of: UserID(rawValue: order.user), boundTo: $0) }
+            try await host.deliverKept(order.id, to: order.folder, below: order.subfolders, under: securityContext)
+        case .discard: try await host.keptOutputs.discard(order.id)
+        case .UNRECOGNIZED: throw RPCFailure(.unimplemented, "node \(node) does not know this step; upgrade it")
+        }
+        return Self.bounded(reply)
+    }
+}
+
+extension WireKeptOutput {
+    /// By its own identifier, or by the name or identifier of its job or of that job's array or schedule.
+    fileprivate func isNamed(_ reference: String) -> Bool {
+        ["", id, job, name, JobID(rawValue: job).lineage?.0.rawValue].contains(reference)
+            || name.hasPrefix(reference + "[")
+    }
+}

@@ -1,0 +1,209 @@
+package import JobModel
+import ClusterState
+package import Containers
+import Jobs
+import LinuxSystem
+import Providers
+import Secrets
+import Transport
+
+extension FileService: JobSupplier {
+    package func imageAccess(of id: JobID) async -> ImageAccess {
+        var access = ImageAccess()
+        guard let job = try? await record(id) else { return access }
+        let files = job.specification.files
+        (access.user, access.pull) = (job.submitter, files.pull ?? .newer)
+        access.probe = { [registries] in await registries.digest(of: $0, logins: $1) }
+        if let name = files.registryLogin { access.login = (name, { try await self.secret(name, of: job) }) }
+        // A node that only lends the image is not given the login.
+        if access.login != nil, access.pull == .newer, !job.needsSupplies(on: node) { access.pull = .missing }
+        if let digest = files.imageDigest {
+            access.upload = (
+                digest,
+                { try await self.bringing("its image", to: job) { try await self.copy(digest, of: job, $0).content } }
+            )
+        } else {
+            access.borrow = { try await self.borrow(for: job, pinned: $0, $1) }
+        }
+        return access
+    }
+
+    package func supplies(
+        of id: JobID,
+        environment: [JobSpecification.EnvironmentVariable]
+    ) async throws -> (files: [ContainerFile], environment: [JobSpecification.EnvironmentVariable]) {
+        let job = try await record(id)
+        var (environment, hidden) = (environment, [ContainerFile]())
+        let names =
+            (job.specification.files.secrets ?? []).map(\.name)
+            + [job.specification.files.output?.login].compactMap(\.self)
+        let values = names.isEmpty ? [:] : try await secrets.secrets(names, of: job)
+        for use in job.specification.files.secrets ?? [] {
+            let value = values[use.name] ?? []
+            if let target = use.target { hidden.append(ContainerFile(.bytes(value, mode: 0o400), at: target)) }
+            guard let name = use.variable else { continue }
+            guard let text = String(validating: value, as: UTF8.self), !value.contains(0) else {
+                throw FileProblem(
+                    "the secret '\(use.name)' is no text, so no variable can hold it; take it as a file with `to`"
+                )
+            }
+            environment.append(.init(name: name, value: text))
+        }
+        // Before hours of work, whose result it could not store.
+        if let output = job.specification.files.output, case .storage(let bucket) = output.destination {
+            let (name, place) = (output.login ?? "", bucket.appending(job.outputSubfolders.joined(separator: "/")))
+            do {
+                try await ObjectStorage(secret: values[name] ?? [], named: name).probe(
+                    place,
+                    through: http,
+                    persistence
+                )
+            } catch let problem as FileProblem {
+                throw ContainerError(
+                    .settingInvalid,
+                    "Its output cannot be stored in \(place): \(problem).",
+                    remedy: ""
+                )
+            }
+        }
+        let variables = Dictionary(environment.map { ($0.name, $0.value) }) { $1 }
+        var files: [ContainerFile] = []
+        for input in try await inputs(of: job, where: { _ in true }) {
+            files.append(try await file(input, of: job, variables))
+        }
+        return (files + hidden, environment)
+    }
+
+    package func sharedFiles(of id: JobID) async throws -> [ContainerFile] {
+        let job = try await record(id)
+        var files: [ContainerFile] = []
+        for input in try await inputs(of: job, where: \.isFixed) {
+            files.append(try await file(input, of: job, [:]))
+        }
+        return files
+    }
+
+    package func store(_ folder: String, at place: StoragePlace, for id: JobID) async throws -> [String] {
+        let job = try await record(id)
+        let name = job.specification.files.output?.login ?? ""
+        // An election is no reason to fail hours of work.
+        let login = try await persistence.run {
+            do { return try await secret(name, of: job) } catch let failure as RPCFailure {
+                throw FileProblem(failure.message, mayPass: failure.code == .unavailable)
+            }
+        }
+        return try await upload(folder, to: place, in: ObjectStorage(secret: login, named: name), for: id)
+    }
+
+    /// Puts the files of a folder into storage, and gives the links among them.
+    func upload(
+        _ folder: String,
+        to place: StoragePlace,
+        in storage: ObjectStorage,
+        for id: JobID
+    ) async throws -> [String] {
+        let all = try await tryOnThread { try FileSystem.tree(at: folder) }
+        let files = all.filter { $0.status.kind == .file }
+        let total = files.reduce(0) { min($0 + min($1.status.size.rawValue, 1 << 60), 1 << 60) }
+        try await Progress.telling({ await self.tell(id, "Its output goes to \(place): \($0).") }) { progress in
+            var done: Int64 = 0
+            for file in files {
+                try await storage.put(
+                    folder + file.path,
+                    at: place.appending(String(file.path.unicodeScalars.dropFirst())),
+                    through: http,
+                    persistence
+                ) {
+                    done += $0
+                    progress.note(done, of: total)
+                }
+            }
+        }
+        return all.filter { $0.status.kind == .symbolicLink }.map { String($0.path.dropFirst()) }
+    }
+
+    /// With their texts and queries; the leader is asked for those only when this node lacks the content.
+    private func inputs(of job: JobRecord, where isWanted: (InputFile) -> Bool) async throws -> [InputFile] {
+        let stored = (job.specification.files.inputs ?? []).filter(isWanted)
+        let lacksSome = stored.contains { input in
+            input.privatePart != nil && input.digest.map { store.entry($0, of: job.submitter).hasContent } != true
+        }
+        guard job.hasSealedParts, lacksSome else { return stored }
+        return (try await secrets.specification(of: job).files.inputs ?? []).filter(isWanted)
+    }
+
+    private func secret(_ name: String, of job: JobRecord) async throws -> [UInt8] {
+        try await secrets.secrets([name], of: job)[name] ?? []
+    }
+
+    private func file(
+        _ input: InputFile,
+        of job: JobRecord,
+        _ variables: [String: String]
+    ) async throws -> ContainerFile {
+        try await bringing(input.target, to: job) { progress in
+            func written(_ bytes: [UInt8]) throws -> ContainerFile {
+                let text = input.isTemplate ? try InputFile.filled(bytes, with: variables) : bytes
+                return ContainerFile(.bytes(text, mode: input.isExecutable ? 0o755 : 0o644), at: input.target)
+            }
+            let entry: FileStore.Entry
+            switch input.source {
+            case .folder: return ContainerFile(.folder, at: input.target)
+            case .text(let text): return try written(Array(text.utf8))
+            case .upload: entry = try await copy(input.digest ?? "", of: job, progress)
+            case .url, .storage:
+                do { entry = try await download(input, of: job, progress) } catch let problem as FileProblem {
+                    // A link may have expired since the job began, and the node that it comes from still has the file.
+                    guard let digest = input.digest,
+                        let copy = try? await copy(digest, of: job, progress, tries: Persistence(pauses: []))
+                    else { throw problem }
+                    entry = copy
+                }
+            }
+            store.touch(entry)
+            if input.isTemplate {
+                guard FileSystem.status(entry.content)?.size.rawValue ?? 0 <= InputFile.textLimit else {
+                    throw FileProblem("a template has at most 64 KiB; leave `template` out")
+                }
+                return try written(FileSystem.read(entry.content))
+            }
+            var path = entry.content
+            if input.unpacks { path = try await store.unpacked(entry) }
+            if input.isExecutable { path = try await store.executable(entry) }
+            return ContainerFile(input.isFixed ? .shared(path) : .copy(of: path), at: input.target)
+        }
+    }
+
+    private func download(_ input: InputFile, of job: JobRecord, _ progress: Progress) async throws -> FileStore.Entry {
+        let download = Download(store: store, http: http, persistence: persistence)
+        let name = "\(input.login ?? "") \(input.source)"
+        let digest = try await download.fetch(name, for: job.submitter, expecting: input.digest, progress) {
+            let login = if let name = input.login { try await secret(name, of: job) } else { [UInt8]?.none }
+            if case .storage(let place) = input.source {
+                return try ObjectStorage(secret: login ?? [], named: input.login ?? "").request("GET", place)
+            }
+            guard case .url(let url) = input.source else { throw FileProblem("no server has it") }
+            var request = HTTPRequest("GET", url)
+            request.followsRedirects = true
+            request.login = login.map { String(decoding: $0.prefix { $0 != 10 && $0 != 13 }, as: UTF8.self) }
+            return request
+        }
+        return store.entry(digest, of: job.submitter)
+    }
+
+    /// Tells a job how far one of its files has come, and names that in what goes wrong.
+    private func bringing<Value>(
+        _ what: String,
+        to job: JobRecord,
+        _ body: (Progress) async throws -> Value
+    ) async throws -> Value {
+        do {
+            return try await Progress.telling(
+                { await self.tell(job.id, "Node \(self.node) fetches \(what): \($0).") },
+                body
+            )
+        } catch let error where !(error is RPCFailure || error is CancellationError) {
+            throw ContainerError(.imageMissing, "Node \(node) cannot provide \(what): \(error).", remedy: "")
+        }
+    }
+}

@@ -1,0 +1,184 @@
+import JobModel
+import ClusterState
+import Containers
+import ControlMessages
+import FoundationEssentials
+import LinuxSystem
+import Methods
+import Peers
+import Raft
+import Replication
+import Secrets
+import SwiftProtobuf
+import TLS
+import Transport
+
+// Files from the submitting machine: to the leader, and from node to node.
+extension FileService {
+    private static let pieceBytes = 256 << 10
+
+    func receive(
+        _ request: WireFileUploadRequest,
+        _ further: AsyncThrowingMapSequence<RPCIncoming, WireFileUploadRequest>,
+        _ replies: Replies<WireFileUploadReply>
+    ) async throws {
+        guard JobFiles.isDigest(request.sha256), let size = Int64(exactly: request.sizeBytes) else {
+            throw RPCFailure(.invalid, "an upload begins with its SHA-256 and its size")
+        }
+        let owner = UserID(rawValue: replies.call.peer.commonName)
+        let entry = store.entry(request.sha256, of: owner)
+        try await failing {
+            try await store.holding(entry) {
+                guard !entry.hasContent else { return }
+                let writer = try store.writer(to: entry, anew: entry.partSize > size)
+                try store.requireRoom(for: size - writer.size)
+                try await replies.send(.with { $0.offsetBytes = UInt64(writer.size) })
+                for try await piece in further {
+                    guard Int64(piece.data.count) <= size - writer.size else {
+                        throw FileProblem("it has grown while it was sent")
+                    }
+                    try writer.append(Array(piece.data))
+                }
+                try await store.settle(entry, of: owner, expecting: request.sha256)
+            }
+        }
+        try await replies.send(.with { ($0.offsetBytes, $0.isComplete) = (request.sizeBytes, true) })
+    }
+
+    // MARK: Giving
+
+    func find(_ request: WireFileFetchRequest, _ call: RPCCall) async throws -> WireFileFetchReply {
+        let size = try await content(for: request, call).size
+        return .with { $0.sizeBytes = UInt64(size) }
+    }
+
+    func send(_ request: WireFileFetchRequest, _ replies: Replies<WireFileFetchReply>) async throws {
+        let (path, size) = try await content(for: request, replies.call)
+        let reader = try PartReader(path, min(Int64(clamping: request.offsetBytes), size)..<size)
+        while case let bytes = try reader.read(upTo: Self.pieceBytes), !bytes.isEmpty {
+            try await replies.send(.with { ($0.sizeBytes, $0.data) = (UInt64(size), Data(bytes)) })
+        }
+    }
+
+    private func content(for request: WireFileFetchRequest, _ call: RPCCall) async throws -> (path: String, size: Int64)
+    {
+        let job = try await suppliedJob(request.job, call)
+        let entry = store.entry(request.sha256, of: job.submitter)
+        let isNamed = job.specification.files.digests.contains(request.sha256)
+        guard JobFiles.isDigest(request.sha256), await isPacked(request.sha256, for: job) || isNamed,
+            let size = FileSystem.status(entry.content)?.size
+        else { throw RPCFailure(.notFound, "node \(node) does not have this file of the job") }
+        store.touch(entry)
+        return (entry.content, size.rawValue)
+    }
+
+    /// The job that a node asks for, if that node needs its files or votes.
+    func suppliedJob(_ id: String, _ call: RPCCall) async throws -> JobRecord {
+        let caller = try call.request.callingNode()
+        // The caller may have applied more of the log than this node.
+        for _ in 0..<100 {
+            if let job = await replica.state.job(JobID(rawValue: id)),
+                await replica.votes(caller) || job.needsSupplies(on: caller)
+            {
+                return job
+            }
+            try await Task.sleep(for: .milliseconds(20))
+        }
+        throw RPCFailure(.forbidden, "node \(caller) neither runs this job nor votes, as far as node \(node) knows")
+    }
+
+    /// Says what is wrong with a file in the words of a call.
+    func failing<Value>(_ body: () async throws -> Value) async throws -> Value {
+        do { return try await body() } catch let error where !(error is RPCFailure || error is CancellationError) {
+            throw RPCFailure(.conflict, (error as? ContainerError)?.reason ?? "node \(node): \(error)")
+        }
+    }
+
+    // MARK: Taking
+
+    /// A file of a job, from the nearest node that has it.
+    func copy(
+        _ digest: String,
+        of job: JobRecord,
+        _ progress: Progress,
+        tries: Persistence? = nil
+    ) async throws -> FileStore.Entry {
+        try await fetch(digest, of: job, progress, tries: tries ?? persistence) {
+            let request = WireFileFetchRequest.with { ($0.job, $0.sha256) = (job.id.rawValue, digest) }
+            let (near, site) = await (neighbours(), replica.state.node(node)?.site)
+            // Every voter has it soon, and the nodes of this site save the way to another.
+            let asked = near.filter { $0.record.site == site }.prefix(16).map(\.name) + near.filter(\.votes).map(\.name)
+            if let holder = await holders(among: asked, { _ = try await self.link.call(.fileFind, request, on: $0) })
+                .first
+            {
+                return holder
+            }
+            throw FileProblem(
+                "no node that answers has what was sent; submit the job again from its machine",
+                mayPass: !asked.isEmpty
+            )
+        }
+    }
+
+    /// Fetches a content unless it is here, and goes on after a break with whichever node `holder` finds then.
+    func fetch(
+        _ digest: String,
+        of job: JobRecord,
+        _ progress: Progress,
+        tries: Persistence,
+        holder: () async throws -> NodeID
+    ) async throws -> FileStore.Entry {
+        let entry = store.entry(digest, of: job.submitter)
+        try await store.holding(entry) {
+            guard !entry.hasContent else { return }
+            try await tries.run(reached: { entry.partSize }) {
+                let (holder, writer) = (try await holder(), try store.writer(to: entry))
+                let request = WireFileFetchRequest.with {
+                    ($0.job, $0.sha256, $0.offsetBytes) = (job.id.rawValue, digest, UInt64(writer.size))
+                }
+                do {
+                    try await link.stream(.fileFetch, request, from: holder) {
+                        try writer.append(Array($0.data))
+                        progress.note(writer.size, of: Int64(clamping: $0.sizeBytes))
+                    }
+                } catch let failure as RPCFailure {
+                    try Task.checkCancellation()
+                    throw FileProblem("node \(holder) did not send it: \(failure.message)", mayPass: true)
+                }
+                do { try await store.settle(entry, of: job.submitter, expecting: digest) } catch let problem
+                    as FileProblem
+                {
+                    throw FileProblem("it came damaged from node \(holder): \(problem)", mayPass: true)
+                }
+            }
+        }
+        return entry
+    }
+
+    /// Another node that is there.
+    struct Neighbour {
+        let record: NodeRecord
+        let votes: Bool
+        var name: NodeID { record.node }
+    }
+
+    /// All of them: those of this site first, and of each kind the voters.
+    func neighbours() async -> [Neighbour] {
+        let (state, group) = await (replica.state, replica.status.membership)
+        let site = state.node(node)?.site
+        let all = state.nodes.filter { $0.node != node && $0.state == .active }.map {
+            Neighbour(record: $0, votes: group.isVoter(.init(rawValue: $0.member)))
+        }
+        func rank(_ other: Neighbour) -> Int { (other.record.site == site ? 0 : 2) + (other.votes ? 0 : 1) }
+        return all.sorted { rank($0) < rank($1) }
+    }
+
+    /// Those of some nodes for which a question does not throw, in their order.
+    func holders(among nodes: [NodeID], _ ask: @escaping @Sendable (NodeID) async throws -> Void) async -> [NodeID] {
+        let found = await withTaskGroup(of: NodeID?.self) { group in
+            for other in Set(nodes) { group.addTask(name: "file.find") { (try? await ask(other)).map { other } } }
+            return await group.reduce(into: Set<NodeID?>()) { $0.insert($1) }
+        }
+        return nodes.filter(found.contains)
+    }
+}

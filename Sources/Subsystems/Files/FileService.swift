@@ -1,0 +1,164 @@
+package import SubsystemCore
+package import JobModel
+import ClusterState
+import ControlMessages
+package import Jobs
+import LinuxSystem
+package import Logging
+import Methods
+package import Peers
+import Providers
+package import Replication
+package import Secrets
+import ServiceLifecycle
+import Synchronization
+import Transport
+
+/// Brings jobs their files, secrets and images, and takes their output to storage.
+package final class FileService: Service {
+    let node: NodeID
+    let replica: Replica
+    let link: any PeerLink
+    let secrets: SecretKeeper
+    let store: FileStore
+    /// Nil where containers are not real.
+    let host: SystemContainerHost?
+    let now: @Sendable () -> Timestamp
+    /// A day is for terabytes; what stalls ends sooner.
+    let http: any HTTPClient = CurlClient(timeLimit: .seconds(86400), answerLimitBytes: 1 << 20)
+    let registries = RegistryProbe()
+    let persistence = Persistence()
+    let logger: Logger
+    /// The kept output that a command is storing or discarding.
+    let busyOutputs = Mutex<Set<String>>([])
+
+    package init(
+        node: NodeID,
+        replica: Replica,
+        link: any PeerLink,
+        secrets: SecretKeeper,
+        store: FileStore,
+        host: SystemContainerHost?,
+        logger: Logger,
+        now: @escaping @Sendable () -> Timestamp
+    ) {
+        (self.node, self.replica, self.link, self.secrets, self.store) = (node, replica, link, secrets, store)
+        (self.host, self.logger, self.now) = (host, logger, now)
+    }
+
+    /// Has a voter keep all uploads that live jobs need, and every node its store within bounds.
+    package func run() async throws {
+        await cancelWhenGracefulShutdown { [self] in
+            var (nextCollection, watch) = (ContinuousClock.now + .seconds(60), UploadWatch())
+            while (try? await replica.idleBackoff.wait(.seconds(2), minding: .jobs)) != nil {
+                let (state, isDue) = (await replica.state, nextCollection <= .now)
+                let votes = await replica.votes(node) || state.nodes.isEmpty
+                // Starting over also finds a file that was deleted from the store.
+                if isDue || !votes { watch = UploadWatch() }
+                if votes { watch.retry(await copyUploads(of: watch.jobsToCheck(in: state, now: .now)), now: .now) }
+                guard isDue else { continue }
+                await onThread { [store, now] in
+                    // Also on a worker: whoever has a file may have the only copy.
+                    let needed = state.jobs(in: .needingFiles).flatMap { job in
+                        job.specification.files.digests.map { store.entry($0, of: job.submitter) }
+                    }
+                    store.collect(keeping: Set(needed), now: now())
+                }
+                nextCollection = .now + .seconds(600)
+            }
+        }
+    }
+
+    /// Fetches the uploads of these jobs that this node lacks; returns the jobs for which that failed.
+    private func copyUploads(of jobs: [JobRecord]) async -> [JobID] {
+        var (isHere, failed) = ([FileStore.Entry: Bool](), [JobID]())
+        for job in jobs where !Task.isCancelled {
+            for digest in job.specification.files.uploads {
+                let entry = store.entry(digest, of: job.submitter)
+                if isHere[entry] == nil {
+                    do {
+                        if !entry.hasContent {
+                            _ = try await copy(digest, of: job, Progress(), tries: Persistence(pauses: []))
+                        }
+                        isHere[entry] = true
+                    } catch {
+                        isHere[entry] = false
+                        logger.warning("file.copy.failed", metadata: ["job": "\(job.id)", "error": "\(error)"])
+                    }
+                }
+                if isHere[entry] == false { failed.append(job.id) }
+            }
+        }
+        return failed
+    }
+
+    func record(_ job: JobID) async throws -> JobRecord {
+        guard let record = await replica.state.job(job) else {
+            throw RPCFailure(.notFound, "node \(node) knows no job \(job)")
+        }
+        return record
+    }
+
+    /// Adds a line to a job's story, if a leader takes it.
+    func tell(_ job: JobID, _ sentence: String) async {
+        _ = try? await replica.propose(
+            .job(.note([Decision(time: now(), job: job, kind: .transferred, sentence: sentence)]))
+        )
+    }
+}
+
+extension Subsystem {
+    /// Takes uploads, and gives them and images to the nodes that need them.
+    package static func files(_ service: FileService) -> Subsystem {
+        Subsystem(
+            "files",
+            routes: [
+                Route(exchanging: .fileUpload, service.receive), Route(.fileFind, service.find),
+                Route(streaming: .fileFetch, service.send), Route(.imageFind, service.findImage),
+                Route(.imageOffer, service.offer), Route(.keptList, service.listKept),
+                Route(streaming: .keptFetch, service.fetchKept), Route(.keptRetry, service.retryKept),
+                Route(.keptDiscard, service.discardKept), Route(.keptOrder, service.answer),
+                Route(streaming: .keptRead, service.readKept),
+            ],
+            services: [service],
+            problems: { [service.host?.keptOutputProblem].compactMap(\.self) }
+        )
+    }
+}
+
+extension Method<WireFileFetchRequest, WireFileFetchReply> {
+    /// Whether a node has a file of a job.
+    static let fileFind = Self(
+        .fileFind,
+        place: .here,
+        right: .node,
+        on: .heldJob,
+        lineage: .field(\.lineage),
+        timeout: { _ in .seconds(8) }
+    )
+    /// Its content.
+    static let fileFetch = Self(
+        .fileFetch,
+        place: .here,
+        right: .node,
+        on: .heldJob,
+        flow: .replies,
+        lane: .copies,
+        lineage: .field(\.lineage),
+        isEndless: { _ in true }
+    )
+}
+
+extension Method<WireImageOfferRequest, WireImageOfferReply> {
+    /// Has a node look for the image of a job, unpack it, or pack it.
+    static let imageOffer = Self(
+        .imageOffer,
+        place: .here,
+        right: .node,
+        on: .heldJob,
+        since: 9,
+        lineage: .field(\.lineage),
+        isEndless: { _ in true },
+        timeout: { .seconds($0.step == .look ? 8 : 3600) }
+    )
+}

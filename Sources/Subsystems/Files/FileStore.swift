@@ -1,0 +1,227 @@
+package import JobModel
+import Digests
+import Glibc
+import LinuxSystem
+import Synchronization
+
+/// Why a file did not come, or go.
+struct FileProblem: Error, CustomStringConvertible {
+    /// With the remedy, and without a full stop.
+    let description: String
+    /// Whether another try may succeed.
+    var mayPass = false
+
+    init(_ description: String, mayPass: Bool = false) { (self.description, self.mayPass) = (description, mayPass) }
+}
+
+/// The files that this node has for jobs, each under its owner and its SHA-256.
+///
+/// To know a digest is no right to the content, so users share nothing. What has its name is whole and never changes.
+package final class FileStore: Sendable {
+    /// A folder of the store.
+    struct Entry: Sendable, Hashable {
+        fileprivate let path: String
+
+        var content: String { path + "/content" }
+        var hasContent: Bool { FileSystem.exists(content) }
+        /// What has come so far.
+        var part: String { path + "/part" }
+        var partSize: Int64 { FileSystem.status(part)?.size.rawValue ?? 0 }
+
+        /// A short text that is kept with it.
+        subscript(note name: String) -> String? { try? FileSystem.readText("\(path)/\(name)") }
+
+        func set(note name: String, to text: String) throws {
+            try FileSystem.writeAtomically(text, to: "\(path)/\(name)")
+        }
+    }
+
+    /// What was used within this is kept whatever the room: its job may be on its way.
+    private static let spared = Duration.seconds(3600)
+    private static let retention = Duration.seconds(7 * 86400)
+    /// The log and the containers are on the same disk.
+    private let reserve: ByteCount
+
+    private let folder: String
+    private let limit: ByteCount
+    private let busy = Mutex<Set<Entry>>([])
+
+    /// Keeps `limit` of what no job needs, and leaves `reserve` of the disk free.
+    package init(folder: String, limit: ByteCount, reserve: ByteCount = .mebibytes(512)) {
+        (self.folder, self.limit, self.reserve) = (folder, limit, reserve)
+    }
+
+    /// `name` is a digest, or a word and a digest.
+    func entry(_ name: String, of owner: UserID) -> Entry { Entry(path: "\(folder)/\(owner)/\(name)") }
+
+    /// Works on an entry alone; who comes second finds the work done.
+    func holding<Value>(_ entry: Entry, _ body: () async throws -> Value) async throws -> Value {
+        while !busy.withLock({ $0.insert(entry).inserted }) { try await Task.sleep(for: .milliseconds(20)) }
+        defer { busy.withLock { _ = $0.remove(entry) } }
+        try FileSystem.createFolder(entry.path, mode: 0o700)
+        defer { touch(entry) }
+        return try await body()
+    }
+
+    /// Takes note that it is in use.
+    func touch(_ entry: Entry) { _ = unsafe utimes(entry.path, nil) }
+
+    /// Opens an entry's part for more, or anew.
+    func writer(to entry: Entry, anew: Bool = false) throws -> PartWriter {
+        let flags = O_WRONLY | O_CREAT | O_APPEND | (anew ? O_TRUNC : 0)
+        return PartWriter(try OwnedDescriptor(opening: entry.part, flags), size: entry.partSize, store: self)
+    }
+
+    func requireRoom(for byteCount: Int64) throws {
+        let free = try FileSystem.space(at: folder).available
+        guard byteCount > (free - reserve).rawValue else { return }
+        throw FileProblem(
+            "\(free) are free in \(folder), too little for \(ByteCount.bytes(byteCount)) more; make room on that node"
+        )
+    }
+
+    /// Gives a complete part its name, which is returned; it is deleted when it is not what is expected.
+    @discardableResult
+    func settle(_ entry: Entry, of owner: UserID, expecting expected: String?) async throws -> String {
+        try await tryOnThread { [self] in
+            let digest = try RunningDigest.of(file: entry.part)
+            guard digest == expected ?? digest else {
+                try FileSystem.removeAll(entry.part)
+                throw FileProblem("its SHA-256 is \(digest), not \(expected ?? "")")
+            }
+            let named = self.entry(digest, of: owner)
+            let file = try OwnedDescriptor(opening: entry.part, O_RDONLY)
+            // Containers see this very file.
+            _ = fchmod(file.rawValue, 0o644)
+            try file.synchronize(path: entry.part)
+            try FileSystem.createFolder(named.path, mode: 0o700)
+            if named.hasContent {
+                try FileSystem.removeAll(entry.part)
+            } else {
+                try FileSystem.move(entry.part, to: named.content)
+            }
+            touch(named)
+            return digest
+        }
+    }
+
+    // MARK: Forms of a content
+
+    /// A copy that can be run: links to one file have one mode.
+    func executable(_ entry: Entry) async throws -> String {
+        try await form("executable", of: entry) { path in
+            try requireRoom(for: FileSystem.status(entry.content)?.size.rawValue ?? 0)
+            try await tryOnThread {
+                try OwnedDescriptor(opening: entry.content, O_RDONLY).copy(
+                    to: FileSystem.create(path, mode: 0o755),
+                    path: path
+                )
+            }
+        }
+    }
+
+    /// The folder with what an archive holds, readable for all.
+    func unpacked(_ entry: Entry) async throws -> String {
+        try await form("unpacked", of: entry) { path in
+            try requireRoom(for: FileSystem.status(entry.content)?.size.rawValue ?? 0)
+            try FileSystem.createFolder(path)
+            let isZip = try OwnedDescriptor(opening: entry.content, O_RDONLY).read(upTo: 4) == [0x50, 0x4B, 3, 4]
+            let tar = [
+                "--extract", "--file", entry.content, "--directory", path, "--no-same-owner", "--no-same-permissions",
+            ]
+            try await withThrowingTaskGroup { group in
+                group.addTask(name: "file.unpack") {
+                    try await Self.run(
+                        isZip
+                            ? .tool("unzip", ["-qqo", entry.content, "-d", path]) : .tool("tar", tar)
+                    )
+                }
+                // A small archive can hold more than any disk.
+                group.addTask(name: "file.unpack.room") {
+                    while true {
+                        try await Task.sleep(for: .milliseconds(100))
+                        try self.requireRoom(for: 0)
+                    }
+                }
+                defer { group.cancelAll() }
+                try await group.next()
+            }
+            try await Self.run(.tool("chmod", ["-R", "u+w,a+rX,go-w,a-s", path]))
+        }
+    }
+
+    private func form(_ name: String, of entry: Entry, make: (String) async throws -> Void) async throws -> String {
+        try await holding(entry) {
+            let (path, draft) = ("\(entry.path)/\(name)", "\(entry.path)/draft")
+            if FileSystem.exists(path) { return path }
+            try FileSystem.removeAll(draft)
+            defer { try? FileSystem.removeAll(draft) }
+            try await make(draft)
+            try await Self.run(.tool("sync", ["--file-system", draft]))
+            try FileSystem.move(draft, to: path)
+            return path
+        }
+    }
+
+    private static func run(_ command: ProgramCommand) async throws {
+        let result = try await ProcessRunner.run(command, timeout: .seconds(6 * 3600))
+        guard !result.isSuccess else { return }
+        let complaint = result.complaint.split(separator: "\n").first ?? "it took too long"
+        throw FileProblem(
+            "\(command.program) cannot unpack it (\(complaint.prefix(200))); see that it is a whole tar or zip"
+        )
+    }
+
+    // MARK: Room
+
+    /// Deletes what was not used for a week, and the longest unused beyond the limit; it blocks its thread.
+    func collect(keeping needed: Set<Entry>, now: Timestamp) {
+        var unneeded: [(entry: Entry, used: Timestamp, size: ByteCount)] = []
+        for owner in (try? FileSystem.list(folder)) ?? [] {
+            for name in (try? FileSystem.list("\(folder)/\(owner)")) ?? [] {
+                let entry = entry(name, of: UserID(rawValue: owner))
+                // So it stays for a while after its last job, which may be restarted.
+                if needed.contains(entry) { touch(entry) }
+                guard !needed.contains(entry), let used = FileSystem.status(entry.path)?.modified else { continue }
+                let size = (try? FileSystem.tree(at: entry.path))?.reduce(ByteCount.zero) { $0 + $1.status.size }
+                unneeded.append((entry, used, size ?? .zero))
+            }
+        }
+        var total = unneeded.reduce(ByteCount.zero) { $0 + $1.size }
+        for (entry, used, size) in unneeded.sorted(by: { $0.used < $1.used })
+        where now - used > (total > limit ? Self.spared : Self.retention)
+            && busy.withLock({ $0.insert(entry).inserted })
+        {
+            defer { busy.withLock { _ = $0.remove(entry) } }
+            // Under another name first: half a folder must never be taken for a whole one.
+            let trash = "\(FileSystem.parent(of: entry.path))/removed-\(UInt64.random(in: 0 ... .max))"
+            guard FileSystem.status(entry.path)?.modified == used, (try? FileSystem.move(entry.path, to: trash)) != nil
+            else { continue }
+            try? FileSystem.removeAll(trash)
+            total = total - size
+        }
+    }
+}
+
+/// Adds to the part of an entry while the disk has room.
+final class PartWriter: Sendable {
+    private let file: OwnedDescriptor
+    private let store: FileStore
+    private let written: Atomic<Int64>
+
+    fileprivate init(_ file: consuming OwnedDescriptor, size: Int64, store: FileStore) {
+        self.file = file
+        self.store = store
+        written = Atomic(size)
+    }
+
+    /// Of the whole part.
+    var size: Int64 { written.load(ordering: .relaxed) }
+
+    func append(_ bytes: [UInt8]) throws {
+        let (before, after) = written.add(Int64(bytes.count), ordering: .relaxed)
+        // Once for each 4 MiB.
+        if before >> 22 != after >> 22 { try store.requireRoom(for: 0) }
+        try file.write(bytes)
+    }
+}

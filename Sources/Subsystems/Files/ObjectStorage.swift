@@ -1,0 +1,218 @@
+import JobModel
+import Digests
+import FoundationEssentials
+import Glibc
+import LinuxSystem
+import Providers
+import Synchronization
+
+/// S3-compatible storage, as a user's secret describes it.
+struct ObjectStorage: Sendable {
+    /// A larger file goes in parts of at least this size, and a break costs one of them.
+    var partBytes: Int64 = 64 << 20
+
+    /// The error codes with a status below 500 that AWS's clients retry.
+    static let transientCodes: Set = [
+        "RequestTimeout", "RequestTimeoutException", "PriorRequestNotComplete", "BadDigest", "SlowDown", "Throttling",
+        "ThrottlingException", "ThrottledException", "RequestThrottled", "RequestThrottledException",
+        "TooManyRequestsException", "RequestLimitExceeded", "BandwidthLimitExceeded",
+    ]
+
+    private let key: AWSKey
+    private let region: String
+    private let endpoint: String
+    /// The answer that named the bucket's real region, so that later requests go there at once.
+    private let redirection = Shared<HTTPAnswer?>(nil)
+
+    /// Reads lines `NAME=text` with the variables of AWS's programs.
+    init(secret: [UInt8], named name: String) throws {
+        var values: [String: String] = [:]
+        for line in ((try? SavedText.read(secret)) ?? "").split(separator: "\n") {
+            let parts = line.trimmingPrefix("export ").split(separator: "=", maxSplits: 1)
+            let words = parts.map { String($0.filter { !$0.isWhitespace && !"\"'".contains($0) }) }
+            if words.count == 2 { values[words[0].uppercased()] = words[1] }
+        }
+        region = values["AWS_REGION"] ?? values["AWS_DEFAULT_REGION"] ?? values["REGION"] ?? "us-east-1"
+        let address = values["AWS_ENDPOINT_URL_S3"] ?? values["AWS_ENDPOINT_URL"] ?? values["ENDPOINT_URL"]
+        guard let key = AWSKey(variables: values), isLabel(region.lowercased()),
+            let endpoint = baseURL(address ?? Self.awsEndpoint(of: region))
+        else {
+            throw FileProblem(
+                "the secret '\(name)' needs the lines AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=..., and may have "
+                    + "AWS_REGION=... and AWS_ENDPOINT_URL=https://...; store it anew with `godwit secret set \(name)`"
+            )
+        }
+        (self.key, self.endpoint) = (key, endpoint)
+    }
+
+    /// `query` is sorted and escaped: libcurl before 8.3 signs it as it stands.
+    func request(_ method: String, _ place: StoragePlace, query: String = "") -> HTTPRequest {
+        let path = "\(place.bucket)/\(place.key)".utf8.split(separator: UInt8(ascii: "/"))
+            .map { percentEncoded(String(decoding: $0, as: UTF8.self)) }.joined(separator: "/")
+        var request = HTTPRequest(method, "\(endpoint)/\(path)\(query.isEmpty ? "" : "?")\(query)")
+        request.headers["x-amz-content-sha256"] = "UNSIGNED-PAYLOAD"
+        request.headers["x-amz-security-token"] = key.sessionToken
+        request.signature = .init(scope: "\(region):s3", key: key.id, secret: key.secret)
+        return redirection.value.withLock { $0 }.flatMap { Self.redirect(request, after: $0) } ?? request
+    }
+
+    private static func awsEndpoint(of region: String) -> String {
+        "https://s3.\(region).amazonaws.com\(region.hasPrefix("cn-") ? ".cn" : "")"
+    }
+
+    /// A request to S3, signed anew for the region that a refusal names; nil if that names no other.
+    ///
+    /// Only AWS's own endpoint changes with the region. An answer never chooses the host.
+    static func redirect(_ request: HTTPRequest, after answer: HTTPAnswer) -> HTTPRequest? {
+        guard [301, 302, 307, 400].contains(answer.status),
+            let old = request.signature?.scope.split(separator: ":").first,
+            let region = answer.headers["x-amz-bucket-region"] ?? answer.element("Region"), region != old,
+            isLabel(region.lowercased())
+        else { return nil }
+        var again = request
+        again.signature?.scope = "\(region):s3"
+        for endpoint in [awsEndpoint(of: String(old)), "https://s3.amazonaws.com"]
+        where request.url.hasPrefix(endpoint + "/") {
+            again.url = awsEndpoint(of: region) + request.url.dropFirst(endpoint.count)
+        }
+        return again
+    }
+
+    /// Sends the request that `make` gives, which is called for each try since a body can be read only once.
+    private func send(
+        through http: any HTTPClient,
+        _ persistence: Persistence,
+        accepting statuses: [Int] = [],
+        _ make: () throws -> HTTPRequest
+    ) async throws -> HTTPAnswer {
+        func ask(_ request: HTTPRequest) async throws -> HTTPAnswer {
+            do throws(ProviderError) { return try await http.send(request) } catch {
+                try Task.checkCancellation()
+                throw FileProblem(error)
+            }
+        }
+        return try await persistence.run {
+            let request = try make()
+            var answer = try await ask(request)
+            if Self.redirect(request, after: answer) != nil {
+                redirection.value.withLock { [answer] in $0 = answer }
+                answer = try await ask(make())
+            }
+            // The end of an upload can fail with status 200.
+            guard answer.isSuccess && answer.element("Code") == nil || statuses.contains(answer.status) else {
+                throw FileProblem(answer)
+            }
+            return answer
+        }
+    }
+
+    /// Throws unless objects can be written below a prefix.
+    ///
+    /// It begins an upload and aborts it, which leaves no object and needs no right to list or delete.
+    func probe(_ prefix: StoragePlace, through http: any HTTPClient, _ persistence: Persistence) async throws {
+        let place = prefix.appending(JobOutput.streamNames.output)
+        // Storage without multipart uploads may still take small files.
+        let answer = try await send(through: http, persistence, accepting: [405, 501]) { post(place, "uploads=", "") }
+        if let id = answer.element("UploadId") {
+            await abort("uploadId=" + percentEncoded(id), at: place, through: http)
+        }
+    }
+
+    private func post(_ place: StoragePlace, _ query: String, _ body: String) -> HTTPRequest {
+        var request = request("POST", place, query: query)
+        (request.body, request.headers["Content-Type"]) = (body, "application/octet-stream")
+        return request
+    }
+
+    /// In a task of its own, so that it is sent after a cancellation too: parts are paid for.
+    private func abort(_ upload: String, at place: StoragePlace, through http: any HTTPClient) async {
+        let request = request("DELETE", place, query: upload)
+        let sending = Task(name: "storage.abort") { _ = try? await http.send(request) }
+        let limit = Task(name: "storage.abort.limit") {
+            try await Task.sleep(for: .seconds(5))
+            sending.cancel()
+        }
+        await sending.value
+        limit.cancel()
+    }
+
+    /// Stores a file; the object appears whole or not at all.
+    func put(
+        _ path: String,
+        at place: StoragePlace,
+        through http: any HTTPClient,
+        _ persistence: Persistence,
+        sent: (Int64) -> Void
+    ) async throws {
+        func put(_ part: Range<Int64>, query: String = "") async throws -> HTTPAnswer {
+            let checksum = try await tryOnThread { try Self.checksum(path, part) }
+            let answer = try await send(through: http, persistence) {
+                var request = request("PUT", place, query: query)
+                (request.source, request.headers["Content-MD5"]) = (try Self.source(path, part), checksum)
+                return request
+            }
+            sent(part.upperBound - part.lowerBound)
+            return answer
+        }
+        func post(_ query: String, _ body: String) async throws -> HTTPAnswer {
+            try await send(through: http, persistence) { self.post(place, query, body) }
+        }
+        let size = FileSystem.status(path)?.size.rawValue ?? 0
+        guard size > partBytes else {
+            _ = try await put(0..<size)
+            return
+        }
+        // The bounds of S3.
+        guard size <= 5 << 40 else { throw FileProblem("an object has at most 5 TiB; write smaller files") }
+        let length = max(partBytes, size / 10_000 + 1)
+        let upload = "uploadId=" + percentEncoded(try await post("uploads=", "").element("UploadId") ?? "")
+        do {
+            var parts = ""
+            for (number, start) in zip(1..., stride(from: 0, to: size, by: Int(length))) {
+                let answer = try await put(start..<min(start + length, size), query: "partNumber=\(number)&\(upload)")
+                let tag = answer.headers["etag"] ?? ""
+                parts += "<Part><PartNumber>\(number)</PartNumber><ETag>\(tag)</ETag></Part>"
+            }
+            _ = try await post(upload, "<CompleteMultipartUpload>\(parts)</CompleteMultipartUpload>")
+        } catch {
+            await abort(upload, at: place, through: http)
+            throw error
+        }
+    }
+
+    /// `Content-MD5` is the one checksum that all S3-compatible servers know, and it satisfies Object Lock.
+    private static func checksum(_ path: String, _ part: Range<Int64>) throws -> String {
+        let (reader, digest) = (try PartReader(path, part), try RunningDigest(.md5))
+        while case let bytes = try reader.read(upTo: 1 << 20), !bytes.isEmpty { digest.update(bytes) }
+        return Data(digest.bytes()).base64EncodedString()
+    }
+
+    private static func source(
+        _ path: String,
+        _ part: Range<Int64>
+    ) throws -> (byteCount: Int64, read: @Sendable (Int) -> [UInt8]?) {
+        let reader = try PartReader(path, part)
+        return (part.upperBound - part.lowerBound, { try? reader.read(upTo: $0) })
+    }
+}
+
+/// Reads some bytes of a file, piece by piece.
+final class PartReader: Sendable {
+    private let file: OwnedDescriptor
+    private let left: Mutex<Int64>
+
+    init(_ path: String, _ part: Range<Int64>) throws {
+        file = try OwnedDescriptor(opening: path, O_RDONLY | O_NOFOLLOW)
+        left = Mutex(part.upperBound - part.lowerBound)
+        try file.seek(to: part.lowerBound)
+    }
+
+    /// Empty at the end.
+    func read(upTo count: Int) throws -> [UInt8] {
+        try left.withLock { left in
+            let bytes = left == 0 ? [] : try file.read(upTo: Int(min(Int64(count), left)))
+            left -= Int64(bytes.count)
+            return bytes
+        }
+    }
+}

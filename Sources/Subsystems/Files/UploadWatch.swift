@@ -1,0 +1,29 @@
+import JobModel
+import ClusterState
+
+/// Tells a voter which jobs may have uploads that it lacks, without visiting every live job each time.
+struct UploadWatch {
+    private static let retryPause = Duration.seconds(60)
+
+    private var seen: ClusterState?
+    private var failed: Set<JobID> = []
+    private var nextRetry: ContinuousClock.Instant?
+
+    /// All jobs with files at the first call; later the new ones, and after a pause those that failed.
+    mutating func jobsToCheck(in state: ClusterState, now: ContinuousClock.Instant) -> [JobRecord] {
+        defer { seen = state }
+        guard let seen else { return Array(state.jobs(in: .needingFiles)) }
+        var due: Set<JobID> = []
+        if let nextRetry, nextRetry <= now { (due, failed, self.nextRetry) = (failed, [], nil) }
+        guard state.count(of: .needingFiles) > 0 else { return [] }
+        due.formUnion(state.changedJobs(since: seen).filter { seen.job($0)?.needsFiles != true })
+        return due.sorted().compactMap { state.job($0) }.filter(\.needsFiles)
+    }
+
+    /// Has these jobs checked again within a minute.
+    mutating func retry(_ jobs: [JobID], now: ContinuousClock.Instant) {
+        guard !jobs.isEmpty else { return }
+        failed.formUnion(jobs)
+        nextRetry = nextRetry ?? now + Self.retryPause
+    }
+}

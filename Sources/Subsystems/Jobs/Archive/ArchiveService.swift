@@ -1,0 +1,115 @@
+import SubsystemCore
+import JobModel
+import ClusterState
+import ControlMessages
+import FoundationEssentials
+package import Logging
+import Methods
+package import Peers
+import Raft
+package import Replication
+import ServiceLifecycle
+package import Storage
+import SwiftProtobuf
+
+/// Fetches the archived jobs that this agent lacks, and gives others what they lack.
+///
+/// Only voters are asked: a worker's word on the jobs of others counts for nothing.
+package actor ArchiveService: Service {
+    /// A job as it travels.
+    private struct Parcel: Codable {
+        var job: ArchivedJob
+        var decisions: [NumberedDecision]
+    }
+
+    private let replica: Replica
+    private let store: any StateStoring
+    private let link: any PeerLink
+    private let logger: Logger
+    /// Up to this number nothing is missing.
+    private var complete: UInt64 = 0
+    /// Looks in a row at which every voter lacked the same; one of them may just be fetching it.
+    private var vainLooks = 0
+
+    private static let patience = 30
+    private static let replyLimits = (jobs: 200, bytes: 900 << 10)
+
+    package init(replica: Replica, store: any StateStoring, link: any PeerLink, logger: Logger) {
+        (self.replica, self.store, self.link, self.logger) = (replica, store, link, logger)
+    }
+
+    package func run() async throws {
+        await repeatUntilShutdown(every: .seconds(2), unless: replica.idleBackoff) {
+            await self.look()
+            return await self.replica.state.lastArchived > self.complete ? nil : .jobs
+        }
+    }
+
+    private func look() async {
+        let last = await replica.state.lastArchived
+        guard last > complete else { return }
+        do {
+            var hadGaps = false
+            while let gap = try await replica.archiveGaps().ranges.last {
+                guard try await narrow(gap) else { return }
+                (vainLooks, hadGaps) = (0, true)
+            }
+            if hadGaps { logger.notice("archive.fetched") }
+            complete = last
+        } catch {
+            logger.debug("archive.fetch.failed", metadata: ["error": "\(error)"])
+        }
+    }
+
+    /// Settles some numbers of a gap; false when that takes another look.
+    private func narrow(_ gap: Range<UInt64>) async throws -> Bool {
+        let (state, group) = (await replica.state, await replica.status)
+        let voters = group.membership.voters.filter { $0 != group.member }.compactMap {
+            state.node(withMember: $0.rawValue)
+        }
+        let request = WireArchiveFetchRequest.with { ($0.first, $0.beyond) = (gap.lowerBound, gap.upperBound) }
+        var failure: (any Error)?
+        var batch = StateBatch()
+        for voter in voters.shuffled() where batch.settled.isEmpty {
+            do {
+                let reply = try await link.call(.archiveFetch, request, on: voter.node)
+                guard gap.contains(reply.first), reply.first < reply.beyond else { continue }
+                let range = reply.first..<min(reply.beyond, gap.upperBound)
+                let parcels = try reply.jobs.map { try StateCoding.decode(Parcel.self, from: Array($0)) }
+                    .filter { range.contains($0.job.number) }
+                (batch.archived, batch.settled) = (parcels.map(\.job), [range])
+                batch.decisions = parcels.flatMap(\.decisions).filter { $0.sequence <= state.lastDecision }
+            } catch { failure = error }
+        }
+        if batch.settled.isEmpty {
+            if let failure { throw failure }
+            vainLooks += 1
+            guard vainLooks >= Self.patience else { return false }
+            logger.warning("archive.lost", metadata: ["jobs": "\(gap.count)", "reason": "no voter has them"])
+            batch.settled = [gap]
+        }
+        try await store.commit(batch)
+        return true
+    }
+
+    func answer(_ request: WireArchiveFetchRequest) async throws -> WireArchiveFetchReply {
+        let archive = await replica.archive()
+        let wanted = RangeSet(request.first..<max(request.first, request.beyond))
+        var reply = WireArchiveFetchReply()
+        guard let range = try await archive.settledNumbers().intersection(wanted).ranges.first else { return reply }
+        (reply.first, reply.beyond) = (range.lowerBound, range.upperBound)
+        var room = Self.replyLimits.bytes
+        for (rank, job) in try await archive.jobs(.numbers(range), limit: Self.replyLimits.jobs + 1).enumerated() {
+            let decisions = try await store.decisions(of: job.id, after: 0, limit: 500)
+            let bytes = try StateCoding.encode(Parcel(job: job, decisions: decisions))
+            room -= bytes.count
+            guard room >= 0, rank < Self.replyLimits.jobs else {
+                // One that fits into no frame is left out.
+                reply.beyond = job.number + (rank == 0 ? 1 : 0)
+                break
+            }
+            reply.jobs.append(Data(bytes))
+        }
+        return reply
+    }
+}

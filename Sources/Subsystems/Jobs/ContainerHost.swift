@@ -1,0 +1,274 @@
+package import Checkpointing
+package import JobModel
+package import ClusterState
+package import struct Containers.HeldFrames
+package import Copies
+package import ResourceSamples
+
+package import struct Containers.ContainerAlarm
+
+/// One incarnation of one job: what a container on a node is known by.
+package struct ContainerKey: Hashable, Comparable, Sendable, CustomStringConvertible {
+    var job: JobID
+    var incarnation: Incarnation
+
+    init(job: JobID, incarnation: Incarnation) { (self.job, self.incarnation) = (job, incarnation) }
+
+    package static func < (left: Self, right: Self) -> Bool {
+        (left.job, left.incarnation) < (right.job, right.incarnation)
+    }
+
+    package var description: String { "\(job)-\(incarnation)" }
+}
+
+/// What a container needs to start, apart from its image.
+package struct ContainerPlan: Sendable, Equatable {
+    var key: ContainerKey
+    var specification: JobSpecification
+    /// The guarantee to start with.
+    var allocation: VCPUCount
+    /// The hard ceiling that holds now.
+    var cpuLimit: VCPUCount?
+    /// The memory limit that holds now.
+    var memoryLimit: ByteCount?
+    /// Indexes of the GPU devices that it may use.
+    var devices: [Int]
+    /// The network of its own; nil means the node's.
+    var network: ContainerNetwork?
+    /// Whether what arrives for a restored container goes on being held until ``ContainerHost/unlockNetwork(_:)``.
+    var staysLocked = false
+    /// Whether it is frozen when the node's lease expires; see `LeaseFile`.
+    var isFenced: Bool
+    /// What of the node it may use, and as whom; nil for a job that is bound to no account.
+    var securityContext: SecurityContext?
+    /// The array that the job is a task of.
+    var array: JobID?
+
+    init(
+        key: ContainerKey,
+        specification: JobSpecification,
+        allocation: VCPUCount,
+        cpuLimit: VCPUCount?,
+        memoryLimit: ByteCount?,
+        devices: [Int] = [],
+        network: ContainerNetwork? = nil,
+        isFenced: Bool = false,
+        securityContext: SecurityContext? = nil
+    ) {
+        self.key = key
+        self.specification = specification
+        self.allocation = allocation
+        self.cpuLimit = cpuLimit
+        self.memoryLimit = memoryLimit
+        self.devices = devices
+        self.network = network
+        self.isFenced = isFenced
+        self.securityContext = securityContext
+    }
+}
+
+/// What became of the memory that a container did not have yet when it ran.
+package struct PostCopyResult: Sendable, Equatable {
+    /// How it ended.
+    enum End: Sendable, Equatable {
+        case complete
+        /// The container ended of its own before all was there.
+        case containerEnded
+        /// The container was killed before it could see anything in its place.
+        case failed(RestoreProblem)
+    }
+
+    var end: End
+    /// What was handed out.
+    var bytes: ByteCount
+    /// From the beginning of the restore.
+    var duration: Duration
+
+    init(end: End, bytes: ByteCount, duration: Duration) {
+        (self.end, self.bytes, self.duration) = (end, bytes, duration)
+    }
+}
+
+/// The memory of a container that stands still here while its job goes on elsewhere, page by page, or is about to.
+package protocol HeldMemory: PageSource {
+    /// All of it is where the job runs: lets go of the container, which is not to run any more.
+    func complete() async throws
+    /// Lets go of the container, which is as it was and stands still until it is thawed.
+    func abort() async
+}
+
+/// A start that came to nothing because the node's lease had ended: the job's container was taken from it, and did not
+/// fail.
+struct StartFenced: Error {}
+
+/// A memory limit that the kernel does not take, because more is in use and cannot be given back; the old one holds.
+struct MemoryLimitRefused: Error, CustomStringConvertible {
+    var description: String
+}
+
+/// What became of a container's output.
+package struct OutputReport: Sendable {
+    /// The entries of `output.paths` that selected nothing.
+    var missing: [String] = []
+    /// What else is not stored as the job asked, one sentence each.
+    var warnings: [String] = []
+    /// Whether `stdout` and `stderr` have all that the job printed.
+    var hasWholeLog = true
+    /// Why it was not stored; nil when it was.
+    var failure: String?
+    /// Whether the node keeps it instead.
+    var isKept = false
+
+    /// Of output that was stored whole.
+    package init() {}
+}
+
+/// A container that an agent found when it started.
+package struct FoundContainer: Sendable, Equatable {
+    /// What it is doing.
+    enum State: Sendable, Equatable {
+        case running
+        /// It ended while no agent looked.
+        case ended(ContainerExit)
+    }
+
+    var key: ContainerKey
+    var state: State
+    /// When it ended, where that is known.
+    var endedAt: Timestamp?
+    /// Indexes of the GPU devices that it was given.
+    var devices: [Int]
+    /// The job's move for which it stands still, when it may have been handed over: it was not thawed.
+    var heldMove: UInt64?
+    /// Whether anything of it may have run.
+    var mayHaveRun: Bool
+
+    init(
+        key: ContainerKey,
+        state: State,
+        endedAt: Timestamp? = nil,
+        devices: [Int] = [],
+        heldMove: UInt64? = nil,
+        mayHaveRun: Bool = true
+    ) {
+        (self.key, self.state, self.endedAt) = (key, state, endedAt)
+        (self.devices, self.heldMove, self.mayHaveRun) = (devices, heldMove, mayHaveRun)
+    }
+}
+
+/// The containers of one node: the boundary between the agent's decisions and runc, CRIU and cgroups.
+///
+/// `SystemContainerHost` is the real one, `SimulatedContainerHost` (in the tests) the in-memory twin. Every call is
+/// about one container; calls about different containers may run at once. Errors say what failed, why, and what to do,
+/// in one line.
+package protocol ContainerHost: CheckpointHost, MigrationHost, NetworkHost {
+    /// Every container that exists on the node, whoever started it; what is half-made is removed first.
+    func adopt() async throws -> [FoundContainer]
+    /// The first of these files and folders, of which containers are made or which they mount, that is not there; nil
+    /// when all are, or when that cannot be found out soon.
+    func missing(of paths: [String]) async -> String?
+    /// Makes and starts a container; afterwards it runs, or nothing of it exists.
+    ///
+    /// Throws ``StartFenced`` when the node has no right to run it for the time being.
+    func start(_ plan: ContainerPlan) async throws
+    /// Makes a container from images in memory and a captured writable layer (nil: empty); all or nothing, as `start`.
+    ///
+    /// A memory limit that the container does not fit into is left out.
+    ///
+    /// With `pages` it runs before that memory is there: see ``memoryArrival(of:)``.
+    func restore(_ plan: ContainerPlan, images: String, layer: String?, pages: (any PageSource)?) async throws
+    /// Whether a container whose restore failed may have run for a moment: what it did then cannot be taken back.
+    func mayHaveRun(_ key: ContainerKey) -> Bool
+    /// Why containers cannot run before their memory is there on this node; nil when they can.
+    var lazyRestoreObstacle: String? { get }
+    /// Waits until a container's memory has arrived, or cannot; nil when it waits for none.
+    func memoryArrival(of key: ContainerKey) async -> PostCopyResult?
+    /// Waits for the end of a container's first process; returns at once when it is over already.
+    ///
+    /// What it returns to a task that was cancelled means nothing.
+    func exit(of key: ContainerKey) async -> ContainerExit
+    /// Asks it to end, and makes it end after the grace; returns when it is gone, at once when it is gone already. A
+    /// frozen container is thawed first.
+    func stop(_ key: ContainerKey, grace: Duration) async throws
+    /// Stores the output of a container that has ended, or keeps it; may be repeated.
+    func storeOutput(
+        of key: ContainerKey,
+        for job: JobRecord,
+        under securityContext: SecurityContext?
+    ) async -> OutputReport
+    /// Deletes everything of a container that has ended, but not the job's logs.
+    func remove(_ key: ContainerKey) async throws
+    /// Deletes what is left of a job that is forgotten: its logs.
+    func forget(_ job: JobID) async throws
+    /// Jobs that keep an image in the cache.
+    func jobsWithImages() -> [JobID]
+    /// Lets go of the images of jobs that have ended, and shrinks the cache to its limit.
+    func releaseImages(of jobs: [JobID]) async
+    /// Jobs of which output is kept, whether anybody knows them or not.
+    func archivedJobs() async throws -> [JobID]
+
+    /// Reads the counters; nil when the cgroup is gone.
+    func sample(_ key: ContainerKey) -> CgroupSample?
+    /// Carries out a guarantee: one write to the cgroup.
+    func setAllocation(_ allocation: VCPUCount, of key: ContainerKey) throws
+    func setCPULimit(_ limit: VCPUCount?, of key: ContainerKey) throws
+    /// Sets or lifts it. Throws ``MemoryLimitRefused`` when the container needs more than that.
+    func setMemoryLimit(_ limit: ByteCount?, of key: ContainerKey) throws
+
+    /// Has it warned and killed at a moment, also when no agent runs then; nil is never.
+    func setAlarm(_ alarm: ContainerAlarm?, of key: ContainerKey) throws
+    /// Freezes it until this is taken back, also across ``adopt()``.
+    func setPaused(_ isPaused: Bool, of key: ContainerKey) async throws
+    func isPaused(_ key: ContainerKey) -> Bool
+
+    /// Freezes it because the node's lease has expired; nothing but ``thawAfterLease(_:)`` lets it run again.
+    func freezeForLease(_ key: ContainerKey) throws
+    /// The containers that are frozen so, by this agent or by their shims.
+    func frozenForLease() -> [ContainerKey]
+    /// Takes that freeze back; a paused container stays frozen.
+    func thawAfterLease(_ key: ContainerKey) throws
+}
+
+/// What checkpoints and restores need of a ``ContainerHost``.
+package protocol CheckpointHost: Sendable {
+    /// Says why this container cannot be checkpointed, before anything is touched; makes the folder for the images.
+    func prepareCheckpoint(_ key: ContainerKey, specification: JobSpecification) async throws -> CheckpointFolders
+    /// Stops every process and returns when all stand still.
+    func freeze(_ key: ContainerKey) async throws
+    func thaw(_ key: ContainerKey) async throws
+    /// Writes CRIU's images of a container that is frozen when `whenReady` returns, and leaves it so. Cancelling the
+    /// task ends CRIU.
+    func dump(
+        _ key: ContainerKey,
+        into folders: CheckpointFolders,
+        specification: JobSpecification,
+        whenReady: @escaping DumpPause
+    ) async throws
+    /// Archives the writable layer of a frozen container; false when it is empty.
+    func captureLayer(_ key: ContainerKey, into folders: CheckpointFolders) async throws -> Bool
+    /// Folders for a restore's images.
+    func makeRestoreFolders(_ key: ContainerKey) async throws -> CheckpointFolders
+    /// Deletes images and archive.
+    func removeFolders(_ folders: CheckpointFolders) async
+}
+
+/// The network of a container that has one of its own; for all others these do nothing.
+///
+/// Each may be repeated. `Containers.docc`, The network of a container, says in which order a move needs them.
+package protocol NetworkHost: Sendable {
+    /// Holds what arrives from now on; `freeze` does so by itself, and `thaw` ends it.
+    func lockNetwork(_ key: ContainerKey) async throws
+    /// Ends the part of this node in the container's network, and returns what was held.
+    func handOverNetwork(_ key: ContainerKey) async throws -> HeldFrames
+    /// Lets nothing more of the container out, so that its peers do not hear of its end.
+    func cutNetwork(_ key: ContainerKey) async throws
+    /// Gives the container what was held elsewhere.
+    func inject(_ held: HeldFrames, into key: ContainerKey) async throws
+    /// Tells everybody on the bridges that the container is here.
+    func announce(_ key: ContainerKey) async throws
+    /// Gives the container what was held here, and lets what comes reach it.
+    func unlockNetwork(_ key: ContainerKey) async throws
+}
+
+/// What a dump waits for before it needs its container frozen; an error calls the dump off.
+package typealias DumpPause = @Sendable () async throws -> Void

@@ -1,0 +1,35 @@
+package import JobModel
+package import Containers
+
+/// Gets a job what lies beyond its node, and takes its output there; `Files` has the real one.
+package protocol JobSupplier: Sendable {
+    /// The job's means to its image.
+    func imageAccess(of job: JobID) async -> ImageAccess
+    /// All files of a container that starts, and `environment` with the job's secrets.
+    func supplies(
+        of job: JobID,
+        environment: [JobSpecification.EnvironmentVariable]
+    ) async throws -> (files: [ContainerFile], environment: [JobSpecification.EnvironmentVariable])
+    /// The files that the job's checkpoints leave out.
+    func sharedFiles(of job: JobID) async throws -> [ContainerFile]
+    /// Puts the files of a folder into storage, and gives the links among them, which that cannot hold.
+    func store(_ folder: String, at place: StoragePlace, for job: JobID) async throws -> [String]
+}
+
+/// Of a host that is no part of an agent: it has no secrets and no other nodes.
+struct NoSupplier: JobSupplier {
+    private var lack: ContainerError {
+        ContainerError(.toolMissing, "Nothing fetches or stores files here.", remedy: "Run the job on an agent.")
+    }
+
+    func imageAccess(of job: JobID) async -> ImageAccess { ImageAccess() }
+
+    func supplies(
+        of job: JobID,
+        environment: [JobSpecification.EnvironmentVariable]
+    ) async throws -> (files: [ContainerFile], environment: [JobSpecification.EnvironmentVariable]) { throw lack }
+
+    func sharedFiles(of job: JobID) async throws -> [ContainerFile] { throw lack }
+
+    func store(_ folder: String, at place: StoragePlace, for job: JobID) async throws -> [String] { throw lack }
+}

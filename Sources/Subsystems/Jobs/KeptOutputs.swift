@@ -1,0 +1,145 @@
+package import JobModel
+package import ControlMessages
+import FoundationEssentials
+import Glibc
+import LinuxSystem
+import Methods
+package import Peers
+import SwiftProtobuf
+import Synchronization
+package import Transport
+
+/// The output that could not be stored and stays on this node: a folder for each container, and beside it a JSON file
+/// that describes it, since the output may outlast the job's record.
+package struct KeptOutputs: Sendable {
+    private static let pieceBytes = 256 << 10
+
+    private let stateFolder: String
+    private var root: String { stateFolder + "/kept-output" }
+
+    /// Those of an agent.
+    package init(stateFolder: String) { self.stateFolder = stateFolder }
+
+    /// Their identifiers, sorted.
+    package var ids: [String] {
+        guard FileSystem.exists(root) else { return [] }
+        return ((try? FileSystem.list(root)) ?? []).filter { !$0.hasSuffix(".json") && OutputFolders.isPlain($0) }
+    }
+
+    /// Where one is, or would be.
+    package func folder(of id: String) throws(RPCFailure) -> String {
+        guard OutputFolders.isPlain(id), !id.hasSuffix(".json") else {
+            throw RPCFailure(.invalid, "this is no id of kept output; `godwit output list` shows them")
+        }
+        return "\(root)/\(id)"
+    }
+
+    /// Describes one; for what release 0.4.0 kept, only as far as its folder tells.
+    package func description(of id: String) throws -> WireKeptOutput {
+        let path = try folder(of: id)
+        var kept = (try? WireKeptOutput(jsonString: FileSystem.readText(path + ".json"))) ?? WireKeptOutput()
+        if kept.id != id, let dash = id.lastIndex(of: "-") {
+            (kept.job, kept.incarnation) = (String(id[..<dash]), UInt32(id[dash...].dropFirst()) ?? 0)
+            (kept.sizeBytes, kept.keptUnixSeconds) = (
+                Self.size(of: path), FileSystem.status(path)?.modified.seconds ?? 0
+            )
+        }
+        kept.id = id
+        return kept
+    }
+
+    /// Moves a folder of the state folder here.
+    func keep(_ source: String, as description: WireKeptOutput) throws {
+        var kept = description
+        (kept.sizeBytes, kept.node) = (Self.size(of: source), "")
+        let path = try folder(of: kept.id)
+        try FileSystem.createFolder(root, mode: 0o700)
+        // On a full disk the output itself matters more.
+        try? FileSystem.writeAtomically(kept.jsonString(), to: path + ".json", mode: 0o600)
+        try FileSystem.move(source, to: path)
+    }
+
+    /// Deletes one; one that is gone is no error.
+    package func discard(_ id: String) async throws {
+        let path = try folder(of: id)
+        try await tryOnThread { for path in [path, path + ".json"] { try FileSystem.removeAll(path) } }
+    }
+
+    private static func size(of folder: String) -> UInt64 {
+        ((try? FileSystem.tree(at: folder)) ?? []).filter { $0.status.kind == .file }.reduce(0) {
+            min($0 + UInt64(clamping: $1.status.size.rawValue), 1 << 62)
+        }
+    }
+
+    // MARK: Transfer
+
+    /// Hands out one as a folder that has its identifier for a name.
+    package func send(_ id: String, _ emit: (WireKeptOutputPiece) async throws -> Void) async throws {
+        let path = try folder(of: id)
+        for entry in try await tryOnThread({ try FileSystem.tree(at: path) }) {
+            var piece = WireKeptOutputPiece.with { ($0.path, $0.mode) = (id + entry.path, entry.status.mode) }
+            switch entry.status.kind {
+            case .other: continue
+            case .folder: piece.kind = .folder
+            case .symbolicLink:
+                (piece.kind, piece.data) = (.link, Data((FileSystem.linkTarget(path + entry.path) ?? "").utf8))
+            case .file: piece.kind = .file
+            }
+            try await emit(piece)
+            guard piece.kind == .file else { continue }
+            let file = try OwnedDescriptor(opening: path + entry.path, O_RDONLY | O_NOFOLLOW)
+            while case let bytes = try file.read(upTo: Self.pieceBytes), !bytes.isEmpty {
+                try await emit(.with { $0.data = Data(bytes) })
+            }
+        }
+    }
+
+    /// Moves all that a node keeps to this one.
+    package func takeAll(from node: NodeID, through link: any PeerLink) async throws {
+        // A reply holds only the oldest.
+        while case let outputs = try await link.call(.keptOrder, .init(), on: node).outputs, !outputs.isEmpty {
+            for kept in outputs { try await take(kept, from: node, through: link) }
+        }
+    }
+
+    /// Moves one to this node; the other node deletes its copy only when this one's is on disk.
+    package func take(_ kept: WireKeptOutput, from node: NodeID, through link: any PeerLink) async throws {
+        var order = WireKeptOutputOrder.with { $0.id = kept.id }
+        // An earlier try may have come so far.
+        if try !FileSystem.exists(folder(of: kept.id)) {
+            let arriving = OutputFolders(stateFolder: stateFolder).newArrival(from: node)
+            defer { try? FileSystem.removeAll(arriving) }
+            try FileSystem.createFolder(arriving, mode: 0o700)
+            let receiver = Receiver(root: arriving)
+            try await link.stream(.keptRead, order, from: node) { piece in
+                try OutputFolders.requireRoom(at: arriving)
+                try receiver.take(piece)
+            }
+            try await tryOnThread {
+                try receiver.writer.withLock { try $0.finish() }
+                guard FileSystem.status("\(arriving)/\(kept.id)")?.kind == .folder else {
+                    throw RPCFailure(.conflict, "node \(node) did not send the kept output \(kept.id)")
+                }
+                try keep("\(arriving)/\(kept.id)", as: kept)
+            }
+        }
+        order.step = .discard
+        _ = try await link.call(.keptOrder, order, on: node)
+    }
+
+    private final class Receiver: Sendable {
+        let writer: Mutex<TreeWriter>
+
+        init(root: String) { writer = Mutex(TreeWriter(root: root)) }
+
+        func take(_ piece: WireKeptOutputPiece) throws {
+            let kinds: [WireKeptOutputPiece.Kind: FileSystem.Status.Kind] = [
+                .file: .file, .folder: .folder, .link: .symbolicLink,
+            ]
+            try writer.withLock { writer in
+                guard piece.kind != .more else { return try writer.append(Array(piece.data)) }
+                try writer.add(kinds[piece.kind] ?? .other, at: piece.path, mode: piece.mode, bytes: Array(piece.data))
+            }
+        }
+    }
+}

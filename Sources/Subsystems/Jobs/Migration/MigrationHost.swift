@@ -1,0 +1,42 @@
+package import Checkpointing
+package import JobModel
+package import ClusterState
+package import Copies
+
+/// What moving a container needs of its host.
+package protocol MigrationHost: Sendable {
+    /// As `prepareCheckpoint`, for a dump that goes to another node and outlives this agent once it is marked;
+    /// `isLazy`: without the memory.
+    func prepareMigration(
+        _ key: ContainerKey,
+        specification: JobSpecification,
+        isLazy: Bool
+    ) async throws -> CheckpointFolders
+    /// As `dump`, without the memory, which is read from the container as long as that stands still.
+    ///
+    /// The folders say that they have no memory; see ``lacksMemory(_:)``. When this agent ends, whoever reads gets no
+    /// more, and the container is as it was.
+    func dumpLazily(
+        _ key: ContainerKey,
+        into folders: CheckpointFolders,
+        specification: JobSpecification,
+        whenReady: @escaping DumpPause
+    ) async throws -> any HeldMemory
+    /// Whether a dump was made without the memory.
+    func lacksMemory(_ folders: CheckpointFolders) -> Bool
+    /// Notes that the container of a dump may be another node's: `adopt` leaves it frozen and names the move.
+    func markHeld(_ folders: CheckpointFolders, move: UInt64) throws
+    /// What an agent before this one dumped and marked; nil when there is nothing.
+    func heldFolders(_ key: ContainerKey) -> CheckpointFolders?
+    /// Whether a dump has an archive of the writable layer.
+    func hasLayer(_ folders: CheckpointFolders) -> Bool
+    /// Reads what the page maps of a dump say that it has, and what it lacks.
+    func dumpedMemory(in images: String) throws -> DumpedMemory
+    /// Finds out whether a job can come here from another node, and gets its image, by its key when it has one.
+    func prepareArrival(
+        _ specification: JobSpecification,
+        of job: JobID,
+        _ facts: MigrationFacts,
+        under securityContext: SecurityContext?
+    ) async throws
+}

@@ -1,0 +1,80 @@
+package import JobModel
+package import Containers
+import ControlMessages
+package import ImageStore
+import Methods
+package import Peers
+import SwiftProtobuf
+
+extension Method<WireMigrationFetchRequest, WireMigrationFetchReply> {
+    /// Fetches what the source has of a job that moves to the caller.
+    static let migrationFetch = Self(
+        .migrationFetch,
+        place: .here,
+        right: .node,
+        on: .heldJob,
+        flow: .replies,
+        lane: .migrations,
+        lineage: .field(\.lineage)
+    )
+}
+
+extension Method<WireMigrationFramesRequest, WireMigrationFramesReply> {
+    /// Fetches what arrived at the source for the address of a job that is the caller's now.
+    static let migrationFrames = Self(
+        .migrationFrames,
+        place: .here,
+        right: .node,
+        on: .heldJob,
+        flow: .replies,
+        lane: .migrations,
+        lineage: .field(\.lineage)
+    )
+}
+
+extension Method<WireMigrationPagesRequest, WireMigrationPagesReply> {
+    /// Fetches memory that was left out of the dump.
+    ///
+    /// The bound of bandwidth may hold an answer back for long; a line that is dead is found out by the connection.
+    static let migrationPages = Self(
+        .migrationPages,
+        place: .here,
+        right: .node,
+        on: .heldJob,
+        lane: .migrations,
+        lineage: .field(\.lineage),
+        timeout: { _ in .seconds(120) }
+    )
+}
+
+/// Fetches jobs over the connections between agents.
+package struct PeerMigrationLink: MigrationLink {
+    let peers: any PeerLink
+
+    package init(peers: any PeerLink) {
+        self.peers = peers
+    }
+
+    package func fetchMigration(
+        _ request: MigrationRequest,
+        from node: NodeID,
+        receiving receive: @escaping @Sendable (MigrationPart) async throws -> Void
+    ) async throws {
+        try await peers.stream(.migrationFetch, request.wire, from: node) { try await receive(MigrationPart($0)) }
+    }
+
+    package func fetchFrames(
+        _ request: MigrationRequest,
+        from node: NodeID,
+        receiving receive: @escaping @Sendable (HeldFrames) async throws -> Void
+    ) async throws {
+        let wire = WireMigrationFramesRequest.with { ($0.job, $0.number) = (request.job.rawValue, request.number) }
+        try await peers.stream(.migrationFrames, wire, from: node, connectingWithin: .seconds(1)) {
+            try await receive(HeldFrames($0))
+        }
+    }
+
+    package func fetchPages(_ request: PagesRequest, from node: NodeID) async throws -> [DumpPiece] {
+        try await PagesReply.pieces(peers.call(.migrationPages, request.wire, on: node))
+    }
+}

@@ -1,0 +1,30 @@
+package import SubsystemCore
+import JobModel
+import ControlMessages
+import Methods
+import Peers
+import Transport
+
+extension Subsystem {
+    /// Moves running jobs between nodes: by order, to drain a node, and to save deadlines.
+    package static func migrations(endpoint: MigrationEndpoint, settings: NodeControllerSettings) -> Subsystem {
+        Subsystem(
+            "migrations",
+            routes: [
+                Route(streaming: .migrationFetch) { request, replies in
+                    let node = try replies.call.request.callingNode()
+                    try await endpoint.send(MigrationRequest(request), to: node) { try await replies.send($0.wire) }
+                },
+                Route(streaming: .migrationFrames) { request, replies in
+                    let node = try replies.call.request.callingNode()
+                    let move = MigrationRequest(job: JobID(rawValue: request.job), number: request.number)
+                    try await endpoint.frames.send(move, to: node) { try await replies.send($0.wire) }
+                },
+                Route(.migrationPages) { request, call in
+                    PagesReply.wire(try await endpoint.pages(PagesRequest(request), to: call.request.callingNode()))
+                },
+            ],
+            controllers: [DrainController(), RescueController(settings: settings)]
+        )
+    }
+}

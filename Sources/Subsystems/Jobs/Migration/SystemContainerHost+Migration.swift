@@ -1,0 +1,139 @@
+package import Checkpointing
+package import JobModel
+package import ClusterState
+import Containers
+package import Copies
+import LinuxSystem
+import ResourceSamples
+
+// What outlives an agent of a move, and what a job that comes here needs.
+extension SystemContainerHost: MigrationHost {
+    /// Ends the name of a folder with a dump that goes to another node.
+    static let migrationSuffix = "-migration"
+    /// In such a folder: that the container may have been handed over, and for which of the job's moves.
+    private static let markName = "held"
+    /// In such a folder: that the memory is not in it.
+    private static let lazyName = "lazy"
+
+    /// Containers that may have been handed over, with their moves.
+    func heldMoves() -> [ContainerID: UInt64] {
+        var found: [ContainerID: UInt64] = [:]
+        for name in (try? FileSystem.list(scratch)) ?? [] where name.hasSuffix(Self.migrationSuffix) {
+            let id = ContainerID(rawValue: String(name.dropLast(Self.migrationSuffix.count)))
+            guard id.parts != nil, let mark = try? FileSystem.readLine("\(scratch)/\(name)/\(Self.markName)") else {
+                continue
+            }
+            // One that cannot be read is one all the same: no move has the number 0, so it is settled through the log.
+            found[id] = UInt64(mark) ?? 0
+        }
+        return found
+    }
+
+    package func prepareMigration(
+        _ key: ContainerKey,
+        specification: JobSpecification,
+        isLazy: Bool
+    ) async throws -> CheckpointFolders {
+        let folders = try makeFolders(key, "migration")
+        do {
+            try await runtime.requireCheckpointable(
+                id(key),
+                tcpEstablished: specification.checkpoint.tcpEstablished,
+                in: folders.root,
+                withMemory: !isLazy
+            )
+            if isLazy { try FileSystem.writeAtomically("", to: "\(folders.root)/\(Self.lazyName)", mode: 0o600) }
+        } catch {
+            await removeFolders(folders)
+            throw error
+        }
+        return folders
+    }
+
+    package func dumpLazily(
+        _ key: ContainerKey,
+        into folders: CheckpointFolders,
+        specification: JobSpecification,
+        whenReady: @escaping DumpPause
+    ) async throws -> any HeldMemory {
+        let (_, memory) = try await runtime.dumpLazily(
+            id(key),
+            folder: folders.root,
+            tcpEstablished: specification.checkpoint.tcpEstablished,
+            whenReady: whenReady
+        )
+        do { try completeImages(of: key, in: folders) } catch {
+            await memory.abort()
+            throw error
+        }
+        return memory
+    }
+
+    package func lacksMemory(_ folders: CheckpointFolders) -> Bool {
+        FileSystem.exists("\(folders.root)/\(Self.lazyName)")
+    }
+
+    package func markHeld(_ folders: CheckpointFolders, move: UInt64) throws {
+        try FileSystem.writeAtomically("\(move)\n", to: "\(folders.root)/\(Self.markName)", mode: 0o600)
+    }
+
+    package func heldFolders(_ key: ContainerKey) -> CheckpointFolders? {
+        let folders = CheckpointFolders(root: "\(scratch)/\(key)\(Self.migrationSuffix)")
+        return FileSystem.exists("\(folders.root)/\(Self.markName)") ? folders : nil
+    }
+
+    package func hasLayer(_ folders: CheckpointFolders) -> Bool { FileSystem.exists(folders.layer) }
+
+    package func dumpedMemory(in images: String) throws -> DumpedMemory {
+        try ContainerRuntime.dumpedMemory(in: images)
+    }
+
+    /// What another node asks before it takes a job.
+    package func migrationFacts(of job: JobID) -> MigrationFacts {
+        let key = openContainers.filter { $0.job == job }.max()
+        let memory = key.flatMap { sample($0) }?.memory ?? .zero
+        return MigrationFacts(
+            image: jobImages.image(of: job),
+            memory: memory,
+            isLazy: MigrationFacts.isLazy(memory, obstacle: lazyRestoreObstacle)
+        )
+    }
+
+    package func prepareArrival(
+        _ specification: JobSpecification,
+        of job: JobID,
+        _ facts: MigrationFacts,
+        under securityContext: SecurityContext?
+    ) async throws {
+        try runtime.requireRestorable()
+        try securityContext?.check(specification)
+        try runtime.requireMounts(specification.mounts, under: securityContext)
+        for mount in specification.mounts where !FileSystem.exists(mount.source) {
+            throw ContainerError(
+                .settingInvalid,
+                "The folder \(mount.source), which the job has mounted, is not on this node.",
+                remedy: "Move the job only to where its mounted folders are."
+            )
+        }
+        let space = try FileSystem.space(at: scratch).available
+        guard facts.room <= space else {
+            throw ContainerError(
+                .diskFull,
+                "The job uses \(facts.memory) of memory, \(scratch) has room for \(space), and \(facts.room) are needed for the move.",
+                remedy: "Free memory, or give checkpoints.tmpfs more room."
+            )
+        }
+        // Now, while the job still runs.
+        _ = try await sharedFiles(of: job, specification)
+        let access = await supplier.imageAccess(of: job)
+        let prepared = try await images.prepare(
+            specification.image,
+            pinned: facts.image,
+            under: securityContext,
+            access: access
+        )
+        note(facts.image?.completed(by: prepared.pin) ?? prepared.pin, of: job, isStored: prepared.size > .zero)
+    }
+}
+
+extension FrozenMemory: HeldMemory {}

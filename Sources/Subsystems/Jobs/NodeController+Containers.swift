@@ -1,0 +1,213 @@
+import JobModel
+import ClusterState
+import CoreMetrics
+import Logging
+import Metrics
+import Replication
+import ResourceSamples
+import Telemetry
+import Transport
+
+// Starting, stopping and losing containers.
+extension NodeController {
+    func plan(_ record: JobRecord, _ key: ContainerKey) async -> ContainerPlan {
+        let securityContext = record.account == nil ? nil : await newestState.securityContext(of: record)
+        let routed = record.routedAddress == nil ? nil : await newestState.network.settings
+        // An agent that was restarted between the decision and the start knows of no promise yet.
+        let claim = claims[key.job] ?? claim(key.job, record.specification, memoryLimit: record.memoryLimit)
+        return ContainerPlan(
+            key: key,
+            specification: record.specification,
+            allocation: startAllocation(record),
+            cpuLimit: record.cpuLimit,
+            memoryLimit: record.memoryLimit,
+            devices: claim.devices,
+            network: record.address.map {
+                routed?.network(ofContainer: $0) ?? ContainerNetwork(address: $0, gateway: settings.network?.gateway)
+            },
+            isFenced: record.specification.onPartition == .stop,
+            securityContext: securityContext
+        )
+    }
+
+    func start(_ record: JobRecord, _ key: ContainerKey) {
+        operate(.start, on: record.id) { [self] in
+            let began = ContinuousClock.now
+            await decideForStart()
+            let plan = await plan(record, key)
+            // A task of its own, so that a start that waits for an image can be given up.
+            let making = Task(name: "container.start") {
+                var plan = plan
+                plan.array = record.isTask ? record.parent : nil
+                try plan.specification.start(with: await unsealed(record).environment + (record.flow?.variables ?? []))
+                try await host.start(plan)
+            }
+            await offerGivingUp(of: key.job) { _ in making.cancel() }
+            do {
+                try await making.value
+            } catch let failure as RPCFailure where failure.code == .unavailable {
+                // That no leader gave the environment is not the job's fault: the next look at it asks again.
+                logger.warning("job.start.postponed", metadata: ["job": "\(key.job)", "reason": "\(failure)"])
+                return
+            } catch is StartFenced {
+                await startFailed(key, .fenced)
+                return
+            } catch {
+                if let problem = settings.diskProblem() {
+                    await startWithoutRoom(key, "\(problem) (\(error))")
+                } else {
+                    await startFailed(key, error is CancellationError ? "it was being stopped" : "\(error)")
+                }
+                return
+            }
+            metrics.containerStart.record(duration: began.duration(to: .now))
+            await running(plan)
+        }
+    }
+
+    private func startFailed(_ key: ContainerKey, _ reason: String) async {
+        await startFailed(key, .notStarted(reason: reason))
+    }
+
+    /// The disk became full while a container was made: that is the node's fault, and another may take the job.
+    private func startWithoutRoom(_ key: ContainerKey, _ reason: String) async {
+        let sentence = "It could not be started on node \(node): \(reason)"
+        await report([.job(.note([Decision(time: now(), job: key.job, kind: .warned, sentence: sentence)]))])
+        await startFailed(key, .lost)
+    }
+
+    private func startFailed(_ key: ContainerKey, _ exit: ContainerExit) async {
+        logger.warning("job.start.failed", metadata: ["job": "\(key.job)", "reason": "\(exit.sentence)"])
+        await report([
+            .job(.exited(job: key.job, incarnation: key.incarnation, exit: exit, consumed: nil, time: now()))
+        ])
+    }
+
+    /// Takes note of a container that runs, and reports it.
+    ///
+    /// Whether a restored one has got its limits is seen when they are written once more.
+    func running(_ plan: ContainerPlan, isRestored: Bool = false) async {
+        let (cpuLimit, memoryLimit) = isRestored ? (nil, nil) : (plan.cpuLimit, plan.memoryLimit)
+        watch(plan.key, allocation: plan.allocation, cpuLimit: cpuLimit, memoryLimit: memoryLimit)
+        let moment = now()
+        // Before a leader is asked: there may be none.
+        if plan.specification.terms.longestRun != nil, let record = await newestState.job(plan.key.job) {
+            setAlarm(record, started: moment)
+        }
+        let outcome = await report(
+            takeUnwrittenChanges() + [
+                .job(.started(job: plan.key.job, incarnation: plan.key.incarnation, time: moment))
+            ]
+        )
+        if let refusal = outcome.last?.refusal {
+            // Somebody else's word is newer; this container has no right to run.
+            logger.warning("job.start.stale", metadata: ["job": "\(plan.key)", "reason": "\(refusal)"])
+            try? await host.stop(plan.key, grace: .zero)
+        }
+        await decideNow()
+    }
+
+    func watch(_ key: ContainerKey, allocation: VCPUCount, cpuLimit: VCPUCount?, memoryLimit: ByteCount?) {
+        var status = ContainerStatus(key: key, allocation: allocation, cpuLimit: cpuLimit, memoryLimit: memoryLimit)
+        if let sample = host.sample(key) {
+            status.recent = [sample]
+            // Of those before this agent, the one before has told.
+            status.toldMemoryKills = sample.memoryKills
+        }
+        status.memoryKillsToldAt = now()
+        status.watch = Task(name: "job.exit") {
+            let exit = await host.exit(of: key)
+            if !Task.isCancelled { await ended(key, exit) }
+        }
+        containers[key.job] = status
+    }
+
+    /// A container has ended, whoever caused it: reports it, deletes what is left, and looks at the job again.
+    ///
+    /// `time` is when it ended; nil: just now.
+    func ended(_ key: ContainerKey, _ exit: ContainerExit, at time: Timestamp? = nil) async {
+        guard let status = containers[key.job], status.key == key, status.exit == nil else { return }
+        let exit = status.isStoppedForShutdown && exit == .signalled(number: 9, isOutOfMemory: false) ? .shutdown : exit
+        containers[key.job]?.exit = exit
+        // First, so that a generation that turned out to be damaged is not restored again.
+        await arrivals[key]?.following.value
+        operations[key.job]?.containerEnded?()
+        let last = host.sample(key)
+        let cause = await causeOfEnd(exit, last, key.job)
+        let available = containers[key.job].flatMap { status in
+            status.watchedSeconds > 0 ? VCPUCount(status.availableSeconds / status.watchedSeconds) : nil
+        }
+        logger.info("container.ended", metadata: ["container": "\(key)", "exit": "\(cause.sentence)"])
+        let moment = time ?? now()
+        await rememberEnd(of: key, reading: last?.cpuTime, at: moment)
+        var commands = await storeOutput(of: key, after: cause)
+        // This agent stops; the next one stores it.
+        if Task.isCancelled { return }
+        if let last, let warning = await memoryWarning(key.job, cause, last) { commands.append(.job(.note([warning]))) }
+        commands.append(
+            .job(
+                .exited(
+                    job: key.job,
+                    incarnation: key.incarnation,
+                    exit: await knownToCluster(cause),
+                    consumed: last?.cpuTime,
+                    time: moment,
+                    vcpus: available
+                )
+            )
+        )
+        let outcomes = await report(commands)
+        // This agent stops. The next one learns of the end from the container's folder, or would run the job again.
+        guard !outcomes.isEmpty else { return }
+        if let refusal = outcomes.last?.refusal, refusal.code != .stale {
+            logger.debug("container.exit.refused", metadata: ["container": "\(key)", "reason": "\(refusal)"])
+        }
+        await noteLateEnd(of: key.job)
+        await discard(key)
+        await decideNow()
+        // Those that were given to this node before its room was free would wait for the next pass.
+        await reconcile([key.job] + newestState.activeJobs(on: node).filter { $0.state == .queued }.map(\.id))
+    }
+
+    /// Deletes what is left of a container that has ended.
+    private func discard(_ key: ContainerKey) async {
+        do {
+            try await host.remove(key)
+        } catch {
+            // The next adoption finds it and tries again.
+            logger.warning("container.remove.failed", metadata: ["container": "\(key)", "error": "\(error)"])
+        }
+        arrivals[key] = nil
+        if containers[key.job]?.key == key { containers[key.job] = nil }
+    }
+
+    /// Ends a container; its exit is reported by whoever watches it.
+    func end(_ key: ContainerKey, grace: Duration) {
+        let watch = containers[key.job]?.watch
+        operate(.stop, on: key.job) { [self] in
+            do {
+                try await host.stop(key, grace: grace)
+                await watch?.value
+            } catch {
+                logger.error("container.stop.failed", metadata: ["container": "\(key)", "error": "\(error)"])
+                // Not in a tight loop: the operation ends after a pause and is tried again.
+                try? await Task.sleep(for: settings.stopRetry)
+            }
+        }
+    }
+
+    /// An exit as every node of the cluster can read it.
+    private func knownToCluster(_ exit: ContainerExit) async -> ContainerExit {
+        guard exit == .shutdown else { return exit }
+        return await newestState.knowsShutdowns ? exit : .lost
+    }
+
+    /// Reports that a container which should exist does not.
+    func reportLost(_ key: ContainerKey) {
+        operate(.report, on: key.job) { [self] in
+            await report([
+                .job(.exited(job: key.job, incarnation: key.incarnation, exit: .lost, consumed: nil, time: now()))
+            ])
+        }
+    }
+}

@@ -1,0 +1,99 @@
+import JobModel
+import ClusterState
+import Logging
+import Replication
+
+// Writing the limits of jobs to their containers.
+extension NodeController {
+    /// Writes the limits of a record to its container, where they differ from what is written, and tells once what
+    /// fails.
+    ///
+    /// What could not be written is tried again whenever the job is looked at. A memory limit that the job does not fit
+    /// into is taken back instead: it would end the job at its next start.
+    func applyLimits(_ record: JobRecord) {
+        guard let news = writeLimits(record) else { return }
+        containers[record.id]?.telling = Task(name: "job.note") { await tell(news) }
+    }
+
+    /// What is to be told of a limit that was refused.
+    private struct LimitNews: Sendable {
+        var warning: Decision
+        /// The memory limit that was refused, and what gives the job back the one before.
+        var refused: (limit: ByteCount, undo: Resize)?
+    }
+
+    /// Writes what differs; returns what is news about it, nil when all is well or was told before.
+    private func writeLimits(_ record: JobRecord) -> LimitNews? {
+        guard let status = containers[record.id], status.exit == nil else { return nil }
+        var refused: ByteCount?
+        let problem = writeLimits(record, status, refused: &refused)
+        containers[record.id]?.limitsProblem = problem
+        guard let problem, problem != status.limitsProblem else { return nil }
+        logger.warning("container.limits.failed", metadata: ["container": "\(status.key)", "error": "\(problem)"])
+        let sentence = "A new limit could not be written to its cgroup: \(problem)"
+        var news = LimitNews(warning: Decision(time: now(), job: record.id, kind: .warned, sentence: sentence))
+        if let refused {
+            let before = status.memoryLimit ?? record.specification.resources.memory
+            // Zero: none, as the job says.
+            let undo = Resize(job: record.id, memory: before ?? .zero, by: UserID(rawValue: node.rawValue), time: now())
+            // After a restore it may not be known which limit holds; the job fits into a smaller one still less.
+            let isLarger = before.map { $0 > refused } ?? true
+            guard status.memoryLimit != nil || isLarger else { return news }
+            news.refused = (refused, undo)
+            let kept = before.map { "It keeps its memory limit of \($0)" } ?? "It still has no memory limit"
+            news.warning.sentence = "\(kept): \(problem)."
+            // By these a reader's program knows that the limit was asked for and taken back.
+            news.warning.numbers = [
+                .init(name: "refusedMemoryBytes", value: Double(refused.rawValue)),
+                .init(name: "memoryBytes", value: Double(before?.rawValue ?? 0)),
+            ]
+        }
+        return news
+    }
+
+    private func tell(_ news: LimitNews) async {
+        var commands: [Command] = [.job(.note([news.warning]))]
+        // Somebody may have chosen another limit meanwhile.
+        if let (limit, undo) = news.refused, await newestState.job(undo.job)?.memoryLimit == limit {
+            commands.append(.job(.requestResize(undo)))
+        }
+        let outcomes = await report(commands)
+        // The next refusal is news again, whatever it says; not so that of a limit which stays, and is tried again.
+        if news.refused != nil, outcomes.last?.refusal == nil { containers[news.warning.job]?.limitsProblem = nil }
+    }
+
+    /// Writes each limit by itself, so that one that is refused does not keep the other back; returns the first
+    /// refusal.
+    private func writeLimits(_ record: JobRecord, _ status: ContainerStatus, refused: inout ByteCount?) -> String? {
+        var problem: String?
+        if status.cpuLimit != record.cpuLimit, !status.isFrozen {
+            do {
+                try host.setCPULimit(record.cpuLimit, of: status.key)
+                containers[record.id]?.cpuLimit = record.cpuLimit
+            } catch { problem = "\(error)" }
+        }
+        if record.memoryLimit == nil, status.memoryLimit != nil {
+            do {
+                try host.setMemoryLimit(nil, of: status.key)
+                containers[record.id]?.memoryLimit = nil
+                claims[record.id]?.memory = .zero
+            } catch { problem = problem.map { "\($0); \(error)" } ?? "\(error)" }
+        }
+        if let limit = record.memoryLimit, limit != status.memoryLimit {
+            do {
+                try host.setMemoryLimit(limit, of: status.key)
+                containers[record.id]?.memoryLimit = limit
+                containers[record.id]?.refusedMemory = nil
+                claims[record.id]?.memory = limit
+            } catch {
+                // Together they differ from what was told of the first alone.
+                problem = problem.map { "\($0); \(error)" } ?? "\(error)"
+                if error is MemoryLimitRefused {
+                    refused = limit
+                    containers[record.id]?.refusedMemory = (limit, "\(error)")
+                }
+            }
+        }
+        return problem
+    }
+}

@@ -1,0 +1,81 @@
+import JobModel
+package import ClusterState
+import Replication
+
+extension NodeController {
+    /// Stores what a job wants kept of a container that has ended, and gives what to report before that end.
+    func storeOutput(of key: ContainerKey, after exit: ContainerExit) async -> [Command] {
+        let state = await newestState
+        guard let record = state.job(key.job), let output = record.specification.files.output,
+            record.incarnation == key.incarnation, record.node == node, record.endsForGood(with: exit)
+        else { return [] }
+        let place =
+            "\(output.destination.appending(record.outputSubfolders.joined(separator: "/")))"
+            + (record.specification.outputFolder == nil ? "" : " of node \(node)")
+        let storing = Task(name: "job.output") { [host] in
+            await host.storeOutput(of: key, for: record, under: state.securityContext(of: record))
+        }
+        // A job that was cancelled before its end still gets its output.
+        if record.state != .stopping { containers[key.job]?.abandonOutput = { storing.cancel() } }
+        let report = await withTaskCancellationHandler(
+            operation: { await storing.value },
+            onCancel: { storing.cancel() }
+        )
+        func note(_ kind: Decision.Kind, _ sentence: String) -> Command {
+            .job(.note([Decision(time: now(), job: key.job, kind: kind, sentence: sentence)]))
+        }
+        var (commands, warnings) = ([Command](), [String]())
+        if let reason = report.failure {
+            let fate =
+                report.isKept
+                ? "Node \(node) keeps it: `godwit output retry \(key)` stores it, `godwit output fetch \(key)` copies it."
+                : "It is lost."
+            warnings.append(
+                "Its output was not stored in \(place): \(reason)\(reason.hasSuffix(".") ? "" : ".") \(fate)"
+            )
+        } else {
+            let gap = " What it printed before it came to this node, or long before its end, is not in it."
+            let sentence = "Its output is stored in \(place).\(report.hasWholeLog ? "" : gap)"
+            commands.append(note(report.hasWholeLog ? .transferred : .warned, sentence))
+        }
+        let required = report.missing.filter { output.requiredPaths?.contains($0) == true }
+        let optional = report.missing.filter { !required.contains($0) }
+        if !required.isEmpty { warnings.append("It has written nothing at \(listed(required)), which is required.") }
+        if !optional.isEmpty { warnings.append("It has written nothing at \(listed(optional)).") }
+        let sentence = (warnings + report.warnings).joined(separator: " ")
+        guard !sentence.isEmpty else { return commands }
+        let (job, incarnation, fails) = (key.job, key.incarnation, report.failure != nil || !required.isEmpty)
+        let warning = Command.flow(.warnOfOutput(job: job, incarnation: incarnation, sentence: sentence, time: now()))
+        if state.objection(to: warning) == nil {
+            commands.append(warning)
+        } else if !fails {
+            commands.append(note(.warned, sentence))
+        }
+        if fails {
+            commands.append(.flow(.keepOutput(job: job, incarnation: incarnation, sentence: sentence, time: now())))
+        }
+        return commands
+    }
+
+    /// Short, since the job's record keeps it.
+    private func listed(_ paths: [String]) -> String {
+        paths.prefix(3).map { $0.prefix(200) }.joined(separator: ", ")
+            + (paths.count > 3 ? " and \(paths.count - 3) more" : "")
+    }
+}
+
+extension JobRecord {
+    /// The folders below `output.to` that a run of a schedule or a task of an array stores its output in.
+    package var outputSubfolders: [String] {
+        (flow?.variables ?? []).filter { ["GODWIT_TURN", "GODWIT_TASK_INDEX"].contains($0.name) }.map(\.value)
+    }
+
+    /// Whether its work ends with this container, as opposed to going on in another from a checkpoint or a move.
+    fileprivate func endsForGood(with exit: ContainerExit) -> Bool {
+        guard state.mayHaveContainer, !exit.isInterruption else { return false }
+        if case .cancel = request { return true }
+        // A checkpoint that stops, a move and a restore end it with SIGKILL.
+        let isTaken = state == .stopping || openCheckpoint != nil || migration != nil
+        return migration?.handover == nil && !(isTaken && exit == .signalled(number: 9, isOutOfMemory: false))
+    }
+}

@@ -1,0 +1,179 @@
+package import JobModel
+package import ClusterState
+import Dispatch
+package import Placement
+package import Queueing
+import Replication
+import ServiceLifecycle
+
+/// Tells when waiting jobs will start.
+///
+/// It has a scheduler of its own, so that no question holds up a start.
+package actor StartEstimator: Service {
+    /// No estimate is older.
+    private static let ageLimit = Duration.seconds(10)
+    /// Up to so many waiting jobs a forecast costs too little to be kept.
+    private static let shortLine = 200
+
+    private let node: NodeID
+    private let replica: Replica
+    private let hub: ChangeHub
+    private let settings: NodeControllerSettings
+    private let now: @Sendable () -> Timestamp
+    private var scheduler = Scheduler()
+    private var suspects: Set<NodeID> = []
+    private var forecast = Forecast()
+    private var forecastTime: ContinuousClock.Instant?
+    private var forecasting: Task<Void, Never>?
+    /// What was said at the submission of jobs that the forecast does not have yet.
+    private var told: [JobID: Estimate] = [:]
+    /// Until when the rehearsals for submissions have used up their twentieth of the time.
+    private var spentUntil = ContinuousClock.now
+
+    init(
+        node: NodeID,
+        replica: Replica,
+        hub: ChangeHub,
+        settings: NodeControllerSettings,
+        now: @escaping @Sendable () -> Timestamp
+    ) {
+        (self.node, self.replica, self.hub, self.settings, self.now) = (node, replica, hub, settings, now)
+    }
+
+    /// Keeps a forecast ready while this member leads and jobs wait.
+    package nonisolated func run() async throws {
+        await cancelWhenGracefulShutdown { [self] in
+            let subscription = hub.subscribe()
+            defer { subscription.end() }
+            for await _ in subscription.changes {
+                repeat {
+                    _ = subscription.take()
+                    // Often enough to learn from tasks before they leave the state.
+                    try? await Task.sleep(for: .milliseconds(400))
+                } while await keepUp()
+            }
+        }
+    }
+
+    private func keepUp() async -> Bool {
+        guard !Task.isCancelled, await replica.leadingTerm != nil, await replica.state.jobCount(in: .queued) > 0 else {
+            (forecast, forecastTime, told) = (Forecast(), nil, [:])
+            return false
+        }
+        await look()
+        await refresh(after: Self.ageLimit * 0.7)
+        return scheduler.waitingCount > Self.shortLine
+    }
+
+    /// What would become of a job; `isThorough` spends the time of a whole forecast on its estimate.
+    package func prospect(
+        of job: JobSpecification,
+        by user: UserID,
+        suspects: Set<NodeID>,
+        isThorough: Bool
+    ) async -> DryRun {
+        self.suspects = suspects
+        await look()
+        if isThorough {
+            return await Self.aside { [scheduler] in
+                var copy = scheduler
+                return copy.prospect(of: job, by: user, limit: Forecast.rehearsalLimit)
+            }
+        }
+        let began = ContinuousClock.now
+        // A deadline is admitted by its estimate, so that one is always rehearsed.
+        let rehearses = spentUntil < began + .seconds(2) || job.objective != nil
+        let prospect = scheduler.prospect(of: job, by: user, limit: rehearses ? Scheduler.submissionLimit : 0)
+        if rehearses { spentUntil = max(spentUntil, began) + began.duration(to: .now) * 20 }
+        return prospect
+    }
+
+    /// What the machines that would be started for an array do for its deadline; see `Placement.admission(ofArray:)`.
+    package func admission(ofArray submission: Submission, mayPromise: Bool) async -> AdmissionSummary? {
+        guard submission.specification.array != nil, submission.specification.objective != nil else { return nil }
+        let (state, suspects, now) = (await replica.state, suspects, now())
+        return await Self.aside {
+            Placement.admission(ofArray: submission, mayPromise: mayPromise, in: state, suspects: suspects, now: now)
+        }
+    }
+
+    /// Completes a forecast for a cluster; that of a deadline may rehearse machines and arrays.
+    package func completed(
+        _ forecast: SubmissionForecast,
+        for job: JobSpecification,
+        by user: UserID
+    ) async -> SubmissionForecast {
+        let (state, suspects, now) = (await replica.state, suspects, now())
+        @Sendable func complete() -> SubmissionForecast {
+            var forecast = forecast
+            forecast.complete(for: job, by: user, in: state, suspects: suspects, now: now)
+            return forecast
+        }
+        return job.objective == nil ? complete() : await Self.aside(complete)
+    }
+
+    /// Refuses commands that take what the admitted deadline of another job counts on.
+    ///
+    /// Ask in turn with admissions, and propose in the same turn. `outcome` and `remedy` begin and end the refusal.
+    package func requirePromisesKept(by commands: [Command], outcome: String, remedy: String) async throws {
+        await look()
+        guard let broken = await Self.aside({ [scheduler] in scheduler.promise(brokenBy: commands) }) else { return }
+        let (promise, cause) = (broken.promise.specification.name, broken.cause.specification.name)
+        let way =
+            broken.promise.state == .queued
+            ? "have `godwit job hold \(promise)` said first" : "wait for the end of '\(promise)'"
+        throw Refusal(
+            .conflict,
+            "\(outcome): the admitted deadline of '\(promise)' counts on what '\(cause)' would take or keep. "
+                + "\(remedy), or \(way)."
+        )
+    }
+
+    /// Takes note of what a job was told, so that it can be said to slip.
+    package func note(_ estimate: Estimate, for job: JobID) { if told.count < 100_000 { told[job] = estimate } }
+
+    /// The estimates of jobs or arrays; nil for those that do not stand in line.
+    package func estimates(of jobs: [JobID]) async -> [Estimate?] {
+        await look()
+        let isShort = scheduler.waitingCount <= Self.shortLine
+        if isShort { await forecasting?.value }
+        await refresh(after: isShort ? .zero : Self.ageLimit)
+        return jobs.map { forecast[$0] ?? told[$0] }
+    }
+
+    /// Why a job that stands in line waits.
+    package func reason(for job: JobID) -> String? { scheduler.reason(for: job) }
+
+    private func look() async {
+        let state = await replica.state
+        scheduler.look(at: state, suspects: suspects, lone: settings.lone(node, in: state), now: now())
+    }
+
+    private func refresh(after age: Duration) async {
+        if let forecastTime, forecastTime.duration(to: .now) < age { return }
+        forecasting =
+            forecasting
+            ?? Task(name: "queue.forecast") {
+                // A node that is doubted is back or lost within seconds.
+                suspects = []
+                let starts = told.mapValues { $0.start ?? .infinity }
+                await look()
+                let (began, rehearsal, earlier) = (ContinuousClock.now, scheduler.rehearsal(), forecast)
+                forecast = await Self.aside {
+                    var forecast = Forecast(rehearsal)
+                    forecast.findOvertakers(since: earlier, told: starts)
+                    return forecast
+                }
+                for job in starts.keys { told[job] = nil }
+                (forecastTime, forecasting) = (began, nil)
+            }
+        await forecasting?.value
+    }
+
+    /// Computes on a thread that no task needs.
+    private static func aside<Value: Sendable>(_ work: @escaping @Sendable () -> Value) async -> Value {
+        await withCheckedContinuation { continuation in
+            DispatchQueue.global(qos: .utility).async { continuation.resume(returning: work()) }
+        }
+    }
+}

@@ -1,0 +1,96 @@
+package import JobModel
+import Containers
+package import Copies
+import LinuxSystem
+import Logging
+
+extension SystemContainerHost: CheckpointHost {
+    /// Names of what travels with CRIU's images: CRIU leaves files alone that it does not know.
+    static let specificationName = "godwit-container.json"
+    static let imageKeyName = "godwit-image"
+
+    package func prepareCheckpoint(
+        _ key: ContainerKey,
+        specification: JobSpecification
+    ) async throws -> CheckpointFolders {
+        let folders = try makeFolders(key, "checkpoint")
+        do {
+            try await runtime.requireCheckpointable(
+                id(key),
+                tcpEstablished: specification.checkpoint.tcpEstablished,
+                in: folders.root
+            )
+        } catch {
+            await removeFolders(folders)
+            throw error
+        }
+        return folders
+    }
+
+    package func makeRestoreFolders(_ key: ContainerKey) async throws -> CheckpointFolders {
+        try makeFolders(key, "restore")
+    }
+
+    /// Whether a name is one that ``makeFolders(_:_:)`` gives; nothing else in that folder is ours to remove.
+    static func isFolderName(_ name: String) -> Bool {
+        guard let dash = name.lastIndex(of: "-"),
+            ["checkpoint", "restore", "migration"].contains(name[name.index(after: dash)...])
+        else { return false }
+        return ContainerID(rawValue: String(name[..<dash])).parts != nil
+    }
+
+    func makeFolders(_ key: ContainerKey, _ purpose: String) throws -> CheckpointFolders {
+        let root = "\(scratch)/\(key)-\(purpose)"
+        try FileSystem.removeAll(root)
+        try FileSystem.createFolder(root, mode: 0o700)
+        return CheckpointFolders(root: root)
+    }
+
+    package func freeze(_ key: ContainerKey) async throws {
+        // While it still runs, so that no frame finds it frozen.
+        try await runtime.lockNetwork(of: id(key))
+        // A throttled process can be frozen only when its next period begins, so the quota goes first.
+        let cgroup = try runtime.cgroup(of: id(key))
+        try? cgroup.setCPUQuota(nil)
+        do { try await cgroup.freeze() } catch {
+            try? await unlockNetwork(key)
+            throw error
+        }
+    }
+
+    package func thaw(_ key: ContainerKey) async throws {
+        try await runtime.thaw(id(key))
+        try runtime.unfreeze(id(key))
+        do { try await unlockNetwork(key) } catch {
+            // It runs, and that is what was asked for; the next thaw tries again.
+            logger.error("container.network.failed", metadata: ["container": "\(key)", "error": "\(error)"])
+        }
+    }
+
+    package func dump(
+        _ key: ContainerKey,
+        into folders: CheckpointFolders,
+        specification: JobSpecification,
+        whenReady: @escaping DumpPause
+    ) async throws {
+        let keepsConnections = specification.checkpoint.tcpEstablished
+        var options = CheckpointOptions(folder: folders.root, afterwards: .stayFrozen, tcpEstablished: keepsConnections)
+        options.whenReady = whenReady
+        _ = try await runtime.checkpoint(id(key), options)
+        try completeImages(of: key, in: folders)
+    }
+
+    /// Puts beside CRIU's images what a restore needs besides them.
+    func completeImages(of key: ContainerKey, in folders: CheckpointFolders) throws {
+        try FileSystem.move("\(folders.root)/container.json", to: "\(folders.images)/\(Self.specificationName)")
+        let image = jobImages.image(of: key.job)?.text ?? "\n"
+        try FileSystem.writeAtomically(image, to: "\(folders.images)/\(Self.imageKeyName)", mode: 0o600)
+    }
+
+    package func captureLayer(_ key: ContainerKey, into folders: CheckpointFolders) async throws -> Bool {
+        // The runtime copies the layer while CRIU dumps: both read what stands still.
+        FileSystem.exists(folders.layer)
+    }
+
+    package func removeFolders(_ folders: CheckpointFolders) async { try? FileSystem.removeAll(folders.root) }
+}

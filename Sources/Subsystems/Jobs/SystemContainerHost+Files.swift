@@ -1,0 +1,161 @@
+import JobModel
+package import ClusterState
+package import Containers
+import ControlMessages
+import FoundationEssentials
+import Glibc
+import LinuxSystem
+import SwiftProtobuf
+import Synchronization
+
+// What containers are given, and what is kept of them.
+extension SystemContainerHost {
+    var supplier: any JobSupplier { lateSupplier.withLock { $0 } }
+
+    /// Lets it use what only the assembled agent has; before any container is started.
+    package func connect(_ supplier: any JobSupplier) { lateSupplier.withLock { $0 = supplier } }
+
+    /// The job's own, and for one among the node's programs the folders that are open to its user.
+    func mounts(of plan: ContainerPlan) -> [JobSpecification.Mount] {
+        let own = plan.specification.mounts
+        guard plan.specification.runsOnNodeFiles, let securityContext = plan.securityContext else { return own }
+        // One that this node lacks, or that the account cannot reach, is not the job's fault.
+        return own
+            + securityContext.openFolders(beside: own).filter {
+                FileSystem.exists($0.source) && (try? runtime.requireMounts([$0], under: securityContext)) != nil
+            }
+    }
+
+    func supply(_ request: inout StartRequest, for plan: ContainerPlan) async throws {
+        request.mounts = mounts(of: plan)
+        guard plan.specification.hasFiles else { return }
+        request.keepsMoreLogs = plan.specification.files.output != nil
+        // Better now than after hours of work.
+        if let folder = plan.specification.outputFolder {
+            try await runtime.deliver(nil, to: folder, under: plan.securityContext)
+        }
+        (request.files, request.environment) = try await supplier.supplies(
+            of: plan.key.job,
+            environment: request.environment
+        )
+    }
+
+    func sharedFiles(of job: JobID, _ specification: JobSpecification) async throws -> [ContainerFile] {
+        specification.files.inputs == nil ? [] : try await supplier.sharedFiles(of: job)
+    }
+
+    // MARK: Output
+
+    /// Where the output of a container lies until that is removed.
+    func outputFolder(of key: ContainerKey) -> String { "\(runtime.configuration.stateFolder)/output/\(key)" }
+
+    /// The output that could not be stored.
+    package var keptOutputs: KeptOutputs { KeptOutputs(stateFolder: runtime.configuration.stateFolder) }
+
+    /// What cannot be stored is moved to ``keptOutputs``, from where a repetition takes it.
+    package func storeOutput(
+        of key: ContainerKey,
+        for job: JobRecord,
+        under securityContext: SecurityContext?
+    ) async -> OutputReport {
+        var report = OutputReport()
+        guard let output = job.specification.files.output else { return report }
+        let (folder, names, id) = (outputFolder(of: key), job.outputSubfolders, "\(key)")
+        do {
+            try FileSystem.createFolder(folder, mode: 0o700)
+            // An agent before this one may have come so far.
+            if case let kept = try keptOutputs.folder(of: id), FileSystem.exists(kept) {
+                try FileSystem.move(kept, to: folder)
+                try await keptOutputs.discard(id)
+            }
+            let secrets = (job.specification.files.secrets ?? []).compactMap(\.target)
+            let plan = try await tryOnThread { [runtime, container = self.id(key)] in
+                try runtime.takeOut(output.paths, of: container, withholding: secrets, to: folder)
+            }
+            (report.missing, report.warnings) = (plan.missing, plan.warnings)
+            try await writeStreams(of: key.job, into: folder)
+            report.hasWholeLog = archive.isWhole(upTo: key, in: runtime.logsFolder(of: self.id(key)))
+            switch output.destination {
+            case .folder(let path): try await runtime.deliver(folder, to: path, below: names, under: securityContext)
+            case .storage(let place):
+                let links = try await supplier.store(
+                    folder,
+                    at: place.appending(names.joined(separator: "/")),
+                    for: key.job
+                )
+                if let first = links.first {
+                    report.warnings.append(
+                        "Storage cannot hold links, such as \(first.prefix(200)) (\(links.count) are left out)."
+                    )
+                }
+            }
+        } catch {
+            let reason = error is CancellationError ? "it was cancelled meanwhile" : "\(error)"
+            let description = WireKeptOutput.with {
+                ($0.id, $0.job, $0.incarnation) = (id, key.job.rawValue, key.incarnation.rawValue)
+                ($0.name, $0.user, $0.subfolders) = (job.specification.name, job.submitter.rawValue, names)
+                $0.destination = output.destination.appending(names.joined(separator: "/")).description
+                ($0.reason, $0.keptUnixSeconds) = (String(reason.prefix(400)), Date.now.timeIntervalSince1970)
+            }
+            await onThread { [keptOutputs] in try? keptOutputs.keep(folder, as: description) }
+            (report.failure, report.isKept) = (reason, keptOutputs.ids.contains(id))
+        }
+        return report
+    }
+
+    /// Copies kept output into a folder of this node, as the job's end would have.
+    package func deliverKept(
+        _ id: String,
+        to path: String,
+        below names: [String],
+        under securityContext: SecurityContext?
+    ) async throws {
+        try await runtime.deliver(keptOutputs.folder(of: id), to: path, below: names, under: securityContext)
+    }
+
+    /// For `godwit status`: that output is kept here.
+    package var keptOutputProblem: String? {
+        guard case let count = keptOutputs.ids.count, count > 0 else { return nil }
+        return "Output that could not be stored is kept here (\(count)). See `godwit output list`."
+    }
+
+    private func writeStreams(of job: JobID, into folder: String) async throws {
+        for isErrors in [false, true] {
+            let path = "\(folder)/\(isErrors ? JobOutput.streamNames.errors : JobOutput.streamNames.output)"
+            try FileSystem.removeAll(path)
+            let file = BlockingStream(try FileSystem.create(path, mode: 0o644))
+            var query = LogQuery(job: job)
+            (query.includesOutput, query.includesErrors) = (!isErrors, isErrors)
+            try await read(query, isOver: { true }) { lines in
+                var bytes: [UInt8] = []
+                for line in lines { bytes += line.isPartial ? line.text : line.text + [UInt8(ascii: "\n")] }
+                guard await file.write(bytes) else { throw SystemError("write", path, code: ENOSPC) }
+            }
+        }
+    }
+
+    // MARK: Images for other nodes
+
+    /// The image that a job has here, or could have without a registry unless `mayFetch`; nil when there is none.
+    package func lendImage(
+        of job: JobRecord,
+        under securityContext: SecurityContext?,
+        mayFetch: Bool
+    ) async throws -> PreparedImage? {
+        let source = job.specification.image
+        if case .rootFolder = source { return nil }
+        if let known = jobImages.image(of: job.id), let image = await images.image(known.key) { return image }
+        guard mayFetch else { return nil }
+        var access = await supplier.imageAccess(of: job.id)
+        access.borrow = nil
+        let image = try await images.prepare(source, under: securityContext, access: access)
+        note(image.pin, of: job.id, isStored: true)
+        return image
+    }
+
+    /// Whether this node has a job's image or its file.
+    package func hasImage(of job: JobRecord, under securityContext: SecurityContext?) async -> Bool {
+        if (try? await lendImage(of: job, under: securityContext, mayFetch: false)) != nil { return true }
+        return await images.has(job.specification.image, under: securityContext, supplier.imageAccess(of: job.id))
+    }
+}

@@ -1,0 +1,407 @@
+package import AgentConfiguration
+package import Checkpointing
+package import JobModel
+import ClusterState
+package import Containers
+package import ControlMessages
+import Copies
+package import GPU
+import Glibc
+package import LinuxSystem
+package import Logging
+package import ResourceSamples
+import Synchronization
+
+/// The containers of this node through runc, CRIU and cgroups.
+package final class SystemContainerHost: ContainerHost, LogSource {
+    let runtime: ContainerRuntime
+    /// The unpacked images of this node.
+    package let images: ImageCache
+    let archive: LogArchive
+    let scratch: String
+    let cacheLimit: ByteCount
+    private let devices: GPUInventory
+    private let pathSearch = PathSearch()
+    let logger: Logger
+    private let open = Mutex<[ContainerKey: OpenContainer]>([:])
+    let jobImages: JobImages
+    let lateSupplier = Mutex<any JobSupplier>(NoSupplier())
+
+    private struct OpenContainer {
+        let cgroup: Cgroup
+        let sampler: CgroupSampler
+        /// CPU time of the cgroup that is no work of the job's: CRIU's, in a restore.
+        let restoreTime: Duration
+    }
+
+    /// The version of the state from which all agents restore a dump that lacks the masked folders.
+    private static let masksVersion = 9
+
+    /// Finds the programs and makes the cgroups' parent; throws with the remedy when containers cannot run here.
+    ///
+    /// `clusterVersion` gives the version of the state that all agents know.
+    package init(
+        _ configuration: AgentConfiguration,
+        criu: CRIUFacts?,
+        capacity: VCPUCount,
+        inventory: GPUInventory,
+        clusterVersion: @escaping @Sendable () async -> Int,
+        logger: Logger
+    ) throws {
+        let slice = try CgroupSlice(in: try CgroupHierarchy.detect(), path: configuration.cgroup.parent)
+        try slice.setUp()
+        try slice.setCPUWeight(capacity: capacity)
+        let containers = Self.containersConfiguration(configuration)
+        runtime = try ContainerRuntime(containers, slice: slice, criu: criu) {
+            await clusterVersion() >= Self.masksVersion
+        }
+        images = try ImageCache(containers)
+        jobImages = try JobImages(folder: configuration.folders.state + "/job-images")
+        archive = LogArchive(folder: configuration.folders.state + "/logs")
+        scratch = configuration.checkpoints.tmpfs
+        cacheLimit = configuration.images.cacheLimit
+        devices = inventory
+        self.logger = logger
+        if !runtime.hasInit {
+            logger.warning(
+                "container.init.missing",
+                metadata: [
+                    "cost": "programs that do not expect to be a container's first process cannot be asked to end",
+                    "remedy": "install godwit-init beside godwit-shim, where the package has it",
+                ]
+            )
+        }
+    }
+
+    /// What an agent's configuration means to its containers.
+    package static func containersConfiguration(_ configuration: AgentConfiguration) -> ContainersConfiguration {
+        var containers = ContainersConfiguration(
+            stateFolder: configuration.folders.state,
+            runtimeFolder: configuration.folders.runtime
+        )
+        let identity = configuration.identity
+        // The last is where `godwit ca init` puts the authority when root runs it.
+        containers.privatePaths = [
+            identity.bundle, identity.issuer, configuration.checkpoints.tmpfs, "/root/.config/godwit",
+        ].filter { !$0.isEmpty }
+        containers.allowedCapabilities = configuration.limits.capabilities
+        containers.runc = configuration.programs.runc
+        containers.umoci = configuration.programs.umoci
+        containers.skopeo = configuration.programs.skopeo
+        containers.shim = configuration.programs.shim.isEmpty ? nil : configuration.programs.shim
+        containers.logFileLimit = configuration.containerLogs.fileSize
+        containers.logFileCount = configuration.containerLogs.fileCount
+        containers.imageTimeout = configuration.images.pullTimeout
+        containers.routedBridge.holdLimit = configuration.network.holdBuffer
+        containers.bridge = configuration.network.bridge.map {
+            var bridge = ContainerBridge(name: $0)
+            bridge.holdLimit = configuration.network.holdBuffer
+            return bridge
+        }
+        return containers
+    }
+
+    // MARK: Life
+
+    /// Moves the processes that outlive the agent out of its systemd service.
+    package func releaseHelpers() {
+        do { try runtime.slice.takeHelpersOfService() } catch {
+            logger.warning("helpers.move.failed", metadata: ["error": "\(error)"])
+        }
+    }
+
+    package func adopt() async throws -> [FoundContainer] {
+        let held = heldMoves()
+        let adopted = try await runtime.adopt(holding: Set(held.keys))
+        let standing = adopted.filter { if case .running = $0.state { held[$0.id] != nil } else { false } }
+        let kept = Set(standing.map { "\($0.id)\(Self.migrationSuffix)" })
+        // What a dump or restore left in memory belongs to an agent that is gone; and now that the runtime has adopted,
+        // those that went on without their agent are over, too. Only what was handed over, or may have been, is still
+        // wanted.
+        for name in (try? FileSystem.list(scratch)) ?? [] where Self.isFolderName(name) && !kept.contains(name) {
+            try? FileSystem.removeAll("\(scratch)/\(name)")
+        }
+        var found: [FoundContainer] = []
+        for container in adopted {
+            guard let parts = container.id.parts else { continue }
+            let key = ContainerKey(job: parts.job, incarnation: parts.incarnation)
+            if let name = container.image, jobImages.image(of: key.job)?.key != name {
+                let image = await images.image(name)
+                note(image?.pin ?? PinnedImage(name), of: key.job, isStored: image != nil)
+            }
+            switch container.state {
+            case .running:
+                try remember(key)
+                let devices = container.devices
+                if let number = held[container.id] {
+                    found.append(FoundContainer(key: key, state: .running, devices: devices, heldMove: number))
+                    continue
+                }
+                // The runtime thaws what one of its own checkpoints froze; this also ends a freeze that had just begun.
+                if !isPaused(key) { try? runtime.unfreeze(container.id) }
+                found.append(FoundContainer(key: key, state: .running, devices: devices))
+            case .exited(let exit):
+                // Its cgroup is still there, and with it the CPU time that it used.
+                try remember(key)
+                let isMachineOutOfMemory = sample(key)?.isMachineOutOfMemory ?? false
+                let end = Self.exit(exit, isMachineOutOfMemory: isMachineOutOfMemory)
+                found.append(FoundContainer(key: key, state: .ended(end), endedAt: exit.endedAt))
+            case .lost:
+                let mayHaveRun = container.mayHaveRun
+                found.append(FoundContainer(key: key, state: .ended(.lost), mayHaveRun: mayHaveRun))
+            }
+        }
+        return found
+    }
+
+    package func missing(of paths: [String]) async -> String? { await pathSearch.missing(of: paths) }
+
+    package func start(_ plan: ContainerPlan) async throws {
+        try plan.securityContext?.check(plan.specification)
+        let image = try await prepareImage(plan)
+        var request = StartRequest(
+            id: id(plan.key),
+            image: image,
+            specification: plan.specification,
+            devices: try await containerDevices(plan.devices)
+        )
+        request.cpuAllocation = plan.allocation
+        request.cpuLimit = plan.cpuLimit
+        request.memoryLimit = plan.memoryLimit
+        request.network = plan.network
+        request.isFenced = plan.isFenced
+        request.securityContext = plan.securityContext
+        try await supply(&request, for: plan)
+        do { _ = try await runtime.start(request) } catch let error as ContainerError where error.code == .fenced {
+            throw StartFenced()
+        }
+        try remember(plan.key)
+    }
+
+    package func restore(
+        _ plan: ContainerPlan,
+        images folder: String,
+        layer: String?,
+        pages: (any PageSource)?
+    ) async throws {
+        do { try plan.securityContext?.check(plan.specification) } catch {
+            throw RestoreProblem.unavailable(reason: "\(error)")
+        }
+        let root = FileSystem.parent(of: folder)
+        let pinned = PinnedImage(text: try FileSystem.readText("\(folder)/\(Self.imageKeyName)"))
+        let (image, files): (PreparedImage, [ContainerFile])
+        do {
+            files = try await sharedFiles(of: plan.key.job, plan.specification)
+            image =
+                if let pinned { try await prepareImage(plan, pinned: pinned) } else { try await prepareImage(plan) }
+        } catch let error as ContainerError {
+            // The checkpoint is as good as it was: another generation of it needs the same image.
+            throw RestoreProblem.unavailable(reason: "\(error)")
+        }
+        try FileSystem.move("\(folder)/\(Self.specificationName)", to: "\(root)/container.json")
+        var request = Containers.RestoreRequest(
+            id: id(plan.key),
+            image: image,
+            folder: root
+        )
+        request.cpuAllocation = plan.allocation
+        request.cpuLimit = plan.cpuLimit
+        request.memoryLimit = plan.memoryLimit
+        request.killOrder = MemoryKillOrder(plan.specification)
+        request.stopSignal = plan.specification.container.stopSignal
+        request.tcpEstablished = plan.specification.checkpoint.tcpEstablished
+        (request.network, request.staysLocked) = (plan.network, plan.staysLocked)
+        request.isFenced = plan.isFenced
+        request.pages = pages
+        (request.securityContext, request.mounts) = (plan.securityContext, mounts(of: plan))
+        (request.files, request.keepsMoreLogs) = (files, plan.specification.files.output != nil)
+        do { _ = try await runtime.restore(request) } catch let error as ContainerError {
+            // It may be quicker with all of its memory in place.
+            if pages != nil, error.code == .timedOut { throw RestoreProblem.refused(reason: "\(error)") }
+            throw error.restoreProblem
+        }
+        try remember(plan.key)
+    }
+
+    package func mayHaveRun(_ key: ContainerKey) -> Bool { runtime.mayHaveRun(id(key)) }
+
+    package var lazyRestoreObstacle: String? { runtime.lazyRestoreObstacle }
+
+    package func memoryArrival(of key: ContainerKey) async -> PostCopyResult? {
+        guard let arrival = runtime.arrival(of: id(key)) else { return nil }
+        let (result, duration) = await arrival.end()
+        let end: PostCopyResult.End =
+            switch result {
+            case .complete: .complete
+            case .containerEnded: .containerEnded
+            case .failed(let problem as RestoreProblem): .failed(problem)
+            case .failed(let error): .failed(.unavailable(reason: "\(error)"))
+            }
+        return PostCopyResult(end: end, bytes: arrival.bytesServed, duration: duration)
+    }
+
+    private func containerDevices(_ indexes: [Int]) async throws -> [ContainerDevice] {
+        guard !indexes.isEmpty else { return [] }
+        let present = try await devices.devices()
+        return indexes.map { index in
+            guard let device = present.first(where: { $0.index == index }) else {
+                return ContainerDevice(number: index, name: String(index), files: [])
+            }
+            // Each maker's CDI specification counts its own devices.
+            let first = present.first { $0.vendor == device.vendor }?.index ?? 0
+            let files: [String?] =
+                switch device.vendor {
+                case .amd:
+                    [device.minor.map { "/dev/dri/card\($0)" }, device.renderMinor.map { "/dev/dri/renderD\($0)" }]
+                case .nvidia: [device.minor.map { "/dev/nvidia\($0)" }]
+                }
+            return ContainerDevice(number: index, name: String(index - first), files: files.compactMap(\.self))
+        }
+    }
+
+    package func exit(of key: ContainerKey) async -> ClusterModel.ContainerExit {
+        do {
+            let exit = try await runtime.exit(of: id(key))
+            return Self.exit(exit, isMachineOutOfMemory: sample(key)?.isMachineOutOfMemory ?? false)
+        } catch {
+            logger.warning("container.exit.unknown", metadata: ["container": "\(key)", "error": "\(error)"])
+            return .lost
+        }
+    }
+
+    /// What the runtime saw, as the cluster tells it.
+    ///
+    /// Whom the kernel ended because the machine had no memory left did not need more than it may have: such a job was
+    /// lost, and goes on from its last checkpoint. `NodeController` counts it otherwise when a job without a limit
+    /// filled the machine.
+    static func exit(
+        _ exit: Containers.ContainerExit,
+        isMachineOutOfMemory: Bool = false
+    ) -> ClusterModel.ContainerExit {
+        if exit.isFenced { return .fenced }
+        if exit.isShutdown { return .shutdown }
+        // The node's failure and not the program's: the job goes on from its last checkpoint.
+        if exit.isMemoryLost { return ClusterModel.ContainerExit.lost }
+        return switch exit.cause {
+        case .code(let code): .exited(code: code)
+        case .signal(let number):
+            .signalled(number: number, isOutOfMemory: exit.isOutOfMemory && !isMachineOutOfMemory)
+        case .unknown: .lost
+        }
+    }
+
+    package func stop(_ key: ContainerKey, grace: Duration) async throws {
+        do {
+            if grace > .zero {
+                try? runtime.unfreeze(id(key))
+                _ = try await runtime.stop(id(key), grace: grace)
+            } else {
+                try await runtime.kill(id(key))
+                // On cgroup v1 a process dies only when it is thawed, and without a lease the shim freezes it again.
+                if frozenForLease().contains(key) { try? await runtime.cgroup(of: id(key)).kill() }
+                try? runtime.cgroup(of: id(key)).thaw()
+                _ = try await runtime.exit(of: id(key))
+            }
+        } catch let error as ContainerError where error.code == .containerMissing {
+            // It ended by itself, and whoever saw that has removed it.
+        }
+    }
+
+    package func remove(_ key: ContainerKey) async throws {
+        open.withLock { $0[key] = nil }
+        do { try archive.keep(runtime.logsFolder(of: id(key)), of: key) } catch {
+            logger.warning("container.logs.lost", metadata: ["container": "\(key)", "error": "\(error)"])
+        }
+        if case let output = outputFolder(of: key), FileSystem.exists(output) {
+            await onThread { try? FileSystem.removeAll(output) }
+        }
+        try await runtime.remove(id(key))
+    }
+
+    package func forget(_ job: JobID) async throws {
+        let image = jobImages.image(of: job)?.key
+        try jobImages.forget(job)
+        try archive.remove(job)
+        if let image, !jobImages.needs(image) { await collectImages() }
+    }
+
+    // MARK: Counters and limits
+
+    var jobsWithContainers: [JobID] { open.withLock { $0.keys.map(\.job) } }
+
+    private func remember(_ key: ContainerKey) throws {
+        let cgroup = try runtime.cgroup(of: id(key))
+        // A container that has ended already has no cgroup to read; its exit tells the rest.
+        guard let sampler = try? cgroup.makeSampler() else { return }
+        let container = OpenContainer(cgroup: cgroup, sampler: sampler, restoreTime: runtime.restoreTime(of: id(key)))
+        open.withLock { $0[key] = container }
+    }
+
+    /// Containers whose counters can be read.
+    var openContainers: [ContainerKey] { open.withLock { Array($0.keys) } }
+
+    /// The processes of a job's container; none when it has none here.
+    package func processes(of job: JobID) -> [Int32] {
+        let cgroups = open.withLock { $0.filter { $0.key.job == job }.map(\.value.cgroup) }
+        return cgroups.flatMap { (try? $0.processes()) ?? [] }
+    }
+
+    /// Starts a program in a job's container; nil when it has none here.
+    package func run(_ words: [String], in job: JobID, terminal: TerminalSize?) throws -> ContainerCommand? {
+        try openContainers.filter { $0.job == job }.max().map { try runtime.run(words, in: id($0), terminal: terminal) }
+    }
+
+    package func sample(_ key: ContainerKey) -> CgroupSample? {
+        guard let container = open.withLock({ $0[key] }) else { return nil }
+        guard var sample = try? container.sampler.sample() else { return nil }
+        sample.cpuTime = max(.zero, sample.cpuTime - container.restoreTime)
+        return sample
+    }
+
+    package func setAllocation(_ allocation: VCPUCount, of key: ContainerKey) throws {
+        try open.withLock { $0[key] }?.cgroup.setCPUWeight(allocation)
+    }
+
+    package func setCPULimit(_ limit: VCPUCount?, of key: ContainerKey) throws {
+        try open.withLock { $0[key] }?.cgroup.setCPUQuota(limit)
+    }
+
+    package func setMemoryLimit(_ limit: ByteCount?, of key: ContainerKey) throws {
+        do { try open.withLock { $0[key] }?.cgroup.setMemoryLimit(limit) } catch let error as SystemError
+            where !error.isAbsent
+        {
+            let inUse = limit.map { "more than \($0) is in use and cannot be given back" }
+            throw MemoryLimitRefused(description: error.code == EBUSY ? inUse ?? "\(error)" : "\(error)")
+        }
+    }
+
+    // MARK: Output
+
+    package func read(
+        _ query: LogQuery,
+        isOver: @escaping @Sendable () async -> Bool,
+        _ emit: @escaping @Sendable ([WireLogLine]) async throws -> Void
+    ) async throws {
+        try await archive.read(query, present: { runtime.logFolders(of: query.job) }, isOver: isOver, emit)
+    }
+
+    /// Jobs whose image is noted, too: ``forget(_:)`` deletes both.
+    package func archivedJobs() async throws -> [JobID] { jobImages.jobs.union(try archive.jobs()).sorted() }
+
+    func id(_ key: ContainerKey) -> ContainerID { ContainerID(job: key.job, incarnation: key.incarnation) }
+}
+
+extension ContainerRuntime {
+    /// The logs of a job's containers that exist, by rising incarnation.
+    func logFolders(of job: JobID) -> [(incarnation: Incarnation, folder: String)] {
+        let folder = "\(configuration.stateFolder)/containers"
+        return ((try? FileSystem.list(folder)) ?? []).compactMap { name in
+            let id = ContainerID(rawValue: name)
+            guard let parts = id.parts, parts.job == job else { return nil }
+            return (parts.incarnation, logsFolder(of: id))
+        }.sorted { $0.incarnation < $1.incarnation }
+    }
+
+    /// Where the shim of a container writes its logs.
+    func logsFolder(of id: ContainerID) -> String { "\(configuration.stateFolder)/containers/\(id)/logs" }
+}

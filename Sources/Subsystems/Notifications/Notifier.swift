@@ -1,0 +1,113 @@
+package import JobModel
+package import ClusterState
+import FoundationEssentials
+import LinuxSystem
+package import Providers
+
+/// Makes one try to deliver a notification.
+package struct Notifier: Sendable {
+    /// What came of it; the words never hold the path of a URL, where tokens are.
+    package enum Outcome: Sendable, Equatable {
+        case sent
+        /// Another try may succeed.
+        case failed(String)
+        case refused(String)
+    }
+
+    /// What a URL is sent.
+    private struct Body: Encodable {
+        var id, name, user, state, text: String
+        var exitCode: Int32?
+        var metDeadline: Bool?
+        var submittedUnixSeconds, endedUnixSeconds: Double
+    }
+
+    private static let timeLimit = Duration.seconds(20)
+
+    private let rules: NotifyRules
+    private let sendmail: String
+    private let http: any HTTPClient
+
+    /// `sendmail` is a program that takes a mail as the one of that name does; without `http` calls go through libcurl.
+    package init(_ rules: NotifyRules, sendmail: String, http: (any HTTPClient)? = nil) {
+        (self.rules, self.sendmail) = (rules, sendmail)
+        self.http = http ?? CurlClient(timeLimit: Self.timeLimit, answerLimitBytes: 1 << 20)
+    }
+
+    /// Whether administrators allow any notification.
+    var isInUse: Bool { rules != NotifyRules() }
+
+    /// Tries once, for at most 20 s; `decrypted` takes the place of what the record has.
+    package func deliver(
+        _ notification: JobNotification,
+        of job: JobRecord,
+        to decrypted: JobSpecification.Notify? = nil
+    ) async -> Outcome {
+        guard let notify = decrypted ?? job.specification.notify else { return .refused("the job asks for none") }
+        // Another agent may have led when it was submitted.
+        if let refusal = rules.refusal(of: notify, by: notification.way) { return .refused(refusal) }
+        let key = "\(job.id).\(notification.end.rawValue)"
+        return switch notification.way {
+        case .url: await call(notify.url ?? "", about: job, key: key)
+        case .mail: await mail(to: notify.mail ?? "", about: job, key: key)
+        }
+    }
+
+    private func headline(of job: JobRecord) -> String {
+        "Job \(job.specification.name) \(job.state == .cancelled ? "was cancelled" : "has \(job.state.rawValue)")"
+    }
+
+    private func call(_ url: String, about job: JobRecord, key: String) async -> Outcome {
+        var body = Body(
+            id: job.id.rawValue,
+            name: job.specification.name,
+            user: job.submitter.rawValue,
+            state: job.state.rawValue,
+            text: NotificationText.forChat("\(headline(of: job)). \(job.message)"),
+            metDeadline: job.metDeadline,
+            submittedUnixSeconds: job.submitted.seconds,
+            endedUnixSeconds: job.ended?.seconds ?? 0
+        )
+        if case .exited(let code) = job.lastExit { body.exitCode = code }
+        do {
+            let headers = ["Content-Type": "application/json", "Idempotency-Key": key]
+            let text = String(decoding: try JSONEncoder().encode(body), as: UTF8.self)
+            let status = try await http.send(HTTPRequest("POST", url, headers: headers, body: text)).status
+            let words = "the server answered with status \(status)"
+            return switch status {
+            case 200..<300: .sent
+            case 408, 429, 500...: .failed(words)
+            default: .refused(words)
+            }
+        } catch {
+            return .failed("\(error)")
+        }
+    }
+
+    private func mail(to address: String, about job: JobRecord, key: String) async -> Outcome {
+        let file = job.specification.logFile(ofTask: job.index)
+        let output = file.map { NotificationText.line($0) } ?? "`godwit job logs \(job.id)`"
+        let text = """
+            To: \(address)
+            Subject: \(headline(of: job))
+            Message-ID: <\(key)@godwit.invalid>
+            Auto-Submitted: auto-generated
+            MIME-Version: 1.0
+            Content-Type: text/plain; charset=utf-8
+            Content-Transfer-Encoding: 8bit
+
+            \(NotificationText.line(job.message))
+
+            Submitted by \(job.submitter) at \(job.submitted.secondsText), ended at \(job.ended?.secondsText ?? "").
+            See `godwit job explain \(job.id)` and \(output).
+
+            """
+        do {
+            let command = ProgramCommand(sendmail, ["-i", address])
+            let result = try await ProcessRunner.run(command, input: Array(text.utf8), timeout: Self.timeLimit)
+            return result.isSuccess ? .sent : .failed("\(sendmail) did not take it: \(result.complaint.prefix(200))")
+        } catch {
+            return .failed("\(error)")
+        }
+    }
+}

@@ -1,0 +1,208 @@
+import JobModel
+import ClusterState
+import Containers
+import ControlMessages
+import FoundationEssentials
+import LinuxSystem
+import Methods
+import NIO
+import Peers
+import Replication
+import SwiftProtobuf
+import Synchronization
+import TLS
+import Transport
+
+/// Answers `godwit forward` and `godwit job exec`.
+final class PortService: Sendable {
+    private let node: NodeID
+    private let replica: Replica
+    private let link: any PeerLink
+    private let group: any EventLoopGroup
+    private let containers: JobContainers
+    private let passes = Mutex(PassTable())
+
+    init(
+        node: NodeID,
+        replica: Replica,
+        link: any PeerLink,
+        group: any EventLoopGroup,
+        containers: JobContainers
+    ) {
+        (self.node, self.replica, self.link, self.group, self.containers) = (node, replica, link, group, containers)
+    }
+
+    // MARK: On the leader
+
+    func open(_ request: WirePortOpenRequest, _ call: RPCCall) async throws -> WirePortOpenReply {
+        let (act, state) = (try presentAct(), await replica.state)
+        let job = request.job.isEmpty ? nil : try state.resolve(request.job)
+        var wanted = WirePortPassRequest()
+        (wanted.jobID, wanted.address, wanted.port) = (job?.id.rawValue ?? "", request.address, request.port)
+        _ = try PortTarget(wanted)
+        if let job {
+            let what = "Asked to forward to port \(request.port) of job '\(job.specification.name)'."
+            return try await allow(wanted, on: holder(of: job, call), ActSubject(job), what, call)
+        }
+        let from = request.node.isEmpty ? act.origin.agent : NodeID(rawValue: request.node)
+        guard from == node || state.node(from) != nil else { throw RPCFailure.noNode(from.rawValue, state) }
+        let what = "Asked to forward to \(request.address):\(request.port) from node \(from)."
+        return try await allow(wanted, on: from, .address(from: from), what, call)
+    }
+
+    func exec(_ request: WireJobExecRequest, _ call: RPCCall) async throws -> WirePortOpenReply {
+        let job = try await replica.resolve(request.job.nameOrID)
+        let holder = try holder(of: job, call)
+        guard let program = request.isOwn ? "its own program" : request.command.first else {
+            throw RPCFailure(.invalid, "name a program")
+        }
+        guard !job.isPaused else {
+            throw RPCFailure(.conflict, "the job is paused; let it go on with `godwit job resume \(job.id)`")
+        }
+        // Its arguments may be secret.
+        let what = "Asked to run \(program.prefix(100)) in job '\(job.specification.name)'."
+        let wanted = WirePortPassRequest.with {
+            ($0.jobID, $0.command, $0.isOwn) = (job.id.rawValue, request.isOwn ? [] : request.command, request.isOwn)
+        }
+        return try await allow(wanted, on: holder, ActSubject(job), what, call)
+    }
+
+    private func presentAct() throws -> Act {
+        guard let act = RunningAct.present else {
+            throw RPCFailure(.unavailable, "the cluster was just upgraded; try again", wasNotBegun: true)
+        }
+        return act
+    }
+
+    /// The node that runs a job of the caller.
+    private func holder(of job: JobRecord, _ call: RPCCall) throws -> NodeID {
+        try call.request.requireOwner(of: job)
+        let name = job.specification.name
+        guard job.state.mayHaveContainer, let holder = job.node else {
+            throw RPCFailure(.conflict, "job '\(name)' does not run; `godwit job explain \(name)` says why")
+        }
+        return holder
+    }
+
+    /// Records what a user asks for, and has the node give a pass to it.
+    private func allow(
+        _ request: WirePortPassRequest,
+        on from: NodeID,
+        _ subject: ActSubject,
+        _ what: String,
+        _ call: RPCCall
+    ) async throws -> WirePortOpenReply {
+        var wanted = request
+        (wanted.user, wanted.isAdmin) = (call.peer.commonName, call.peer.right == .admin)
+        let state = await replica.state
+        if let objection = try PortTarget(wanted).objection(from: from, isForAdmin: wanted.isAdmin, in: state) {
+            throw objection
+        }
+        let entry = AttributedCommand.handedOn(act: try presentAct(), subject: subject, what: what)
+        if let refusal = try await replica.propose(.attributed(entry)).refusal { throw refusal }
+        return try await from == node ? give(wanted) : link.call(.portPass, wanted, on: from)
+    }
+
+    // MARK: On the node that connects
+
+    func pass(_ request: WirePortPassRequest, _ call: RPCCall) async throws -> WirePortOpenReply {
+        guard await replica.votes(try call.request.callingNode()) else {
+            throw RPCFailure(
+                .forbidden,
+                "\(call.peer) has no vote that node \(node) knows of, and only the leader allows passes; use `godwit forward`"
+            )
+        }
+        return try await give(request)
+    }
+
+    private func give(_ request: WirePortPassRequest) async throws -> WirePortOpenReply {
+        let target = try PortTarget(request)
+        // This node may not have applied yet what the leader has judged by.
+        let end = ContinuousClock.now + .seconds(5)
+        while let objection = target.objection(from: node, isForAdmin: request.isAdmin, in: await replica.state) {
+            guard .now < end else { throw objection }
+            try await Task.sleep(for: .milliseconds(20))
+        }
+        let id = UInt64.random(in: .min ... .max)
+        passes.withLock { $0.add(id, to: target, for: request.user, now: .now) }
+        return .with { ($0.node, $0.pass, $0.jobID) = (node.rawValue, id, request.jobID) }
+    }
+
+    func connect(
+        _ request: WirePortConnectRequest,
+        _ further: AsyncThrowingMapSequence<RPCIncoming, WirePortConnectRequest>,
+        _ replies: Replies<WirePortConnectReply>
+    ) async throws {
+        let user = replies.call.peer.commonName
+        let target = try passes.withLock {
+            try $0.beginConnection(request.number, of: request.pass, for: user, now: .now)
+        }
+        defer { passes.withLock { $0.endConnection(of: user) } }
+        try await judge(target, replies.call)
+        do {
+            try await withThrowingTaskGroup(of: Void.self) { tasks in
+                tasks.addTask(name: "port.carry") { try await self.carry(to: target, request, further, replies) }
+                tasks.addTask(name: "port.judge") {
+                    while true {
+                        try await Task.sleep(for: .seconds(1))
+                        try await self.judge(target, replies.call)
+                    }
+                }
+                defer { tasks.cancelAll() }
+                try await tasks.next()
+            }
+        } catch let error where !(error is RPCFailure || error is CancellationError) {
+            let goal = if case .command = target { "program" } else { "port" }
+            throw RPCFailure(.conflict, "the connection from node \(node) to the \(goal) failed: \(error)")
+        }
+    }
+
+    private func judge(_ target: PortTarget, _ call: RPCCall) async throws {
+        let state = await replica.state
+        if let job = target.job.flatMap(state.job) { try call.request.requireOwner(of: job) }
+        if let objection = target.objection(from: node, isForAdmin: call.peer.right == .admin, in: state) {
+            throw objection
+        }
+    }
+
+    private func carry(
+        to target: PortTarget,
+        _ request: WirePortConnectRequest,
+        _ further: AsyncThrowingMapSequence<RPCIncoming, WirePortConnectRequest>,
+        _ replies: Replies<WirePortConnectReply>
+    ) async throws {
+        let socket: CarriedSocket
+        switch target {
+        case .command(let id, let words):
+            // A container that is being made or stands still takes no program.
+            for _ in 0..<1200 {
+                guard let state = await replica.state.job(id)?.state, state.mayHaveContainer, state != .running,
+                    state != .stopping
+                else { break }
+                try await Task.sleep(for: .milliseconds(100))
+            }
+            guard let command = try containers.run(words, id, TerminalSize(request)) else {
+                throw RPCFailure(.conflict, "the job has no container at the moment; try again when it runs")
+            }
+            return try await command.carry(further, replies)
+        case .job(let id, let port):
+            let connected = try await JobPort.connect(to: port, of: containers.processes(id))
+            socket = try await ClientBootstrap(group: group)
+                .withConnectedSocket(connected, channelInitializer: CarriedSocket.wrap)
+        case .address(let address, let port):
+            socket = try await ClientBootstrap(group: group).connectTimeout(.seconds(10))
+                .connect(
+                    to: SocketAddress(ipAddress: "\(address)", port: Int(port)),
+                    channelInitializer: CarriedSocket.wrap
+                )
+        }
+        // When the caller is gone, carrying finds that out too, and closes the socket.
+        try? await replies.send(WirePortConnectReply())
+        try await socket.carry { bytes in
+            try await replies.send(.with { ($0.data, $0.isLast) = (bytes ?? Data(), bytes == nil) })
+        } receive: {
+            for try await piece in further { try await socket.write(piece.data) }
+            await socket.finish()
+        }
+    }
+}

@@ -1,0 +1,49 @@
+import JobModel
+import ClusterState
+import FoundationEssentials
+import TLS
+
+/// A checkpoint key in the hands of a voter, and all that is derived from it.
+struct OpenKey: Sendable {
+    let number: UInt64
+    let secret: SecretBytes
+
+    /// Binds a share to the number of its key.
+    static func purpose(_ number: UInt64) -> String { "godwit key \(number)" }
+
+    /// The secret sealed for each of these public keys.
+    func shares(for recipients: Set<String>) throws -> [KeyShare] {
+        try recipients.sorted().map { recipient in
+            let box = try SealingKey.seal(secret.bytes, for: [UInt8](base64: recipient), purpose: Self.purpose(number))
+            return KeyShare(recipient: recipient, box: box.base64)
+        }
+    }
+
+    /// The key of one job's checkpoints; it says nothing about another job's.
+    func checkpointSecret(of job: JobID) throws -> SecretBytes {
+        SecretBytes(try KeyDerivation.expand(secret.bytes, info: Array("godwit checkpoints \(job)".utf8)))
+    }
+
+    /// Seals values so that they open only as those of this job.
+    func seal(_ values: [String], of job: JobID, hasParts: Bool = false) throws -> SealedEnvironment {
+        let text = Array(values.map { Array($0.utf8) }.joined(separator: [Self.separator]))
+        let box = try SealedMessage.seal(text, under: secret.bytes, purpose: "godwit environment \(job)")
+        return SealedEnvironment(key: number, box: box.base64, hasParts: hasParts)
+    }
+
+    func values(in sealed: SealedEnvironment, of job: JobID) -> [String]? {
+        SealedMessage.open([UInt8](base64: sealed.box), under: secret.bytes, purpose: "godwit environment \(job)")?
+            .split(separator: Self.separator, omittingEmptySubsequences: false)
+            .map { String(decoding: $0, as: UTF8.self) }
+    }
+
+    /// UTF-8 has no such byte.
+    private static let separator: UInt8 = 0xFF
+}
+
+extension [UInt8] {
+    /// No bytes for a text that is not base64.
+    init(base64 text: String) { self.init(Data(base64Encoded: text) ?? Data()) }
+
+    var base64: String { Data(self).base64EncodedString() }
+}

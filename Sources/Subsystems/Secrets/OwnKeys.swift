@@ -1,0 +1,85 @@
+import JobModel
+package import ClusterState
+import FoundationEssentials
+import LinuxSystem
+import TLS
+
+/// This node's sealing keys, and what they open.
+///
+/// They have nothing to do with its certificate, so a renewal changes nothing here.
+package struct OwnKeys: Sendable {
+    /// The file of the node's own key in its state folder.
+    package static let fileName = "sealing.key"
+
+    /// The public half of the node's own, as the state has it.
+    package let publicKey: String
+    private let keys: [String: SealingKey]
+
+    /// Reads the node's key, which is drawn when there is none, and those of lost voters: `sealing-NODE.key`.
+    package init(folder: String) throws {
+        let path = "\(folder)/\(Self.fileName)"
+        if !FileSystem.exists(path) { try SecretStore.replace(path, with: SecureRandom.bytes(SealingKey.byteCount)) }
+        let others = try FileSystem.list(folder).filter { $0.hasPrefix("sealing-") && $0.hasSuffix(".key") }
+        self.init(try Self.read(path), others: try others.map { try Self.read("\(folder)/\($0)") })
+    }
+
+    init(_ own: SealingKey, others: [SealingKey] = []) {
+        publicKey = own.publicKey.base64
+        keys = Dictionary(([own] + others).map { ($0.publicKey.base64, $0) }) { first, _ in first }
+    }
+
+    private static func read(_ path: String) throws -> SealingKey {
+        let remedy = "put its backup there; without one remove it, and the other voters seal the secrets anew"
+        let secret = try SecretStore.read(path, missingHint: remedy)
+        guard secret.count == SealingKey.byteCount else { throw Refusal(.invalid, "\(path) is damaged: \(remedy)") }
+        return try SealingKey(secret: secret)
+    }
+
+    /// Whether a key is plain, or sealed for this node.
+    func canOpen(_ key: CheckpointKey) -> Bool { key.shares?.contains { keys[$0.recipient] != nil } ?? true }
+
+    /// The key with its secret; nil when it is not sealed for this node.
+    func open(_ key: CheckpointKey?) -> OpenKey? {
+        guard let key else { return nil }
+        guard let shares = key.shares else { return OpenKey(number: key.number, secret: key.secret) }
+        for share in shares {
+            let secret = keys[share.recipient]?.open([UInt8](base64: share.box), purpose: OpenKey.purpose(key.number))
+            if let secret { return OpenKey(number: key.number, secret: SecretBytes(secret)) }
+        }
+        return nil
+    }
+
+    /// The values of a job's environment, then its private parts if they are encrypted too; nil when this node
+    /// cannot open them.
+    func values(of record: JobRecord, in state: ClusterState) -> [String]? {
+        guard let sealed = record.sealedEnvironment else { return record.specification.environment.map(\.value) }
+        return open(state.checkpointKey(sealed.key))?.values(in: sealed, of: sealed.job ?? record.id)
+    }
+
+    /// Names the live jobs whose secrets this node cannot open, with the remedy; nil when there are none.
+    package func lack(in state: ClusterState) -> String? {
+        lack(of: state.checkpointKeys.filter { !canOpen($0) }, in: state)
+    }
+
+    func lack(of closed: [CheckpointKey], in state: ClusterState) -> String? {
+        guard let newest = closed.last else { return nil }
+        let numbers = Set(closed.map(\.number))
+        let names = state.jobs(in: .live).filter { job in
+            !numbers.isDisjoint(
+                with: [job.sealedEnvironment?.key, job.newestGoodCheckpoint?.seal?.key].compactMap(\.self)
+            )
+        }.map(\.specification.name)
+        guard !names.isEmpty else { return nil }
+        let some = names.prefix(20).joined(separator: ", ") + (names.count > 20 ? " and \(names.count - 20) more" : "")
+        return "The environment or checkpoints of \(some) cannot be opened: \(Self.remedy(for: newest, in: state))."
+    }
+
+    /// What to do about a key that no voter opens.
+    static func remedy(for key: CheckpointKey, in state: ClusterState) -> String {
+        let names = state.openers(of: key).map(\.rawValue).joined(separator: " or ")
+        return
+            "that takes the file \(fileName) of \(names.isEmpty ? "an earlier voter" : "node \(names)"). Copy it from "
+            + "its disk or backup into the leader's state folder as sealing-old.key, and restart that agent; "
+            + "without it, cancel the jobs and submit them anew"
+    }
+}

@@ -1,0 +1,139 @@
+import SubsystemCore
+package import JobModel
+package import ClusterState
+import Logging
+import Raft
+package import Replication
+import TLS
+import Transport
+
+/// Keeps the checkpoint keys sealed for those who vote, and environments and secrets under the newest key.
+struct SealingController: LeaderController {
+    let name = "secrets"
+    let period = Duration.seconds(1)
+    private let plan: SealingPlan
+    /// Looks in a row at which somebody had a share and no vote.
+    private var surplusLooks = 0
+    /// A node gets its shares a look before its vote, and must not lose them in between.
+    private static let patience = 3
+
+    init(keys: OwnKeys) { plan = SealingPlan(keys: keys) }
+
+    mutating func steps(_ view: LeaderView) throws -> [LeaderStep] {
+        let (state, group) = (view.state, view.group.membership)
+        let voters = (group.voters + group.outgoingVoters).map { state.sealingKey(of: $0.rawValue) }
+        let recipients = Set(voters.compactMap(\.self))
+        // A voter without a share would lose what it can read today.
+        guard recipients.contains(plan.keys.publicKey), state.sealsSecrets || !voters.contains(nil) else { return [] }
+        surplusLooks = plan.hasSurplus(state, recipients) ? surplusLooks + 1 : 0
+        let withdraws = surplusLooks > Self.patience
+        if withdraws { surplusLooks = 0 }
+        let next = try plan.nextKey(state, for: recipients, isForced: withdraws, at: view.now, secret: view.secret)
+        var commands: [SealingCommand] = []
+        // What was plain is sealed a look after the first key: submissions that are under way have come by then.
+        if state.sealsSecrets { commands = try plan.shares(state, for: recipients, withdraws: withdraws) }
+        if next == nil { commands += try plan.environments(state) }
+        let made = next.map { [LeaderStep.propose(.sealing($0), notice: "checkpoint.key.made")] } ?? []
+        let resealed = next == nil ? try plan.secrets(state) : []
+        return made + commands.map { .propose(.sealing($0)) } + resealed.map { .propose(.secret($0)) }
+    }
+}
+
+/// What a leader with some keys can do about the secrets in a state; what it cannot open, it leaves as it is.
+struct SealingPlan: Sendable {
+    let keys: OwnKeys
+
+    /// Bytes of values that fit into one entry of the log when they are sealed, and that are sealed at one look.
+    static let byteLimit = 760 << 10
+    private static let jobsAtOnce = 500
+
+    /// Whether somebody else than these has a share that this leader could take away.
+    func hasSurplus(_ state: ClusterState, _ recipients: Set<String>) -> Bool {
+        state.checkpointKeys.contains { keys.canOpen($0) && !$0.recipients.isSubset(of: recipients) }
+    }
+
+    /// A new key when there is no sealed one that this leader can use, or the gossip's key has changed.
+    func nextKey(
+        _ state: ClusterState,
+        for recipients: Set<String>,
+        isForced: Bool = false,
+        at time: Timestamp,
+        secret: (Int) throws -> [UInt8]
+    ) throws -> SealingCommand? {
+        let sending = try state.keyring.map { try GossipKeyring.decode($0.secret.bytes.span).sendingNumber }
+        let gossipKey = sending ?? GossipKeyring.firstNumber
+        let newest = state.checkpointKeys.last
+        if let newest, state.sealsSecrets, keys.canOpen(newest), newest.gossipKey == gossipKey, !isForced { return nil }
+        let key = OpenKey(number: (newest?.number ?? 0) + 1, secret: SecretBytes(try secret(CheckpointKeys.byteCount)))
+        return .addSealedKey(
+            number: key.number,
+            shares: try key.shares(for: recipients),
+            gossipKey: gossipKey,
+            time: time
+        )
+    }
+
+    /// Gives these a share of every key; with `withdraws`, nobody else keeps one.
+    func shares(_ state: ClusterState, for recipients: Set<String>, withdraws: Bool) throws -> [SealingCommand] {
+        try state.checkpointKeys.compactMap { key in
+            let wanted = withdraws ? recipients : recipients.union(key.recipients)
+            guard wanted != key.recipients, let open = keys.open(key) else { return nil }
+            return .shareKey(number: key.number, shares: try open.shares(for: wanted))
+        }
+    }
+
+    /// Encrypts the next environments and private parts that are plain, or encrypted under an older key.
+    func environments(_ state: ClusterState) throws -> [SealingCommand] {
+        guard let newest = state.checkpointKeys.last else { return [] }
+        var jobs = state.jobs(notSealedUnder: newest.number)
+        if state.sealsParts {
+            let known = Set(jobs.map(\.id))
+            jobs += state.jobs(in: .plainParts).prefix(1000).filter { !known.contains($0.id) }
+        }
+        guard !jobs.isEmpty, let key = keys.open(newest) else { return [] }
+        var commands: [SealingCommand] = []
+        var byteCount = 0
+        for job in jobs where byteCount < Self.byteLimit && commands.count < Self.jobsAtOnce {
+            guard let values = keys.values(of: job, in: state), !Self.isTooLong(values) else { continue }
+            var parts = state.sealsParts && !job.hasSealedParts ? job.specification.privateParts : []
+            if Self.isTooLong(values + parts) { parts = [] }
+            guard !parts.isEmpty || !values.isEmpty && job.sealedEnvironment?.key != key.number else { continue }
+            let sealed = try key.seal(values + parts, of: job.id, hasParts: job.hasSealedParts || !parts.isEmpty)
+            byteCount += sealed.box.utf8.count
+            commands.append(.sealEnvironment(job: job.id, environment: sealed))
+        }
+        return commands
+    }
+
+    static func isTooLong(_ values: [String]) -> Bool { values.reduce(0) { $0 + $1.utf8.count + 1 } > byteLimit }
+}
+
+extension OwnKeys {
+    /// What must stand in the log before these members get a vote; nothing once it does.
+    ///
+    /// So whoever has the entry that makes it a voter can open the secrets, even when the leader is lost right then.
+    package func commands(beforeVoteOf members: [UInt64], in state: ClusterState) throws -> [Command] {
+        guard state.sealsSecrets else { return [] }
+        let recipients = Set(members.compactMap(state.sealingKey(of:)))
+        // A plain key is sealed by the duty, for all voters at once.
+        return try SealingPlan(keys: self).shares(state, for: recipients, withdraws: false).compactMap { command in
+            guard case .shareKey(let number, _) = command, state.checkpointKey(number)?.shares != nil else {
+                return nil
+            }
+            return .sealing(command)
+        }
+    }
+
+    /// Has an agent that is the whole cluster seal from its first job on.
+    package func begin(alone replica: Replica, as node: NodeID, at time: Timestamp) async throws {
+        let (state, member) = (await replica.state, replica.member.rawValue)
+        var commands: [SealingCommand?] = []
+        if state.sealingKey(of: member) != publicKey {
+            commands.append(.publishSealingKey(node: node, member: member, publicKey: publicKey))
+        }
+        commands.append(
+            try SealingPlan(keys: self).nextKey(state, for: [publicKey], at: time) { try SecureRandom.bytes($0) }
+        )
+        try await replica.propose(commands.compactMap { $0.map(Command.sealing) })
+    }
+}

@@ -1,0 +1,89 @@
+import SubsystemCore
+import JobModel
+import ClusterState
+import Logging
+import Raft
+import Replication
+import ServiceLifecycle
+import Storage
+
+/// Every agent's part: tells its public key, erases from its files what the state no longer shows it, and leaves the
+/// lead to a voter that can open more.
+actor SealingService: Service {
+    private let keeper: SecretKeeper
+    private let store: any StateStoring
+    private let logger: Logger
+    /// The erasure that the state asked for at the last look, and the last that is known to be done.
+    private var erasure = (wanted: 0, done: 0)
+    private var failure: (text: String, retry: ContinuousClock.Instant)?
+    private var nextHandOver = ContinuousClock.now
+
+    /// Between two tries of what holds up the log for a moment.
+    private static let pause = Duration.seconds(30)
+
+    init(keeper: SecretKeeper, store: any StateStoring, logger: Logger) {
+        (self.keeper, self.store, self.logger) = (keeper, store, logger)
+    }
+
+    nonisolated func run() async throws {
+        await repeatUntilShutdown(every: .seconds(1), unless: keeper.replica.idleBackoff) {
+            await self.look()
+            return .cluster
+        }
+    }
+
+    private func look() async {
+        do { try await keeper.publish() } catch {
+            logger.debug("secrets.publish.failed", metadata: ["error": "\(error)"])
+        }
+        await erase()
+        await handOver()
+    }
+
+    private func erase() async {
+        let wanted = await keeper.replica.state.erasure(on: keeper.node)
+        defer { erasure.wanted = wanted }
+        // Only once it rises no more: many jobs are sealed over several looks.
+        guard wanted > erasure.done, wanted == erasure.wanted else { return }
+        if let failure, .now < failure.retry { return }
+        do {
+            if try await store.lastErasure() < wanted {
+                try await keeper.replica.eraseLog(noting: wanted)
+                logger.notice("secrets.erased")
+            }
+            (erasure.done, failure) = (wanted, nil)
+        } catch {
+            failure = (
+                "The log of node \(keeper.node) still holds secrets that it is to forget. \(error)", .now + Self.pause
+            )
+            logger.warning("secrets.erase.failed", metadata: ["error": "\(error)"])
+        }
+    }
+
+    /// For a leader whose key file was lost: the next one seals the keys for its new one.
+    private func handOver() async {
+        let replica = keeper.replica
+        guard await replica.leadingTerm != nil, nextHandOver <= .now else { return }
+        for key in await replica.state.checkpointKeys where !keeper.keys.canOpen(key) {
+            let able = await keeper.voters(opening: key)
+            let peers = await replica.status.peers.filter { $0.contact + .seconds(1) > replica.clock() }
+            guard let next = peers.first(where: { able.contains($0.id) }) else { continue }
+            nextHandOver = .now + Self.pause
+            logger.notice("secrets.lead.left", metadata: ["key": "\(key.number)"])
+            return await replica.handOver(to: next.id)
+        }
+    }
+
+    func problems() async -> [String] {
+        let state = await keeper.replica.state
+        guard state.sealsSecrets, let newest = state.checkpointKeys.last else { return [] }
+        var closed: [CheckpointKey] = []
+        for key in state.checkpointKeys where !keeper.keys.canOpen(key) {
+            if await keeper.voters(opening: key).isEmpty { closed.append(key) }
+        }
+        let long = state.jobs(notSealedUnder: newest.number).first {
+            !$0.state.isFinal && SealingPlan.isTooLong($0.specification.environment.map(\.value))
+        }.map { "The environment of \($0.specification.name) is too long to be sealed; give it a file instead." }
+        return [failure?.text, keeper.keys.lack(of: closed, in: state), long].compactMap(\.self)
+    }
+}

@@ -1,0 +1,108 @@
+import JobModel
+import ClusterState
+import ControlMessages
+import FoundationEssentials
+import Peers
+import Raft
+import Replication
+import SwiftProtobuf
+import TLS
+import Transport
+
+// What the leader gives to other nodes. Only the state decides: no request names a user.
+extension SecretKeeper {
+    func take(_ request: WireSealingKeyRequest, from caller: NodeID) async throws {
+        let state = try await leadersState()
+        guard caller == node || state.node(withMember: request.member)?.node == caller else {
+            throw RPCFailure(
+                .forbidden,
+                "node \(caller) is not member \(request.member), and may tell only its own sealing key; join first"
+            )
+        }
+        // One for which nothing can be sealed would hold up the shares of all voters.
+        let key = [UInt8](base64: request.publicKey)
+        guard key.base64 == request.publicKey, (try? SealingKey.seal([], for: key, purpose: "")) != nil else {
+            throw RPCFailure(.invalid, "this is no public key of X25519")
+        }
+        let command = SealingCommand.publishSealingKey(node: caller, member: request.member, publicKey: key.base64)
+        if let refusal = try await replica.propose(.sealing(command)).refusal { throw RPCFailure(refusal) }
+    }
+
+    func answer(_ request: WireJobEnvironmentRequest, of caller: NodeID) async throws -> WireJobEnvironmentReply {
+        let state = try await leadersState()
+        // The destination of a migration fetches the job's files itself.
+        guard let record = state.job(JobID(rawValue: request.job)),
+            record.runs(on: caller) || record.hasSealedParts && record.needsSupplies(on: caller)
+        else {
+            throw Self.refusal(of: caller)
+        }
+        guard let values = keys.values(of: record, in: state) else {
+            throw await failure(toOpen: record.sealedEnvironment?.key ?? 0)
+        }
+        return .with { $0.values = values }
+    }
+
+    func answer(_ request: WireCheckpointKeyRequest, of caller: NodeID) async throws -> WireCheckpointKeyReply {
+        let state = try await leadersState()
+        guard let record = state.job(JobID(rawValue: request.job)), let key = state.checkpointKey(request.number),
+            record.entitles(caller, to: key)
+        else { throw Self.refusal(of: caller) }
+        guard let secret = try secret(key.number, of: record.id, in: state) else {
+            throw await failure(toOpen: key.number)
+        }
+        return .with { $0.secret = Data(secret.bytes) }
+    }
+
+    /// Why this leader cannot open a key: for good, unless another voter can.
+    func failure(toOpen number: UInt64) async -> RPCFailure {
+        let state = await replica.state
+        guard let key = state.checkpointKey(number) else {
+            return RPCFailure(.notFound, "checkpoint key \(number) is destroyed; submit the job anew")
+        }
+        guard await voters(opening: key).isEmpty else {
+            return RPCFailure(
+                .unavailable,
+                "only another voter than node \(node) can open the job's secrets; try again"
+            )
+        }
+        return RPCFailure(.notFound, "no voter can open the job's secrets: \(OwnKeys.remedy(for: key, in: state))")
+    }
+
+    func voters(opening key: CheckpointKey) async -> [RaftMemberID] {
+        let state = await replica.state
+        return await replica.status.membership.voters.filter {
+            state.sealingKey(of: $0.rawValue).map(key.recipients.contains) ?? false
+        }
+    }
+
+    /// An older state might give a job's secrets to a node that has lost the job.
+    func leadersState() async throws -> ClusterState {
+        guard await replica.isUpToDate() else {
+            throw RPCFailure(.unavailable, "node \(node) does not lead; try again", wasNotBegun: true)
+        }
+        return await replica.state
+    }
+
+    private static func refusal(of caller: NodeID) -> RPCFailure {
+        RPCFailure(
+            .forbidden,
+            "node \(caller) does not run this job, and only the node that does is given its secrets; its owner or an "
+                + "administrator reads them with `godwit job show` and `godwit checkpoint export`"
+        )
+    }
+}
+
+extension JobRecord {
+    fileprivate func runs(on caller: NodeID) -> Bool { node == caller && state.mayHaveContainer }
+
+    /// Whether a node is given a key for this job.
+    ///
+    /// A checkpoint from before version 8 has no outline, so those who keep it need its key too.
+    func entitles(_ caller: NodeID, to key: CheckpointKey) -> Bool {
+        if key.isPerJob == true { return runs(on: caller) }
+        return catalog.contains { entry in
+            entry.seal?.key == key.number
+                && (runs(on: caller) || entry.holders.contains(caller) || entry.wantedCopies.contains(caller))
+        }
+    }
+}

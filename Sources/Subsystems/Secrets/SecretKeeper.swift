@@ -1,0 +1,147 @@
+package import JobModel
+package import ClusterState
+import ControlMessages
+import FoundationEssentials
+import Methods
+package import Peers
+import Raft
+package import Replication
+import SwiftProtobuf
+import Transport
+
+/// What a checkpoint key is wanted for.
+package enum KeyUse: Sendable {
+    /// To write a checkpoint.
+    case sealing
+    /// To restore or export one.
+    case reading(CheckpointGeneration)
+    /// To check, send or take in a copy, which mostly needs none.
+    case checking(CheckpointGeneration)
+}
+
+/// Gives the parts of an agent the secrets of a job: a voter opens them itself, any other node asks the leader.
+///
+/// It keeps none. What it throws is an `RPCFailure`, and `unavailable` when trying again may help.
+package struct SecretKeeper: Sendable {
+    let node: NodeID
+    let keys: OwnKeys
+    let replica: Replica
+    let link: any PeerLink
+    private let directory: PeerDirectory
+
+    /// How long a leader is waited for: longer than an election takes.
+    package static let patience = Duration.seconds(15)
+
+    package init(node: NodeID, keys: OwnKeys, replica: Replica, link: any PeerLink, directory: PeerDirectory) {
+        (self.node, self.keys, self.replica, self.link, self.directory) = (node, keys, replica, link, directory)
+    }
+
+    /// The submission as it may enter the log.
+    package func sealed(_ submission: Submission) async throws -> Submission {
+        var (values, parts) = (submission.specification.environment.map(\.value), submission.specification.privateParts)
+        guard !values.isEmpty || !parts.isEmpty else { return submission }
+        let state = await replica.state
+        if !state.sealsParts { parts = [] }
+        values += parts
+        guard !SealingPlan.isTooLong(values) else {
+            throw RPCFailure(
+                .invalid,
+                "the values in env and the texts in files take more than \(ByteCount.bytes(Int64(SealingPlan.byteLimit))); "
+                    + "put what is long into a file, and name that in `files` with `from`"
+            )
+        }
+        guard state.sealsSecrets, !values.isEmpty else { return submission }
+        guard let key = keys.open(state.checkpointKeys.last) else {
+            throw RPCFailure(.unavailable, "node \(node) has no key to seal with yet; try again", wasNotBegun: true)
+        }
+        var sealed = submission
+        sealed.sealedEnvironment = try key.seal(values, of: submission.id, hasParts: !parts.isEmpty)
+        sealed.specification = submission.specification.withoutValues(andParts: !parts.isEmpty)
+        return sealed
+    }
+
+    /// A job's specification with the values of its environment and its private parts.
+    package func specification(
+        of record: JobRecord,
+        within patience: Duration = patience
+    ) async throws -> JobSpecification {
+        guard let sealed = record.sealedEnvironment else { return record.specification }
+        let values = try await trying(for: patience) { limit in
+            if let values = keys.values(of: record, in: await replica.state) { return values }
+            let request = WireJobEnvironmentRequest.with { $0.job = record.id.rawValue }
+            return try await link.call(.jobEnvironment, request, on: leader(opening: sealed.key), timeout: limit).values
+        }
+        var specification = record.specification
+        let count = specification.environment.count
+        guard values.count == count + (sealed.hasParts ? specification.privateParts.count : 0) else {
+            throw RPCFailure(.internal, "the sealed values do not fit the job's variables; submit it anew")
+        }
+        for index in 0..<count { specification.environment[index].value = values[index] }
+        if sealed.hasParts { specification.privateParts = Array(values[count...]) }
+        return specification
+    }
+
+    /// The key with its secret for one job; nil when none is needed, or the cluster has no such key.
+    package func checkpointKey(of job: JobID, for use: KeyUse) async throws -> CheckpointKey? {
+        let state = await replica.state
+        let known =
+            switch use {
+            case .sealing: state.checkpointKeys.last
+            case .reading(let generation), .checking(let generation):
+                state.job(job)?.checkpoint(generation)?.seal.flatMap { state.checkpointKey($0.key) }
+            }
+        guard var key = known else { return nil }
+        if case .checking = use, key.isPerJob == true, !keys.canOpen(key) { return nil }
+        key.secret = try await trying(for: Self.patience) { [number = key.number] limit in
+            if let secret = try secret(number, of: job, in: await replica.state) { return secret }
+            let request = WireCheckpointKeyRequest.with { ($0.job, $0.number) = (job.rawValue, number) }
+            let reply = try await link.call(.checkpointKey, request, on: leader(opening: number), timeout: limit)
+            return SecretBytes([UInt8](reply.secret))
+        }
+        guard key.secret.bytes.count == CheckpointKeys.byteCount else {
+            throw RPCFailure(.internal, "what the leader gave is no checkpoint key; upgrade the older side")
+        }
+        return key
+    }
+
+    /// Tells the leader this node's public key, unless the state has it.
+    func publish() async throws {
+        let (state, member) = (await replica.state, replica.member.rawValue)
+        guard state.version >= SealingCommand.version, state.sealingKey(of: member) != keys.publicKey else { return }
+        let request = WireSealingKeyRequest.with { ($0.member, $0.publicKey) = (member, keys.publicKey) }
+        if await replica.leadingTerm != nil { return try await take(request, from: node) }
+        _ = try await link.call(.sealingKey, request, on: otherLeader(), timeout: .seconds(5))
+    }
+
+    /// What a job's checkpoints are sealed with; nil when this node cannot open the key.
+    func secret(_ number: UInt64, of job: JobID, in state: ClusterState) throws -> SecretBytes? {
+        guard let key = state.checkpointKey(number), let open = keys.open(key) else { return nil }
+        return key.isPerJob == true ? try open.checkpointSecret(of: job) : open.secret
+    }
+
+    /// Whom to ask for a key that does not open here.
+    func leader(opening number: UInt64) async throws -> NodeID {
+        if await replica.isUpToDate() { throw await failure(toOpen: number) }
+        return try await otherLeader()
+    }
+
+    private func otherLeader() async throws -> NodeID {
+        guard let leader = await replica.leader.flatMap(directory.node(of:)), leader != node else {
+            throw RPCFailure(.unavailable, "node \(node) knows no leader to ask for secrets; see `godwit status`")
+        }
+        return leader
+    }
+
+    /// Tries again while no leader answers; the body is told how long one try may take.
+    func trying<Value>(for patience: Duration, _ body: (Duration) async throws -> Value) async throws -> Value {
+        let end = ContinuousClock.now + patience
+        while true {
+            do { return try await body(min(patience, .seconds(3))) } catch let failure as RPCFailure
+                where ![.forbidden, .notFound].contains(failure.code)
+            {
+                guard ContinuousClock.now < end else { throw RPCFailure(.unavailable, failure.message) }
+            }
+            try await Task.sleep(for: .milliseconds(100))
+        }
+    }
+}

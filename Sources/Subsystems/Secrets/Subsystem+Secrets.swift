@@ -1,0 +1,88 @@
+package import SubsystemCore
+package import JobModel
+import ControlMessages
+package import Logging
+import Methods
+import Peers
+package import Storage
+import Transport
+
+extension Subsystem {
+    /// Keeps secrets, environments and checkpoint keys sealed for the voters, and gives them to the job's node.
+    package static func secrets(
+        _ keeper: SecretKeeper,
+        store: any StateStoring,
+        logger: Logger,
+        now: @escaping @Sendable () -> Timestamp
+    ) -> Subsystem {
+        let service = SealingService(keeper: keeper, store: store, logger: logger)
+        return Subsystem(
+            "secrets",
+            routes: [
+                Route(.sealingKey) { request, call in
+                    try await keeper.take(request, from: call.request.callingNode())
+                    return WireSealingKeyReply()
+                },
+                Route(.jobEnvironment) { try await keeper.answer($0, of: $1.request.callingNode()) },
+                Route(.checkpointKey) { try await keeper.answer($0, of: $1.request.callingNode()) },
+                Route(.jobSecrets) { try await keeper.answer($0, of: $1.request.callingNode()) },
+                Route(.secretSet) { try await keeper.set($0, $1, at: now()) },
+                Route(.secretRemove) { try await keeper.remove($0, $1, at: now()) },
+                Route(.secretList, keeper.list),
+            ],
+            controllers: [SealingController(keys: keeper.keys)],
+            services: [service],
+            problems: { await service.problems() }
+        )
+    }
+}
+
+// A node asks the leader itself: these are never passed on, so the caller is the one of the connection.
+
+extension Method<WireSealingKeyRequest, WireSealingKeyReply> {
+    /// Tells the leader the caller's public sealing key.
+    static let sealingKey = Self(
+        .sealingKey,
+        place: .here,
+        right: .node,
+        on: .caller,
+        lane: .cluster,
+        lineage: .field(\.lineage)
+    )
+}
+
+extension Method<WireJobEnvironmentRequest, WireJobEnvironmentReply> {
+    /// The values of the environment of a job that the caller runs.
+    static let jobEnvironment = Self(
+        .jobEnvironment,
+        place: .here,
+        right: .node,
+        on: .heldJob,
+        lane: .cluster,
+        lineage: .field(\.lineage)
+    )
+}
+
+extension Method<WireCheckpointKeyRequest, WireCheckpointKeyReply> {
+    /// A key of the checkpoints of a job that the caller runs.
+    static let checkpointKey = Self(
+        .checkpointKey,
+        place: .here,
+        right: .node,
+        on: .heldJob,
+        lane: .cluster,
+        lineage: .field(\.lineage)
+    )
+}
+
+extension Method<WireJobSecretsRequest, WireJobSecretsReply> {
+    /// The secrets that a job names which the caller runs.
+    static let jobSecrets = Self(
+        .jobSecrets,
+        place: .here,
+        right: .node,
+        on: .heldJob,
+        lane: .cluster,
+        lineage: .field(\.lineage)
+    )
+}

@@ -1,0 +1,169 @@
+package import JobModel
+package import ClusterState
+import ControlMessages
+import FoundationEssentials
+import Methods
+import Peers
+import Replication
+import SwiftProtobuf
+import TLS
+import Transport
+
+// What users store for their jobs: it goes in through the leader, and out only to the node of a job that names it.
+extension SecretKeeper {
+    /// The values of some secrets that a job names; others of them may be gone.
+    package func secrets(_ names: [String], of record: JobRecord) async throws -> [String: [UInt8]] {
+        let values = try await trying(for: Self.patience) { limit in
+            if let values = open(secretsOf: record, in: await replica.state), names.allSatisfy({ values[$0] != nil }) {
+                return values
+            }
+            if await replica.isUpToDate(), let values = open(secretsOf: record, in: await replica.state) {
+                return values
+            }
+            let request = WireJobSecretsRequest.with { $0.job = record.id.rawValue }
+            let leader = try await leader(opening: replica.state.checkpointKeys.last?.number ?? 0)
+            return try await link.call(.jobSecrets, request, on: leader, timeout: limit).values.mapValues(Array.init)
+        }
+        guard let lacking = names.first(where: { values[$0] == nil }) else { return values }
+        throw RPCFailure(.notFound, SecretTable.lack(of: lacking, owner: record.submitter))
+    }
+
+    /// A user's secret, on a leader that acts for that user.
+    package func secret(_ name: String, of owner: UserID) async throws -> [UInt8] {
+        let state = try await leadersState()
+        guard let secret = state.secrets.secret(name, of: owner) else {
+            throw RPCFailure(.notFound, SecretTable.lack(of: name, owner: owner))
+        }
+        guard let value = keys.value(of: secret, in: state) else { throw await failure(toOpen: secret.key) }
+        return value
+    }
+
+    func answer(_ request: WireJobSecretsRequest, of caller: NodeID) async throws -> WireJobSecretsReply {
+        let state = try await leadersState()
+        guard let record = state.job(JobID(rawValue: request.job)), record.needsSupplies(on: caller) else {
+            throw RPCFailure(
+                .forbidden,
+                "node \(caller) does not run this job, and only the node that does is given its secrets"
+            )
+        }
+        guard let values = open(secretsOf: record, in: state) else {
+            throw await failure(toOpen: state.checkpointKeys.last?.number ?? 0)
+        }
+        return .with { $0.values = values.mapValues { Data($0) } }
+    }
+
+    /// Nil when they are not sealed for this node.
+    private func open(secretsOf record: JobRecord, in state: ClusterState) -> [String: [UInt8]]? {
+        var values: [String: [UInt8]] = [:]
+        for name in record.specification.files.secretNames {
+            guard let secret = state.secrets.secret(name, of: record.submitter) else { continue }
+            guard let value = keys.value(of: secret, in: state) else { return nil }
+            values[name] = value
+        }
+        return values
+    }
+
+    // MARK: What users ask
+
+    func set(_ request: WireSecretSetRequest, _ call: RPCCall, at time: Timestamp) async throws -> WireSecretListReply {
+        let owner = try Self.owner("", call)
+        guard SecretUse.isName(request.name) else {
+            throw RPCFailure(
+                .invalid,
+                "a secret's name has up to 128 letters, digits and -_., and begins with a letter or digit"
+            )
+        }
+        guard request.value.count <= SecretUse.byteLimit else {
+            throw RPCFailure(.invalid, "a secret has at most 64 KiB; store the key to a larger file instead")
+        }
+        let state = await replica.state
+        guard state.sealsSecrets, let key = keys.open(state.checkpointKeys.last) else {
+            throw RPCFailure(.unavailable, "node \(node) has no key to seal with yet; try again", wasNotBegun: true)
+        }
+        let secret = try key.seal(Array(request.value), as: request.name, of: owner, at: time)
+        return try await change(.setSecret(secret), of: owner)
+    }
+
+    func remove(
+        _ request: WireSecretRemoveRequest,
+        _ call: RPCCall,
+        at time: Timestamp
+    ) async throws -> WireSecretListReply {
+        let owner = try Self.owner(request.user, call)
+        return try await change(
+            .removeSecret(request.name, owner: owner, by: Self.owner("", call), time: time),
+            of: owner
+        )
+    }
+
+    func list(_ request: WireSecretListRequest, _ call: RPCCall) async throws -> WireSecretListReply {
+        if request.allUsers { try call.require(.admin) }
+        return await list(of: request.allUsers ? nil : try Self.owner(request.user, call))
+    }
+
+    private func change(_ command: SecretCommand, of owner: UserID) async throws -> WireSecretListReply {
+        if let refusal = try await replica.propose(.secret(command)).refusal { throw refusal }
+        return await list(of: owner)
+    }
+
+    private func list(of owner: UserID?) async -> WireSecretListReply {
+        let secrets = await replica.state.secrets.all.filter { $0.owner == owner ?? $0.owner }
+        return .with {
+            $0.secrets = secrets.map { secret in
+                .with {
+                    ($0.name, $0.user, $0.setUnixSeconds) = (secret.name, secret.owner.rawValue, secret.time.seconds)
+                }
+            }
+        }
+    }
+
+    private static func owner(_ named: String, _ call: RPCCall) throws -> UserID {
+        if named.isEmpty || named == call.peer.commonName { return UserID(rawValue: call.peer.commonName) }
+        try call.require(.admin)
+        return UserID(rawValue: named)
+    }
+}
+
+extension JobRecord {
+    /// Whether a node has the job's container, is to make it, or prepares to take it over.
+    package func needsSupplies(on other: NodeID) -> Bool {
+        state.mayHaveContainer && (node == other || migration?.destination == other)
+    }
+}
+
+extension OpenKey {
+    func seal(_ value: [UInt8], as name: String, of owner: UserID, at time: Timestamp) throws -> StoredSecret {
+        let box = try SealedMessage.seal(value, under: secret.bytes, purpose: Self.purpose(name, owner))
+        return StoredSecret(owner: owner, name: name, key: number, box: box.base64, time: time)
+    }
+
+    /// So that a box opens only under its own name and owner.
+    fileprivate static func purpose(_ name: String, _ owner: UserID) -> String { "godwit secret \(owner) \(name)" }
+}
+
+extension OwnKeys {
+    func value(of stored: StoredSecret, in state: ClusterState) -> [UInt8]? {
+        open(state.checkpointKey(stored.key)).flatMap {
+            SealedMessage.open(
+                [UInt8](base64: stored.box),
+                under: $0.secret.bytes,
+                purpose: OpenKey.purpose(stored.name, stored.owner)
+            )
+        }
+    }
+}
+
+extension SealingPlan {
+    /// Puts the next few secrets under the newest key, so that a former voter's key opens none.
+    func secrets(_ state: ClusterState) throws -> [SecretCommand] {
+        guard let newest = state.checkpointKeys.last else { return [] }
+        let older = state.secrets.all.filter { $0.key != newest.number }
+        guard !older.isEmpty, let key = keys.open(newest) else { return [] }
+        var commands: [SecretCommand] = []
+        for secret in older where commands.count < 50 {
+            guard let value = keys.value(of: secret, in: state) else { continue }
+            commands.append(.resealSecret(try key.seal(value, as: secret.name, of: secret.owner, at: secret.time)))
+        }
+        return commands
+    }
+}

@@ -1,0 +1,89 @@
+import AgentConfiguration
+package import SubsystemCore
+import ClusterModel
+package import ClusterState
+import ControlMessages
+import LinuxSystem
+import Logging
+import Methods
+import Overlay
+package import Peers
+import Raft
+package import Replication
+
+/// Keeps an agent's relay in step with the replicated state, and tells people about sites.
+package struct SiteService: Sendable {
+    let own: Station
+    /// Nil on a network in memory, where all reach all.
+    let relay: Relay?
+    let replica: Replica
+    let peers: any PeerLink
+    let fencing: FencingConfiguration
+
+    package init(_ node: OwnNode, relay: Relay?, replica: Replica, peers: any PeerLink, fencing: FencingConfiguration) {
+        own = Station(node.node, site: node.site, isGateway: node.role == .gateway)
+        (self.relay, self.replica, self.peers, self.fencing) = (relay, replica, peers, fencing)
+    }
+
+    /// Runs until it is cancelled: from before the join until after the last service, which all need the links.
+    ///
+    /// The file at `path` keeps the addresses that gave links, for a start at which the seeds are gone.
+    package func follow(remembering path: String) async {
+        guard let relay else { return }
+        var saved = ((try? FileSystem.readText(path)) ?? "").split(separator: "\n").compactMap {
+            try? PeerAddress(String($0))
+        }
+        await relay.remember(saved)
+        var (roster, records) = (Roster(), [NodeRecord]())
+        while !Task.isCancelled {
+            let (status, nodes) = await (replica.status, replica.state.nodes)
+            if nodes != records {
+                records = nodes
+                let members = nodes.filter { $0.state != .left }
+                roster.stations = members.map(Station.init)
+                roster.listings = members.filter { $0.speaks >= 8 }.compactMap { record in
+                    try? Roster.Listing(node: record.node, address: PeerAddress(record.address))
+                }
+            }
+            roster.sites = await replica.state.sites
+            roster.isSeeking = !status.hearsLeader(at: replica.clock())
+            let isBusy = await relay.follow(roster)
+            if isBusy {
+                // An election must not wait for streams to be opened.
+                if status.membership.isVoter(status.member), await relay.plan.needsLinks {
+                    for voter in status.membership.voters { peers.prepare(voter) }
+                }
+                saved = await save(relay, to: path, unless: saved)
+            }
+            try? await replica.idleBackoff.wait(
+                isBusy ? .milliseconds(250) : .seconds(1),
+                minding: isBusy ? nil : .cluster
+            )
+        }
+    }
+
+    private func save(_ relay: Relay, to path: String, unless saved: [PeerAddress]) async -> [PeerAddress] {
+        let addresses = await relay.remembered
+        guard addresses != saved else { return saved }
+        do { try FileSystem.writeAtomically(addresses.map { $0.description + "\n" }.joined(), to: path) } catch {
+            relay.logger.warning("link.addresses.failed", metadata: ["error": "\(error)"])
+        }
+        return addresses
+    }
+}
+
+extension Subsystem {
+    /// Shows the sites and the ways between them, and says what keeps them apart.
+    package static func sites(_ service: SiteService) -> Subsystem {
+        let routes = [
+            Route(.siteList) { _, _ in await service.list() },
+            Route(.siteShow) { request, _ in try await service.show(request.site) },
+            Route(.siteTrace) { request, _ in try await service.trace(request) },
+        ]
+        return Subsystem("sites", routes: routes) { await service.problems() }
+    }
+}
+
+extension Station {
+    init(_ record: NodeRecord) { self.init(record.node, site: record.site, isGateway: record.role == .gateway) }
+}

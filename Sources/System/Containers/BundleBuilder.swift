@@ -1,0 +1,300 @@
+internal import AccessRules
+internal import JobModel
+internal import LinuxSystem
+
+/// Makes the runtime configuration of one container.
+struct BundleBuilder {
+    /// What the container's folder holds for its bundle.
+    let folder: ContainerFolder
+    let cgroupPath: String
+    /// The network namespace that the container has for itself, by path; nil means the node's.
+    var networkPath: String?
+    /// Whether a memory limit can forbid swap too.
+    var limitsSwap = false
+    /// Whether programs are to run below godwit-init.
+    var hasInit = false
+    /// As whom it runs, without a way to become another; nil leaves that to the job and its image.
+    var account: Account?
+    /// Godwit's own, hidden where the node's folders show them.
+    var privatePaths: [String] = []
+
+    /// Everything but what a restore changes; checks what can be checked before runc would fail on it.
+    func specification(for request: StartRequest) throws -> RuntimeSpecification {
+        let image = request.image
+        // As Kubernetes has it with `command` and `args`.
+        let isGiven = !request.command.isEmpty || !request.arguments.isEmpty
+        let arguments =
+            (request.command.isEmpty ? image.entryPoint : request.command)
+            + (isGiven ? request.arguments : image.command)
+        guard !arguments.isEmpty else {
+            throw ContainerError(
+                .programInvalid,
+                "Neither the job nor its image says which program to run.",
+                remedy: "Give the job a `command`."
+            )
+        }
+        var (user, home) = try user(of: request)
+        let devices = try DeviceEdits(request.devices)
+        if !devices.groups.isEmpty {
+            user.additionalGids = devices.groups.union(user.additionalGids ?? []).sorted()
+        }
+        let directory = request.workingDirectory ?? image.workingDirectory ?? "/"
+        guard directory.hasPrefix("/") else {
+            throw ContainerError(
+                .settingInvalid,
+                "The working directory \"\(directory)\" is not an absolute path.",
+                remedy: "Write it from the container's root."
+            )
+        }
+        let granted = account == nil ? request.setup.capabilities : []
+        let bounding = granted.map { "CAP_" + $0 }
+        let capabilities = user.uid == 0 ? bounding : []
+        let ofNode = image.key.isOfNode ? NodeFiles.mounts : []
+        let hidden = privatePaths.filter { path in ofNode.contains { path.hasPrefix($0.destination + "/") } }
+        let mounts = try ofNode + standardMounts(request) + Self.nested(request.mounts.map(bind) + devices.mounts)
+        let environment = environment(request, home: home, devices: devices.environment)
+        var words =
+            hasInit
+            ? try looking(into: image) { root in
+                try InitProcess.arguments(
+                    for: arguments,
+                    searchPath: environment.first { $0.hasPrefix("PATH=") }.map { String($0.dropFirst(5)) } ?? "",
+                    directory: directory,
+                    in: ContainerFiles(root: root, mounts: mounts, user: user)
+                )
+            } : arguments
+        if request.setup.stopsAllProcesses == true {
+            words = InitProcess.stoppingAll(words, with: request.setup.stopSignal ?? request.image.stopSignal ?? 15)
+        }
+        if request.setup.isAttended == true {
+            guard hasInit else {
+                throw ContainerError(
+                    .toolMissing,
+                    "This node has no godwit-init.",
+                    remedy: "Install the package again."
+                )
+            }
+            words = InitProcess.attending + arguments
+        }
+        // The init is none of the processes that a job may have.
+        let processLimit = request.processLimit + (words.first == InitProcess.path ? 1 : 0)
+        return RuntimeSpecification(
+            process: .init(
+                user: user,
+                args: words,
+                env: environment,
+                cwd: directory,
+                capabilities: .init(
+                    bounding: bounding,
+                    effective: capabilities,
+                    permitted: capabilities,
+                    inheritable: [],
+                    ambient: []
+                ),
+                oomScoreAdj: request.killOrder.score,
+                rlimits: request.setup.ulimits?.map(RuntimeSpecification.Process.Rlimit.init)
+            ),
+            root: .init(path: folder.rootMount),
+            hostname: String(request.hostname.prefix(63)),
+            mounts: mounts,
+            hooks: devices.hooks == .init() ? nil : devices.hooks,
+            annotations: ["org.criu.config": folder.criuOptions],
+            linux: .init(
+                // Without one of its own, a batch job uses the node's network as any process of it does.
+                namespaces: ["pid", "ipc", "uts", "mount", "cgroup"].map { .init(type: $0) }
+                    + (networkPath.map { [.init(type: "network", path: $0)] } ?? []),
+                cgroupsPath: cgroupPath,
+                resources: resources(request, devices: devices, processLimit: processLimit),
+                devices: devices.nodes.isEmpty ? nil : devices.nodes,
+                seccomp: SeccompProfile.standard.opened(for: granted),
+                maskedPaths: (Self.maskedFiles + MaskedFolders.all).sorted() + hidden,
+                readonlyPaths: Self.readonlyPaths
+            )
+        )
+    }
+
+    private func user(of request: StartRequest) throws -> (user: RuntimeSpecification.Process.User, home: String) {
+        guard let account else { return try ImageUsers(request.image).resolve(request.user ?? request.image.user) }
+        return (.init(uid: account.uid, gid: account.gid, additionalGids: account.groups), "/")
+    }
+
+    /// Looks at the container's files with no more rights than it will have: what is found is told in errors.
+    private func looking(into image: PreparedImage, _ body: (_ root: String) throws -> [String]) throws -> [String] {
+        guard let account else { return try body(image.rootFolder) }
+        // Read once, and the account may not be able to.
+        _ = ContainerFiles.own
+        if image.key.isOfFolder { return try account.withRights { try body(image.rootFolder) } }
+        // The folders above an unpacked image are closed.
+        let root = try HeldFile(image.rootFolder)
+        return try withExtendedLifetime(root) { try account.withRights { try body(root.path) } }
+    }
+
+    /// Fits a dumped container's configuration to its new folder and cgroup, without limits.
+    static func adapt(
+        _ dumped: RuntimeSpecification,
+        to folder: ContainerFolder,
+        cgroupPath: String,
+        networkPath: String? = nil
+    ) -> RuntimeSpecification {
+        var specification = dumped
+        specification.linux.namespaces.removeAll { $0.type == "network" }
+        if let networkPath { specification.linux.namespaces.append(.init(type: "network", path: networkPath)) }
+        // The dumped container's folder, perhaps of another node.
+        let old = FileSystem.parent(of: FileSystem.parent(of: dumped.root.path))
+        specification.root.path = folder.rootMount
+        specification.annotations = ["org.criu.config": folder.criuOptions]
+        specification.linux.cgroupsPath = cgroupPath
+        specification.linux.resources.memory = nil
+        specification.linux.resources.cpu = nil
+        for index in specification.mounts.indices where specification.mounts[index].source.hasPrefix(old + "/") {
+            let rest = specification.mounts[index].source.dropFirst(old.count)
+            specification.mounts[index].source = folder.path + rest
+        }
+        return specification
+    }
+
+    /// Refuses a restore whose mounted folders are not on this node.
+    static func requireMountSources(_ specification: RuntimeSpecification, in folder: ContainerFolder) throws {
+        for mount in specification.mounts
+        where mount.type == "bind" && !mount.source.hasPrefix(folder.path) && !FileSystem.exists(mount.source) {
+            throw ContainerError(
+                .settingInvalid,
+                "The mount source \(mount.source) does not exist on this node.",
+                remedy: "A checkpoint can be restored only where its mounted folders are."
+            )
+        }
+    }
+
+    private func environment(_ request: StartRequest, home: String, devices: [String]) -> [String] {
+        var names: [String] = []
+        var values: [String: String] = [:]
+        func set(_ name: String, _ value: String) {
+            if values.updateValue(value, forKey: name) == nil { names.append(name) }
+        }
+        func set(_ assignments: [String]) {
+            for assignment in assignments {
+                let parts = assignment.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+                set(String(parts[0]), parts.count > 1 ? String(parts[1]) : "")
+            }
+        }
+        set("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
+        set("HOME", home)
+        set("HOSTNAME", request.hostname)
+        set(request.image.environment)
+        set(devices)
+        for variable in request.environment { set(variable.name, variable.value) }
+        return names.map { "\($0)=\(values[$0] ?? "")" }
+    }
+
+    private func resources(
+        _ request: StartRequest,
+        devices: DeviceEdits,
+        processLimit: Int
+    ) -> RuntimeSpecification.Resources {
+        let period: UInt64 = 100_000
+        return .init(
+            devices: [.init(allow: false, access: "rwm")]
+                + devices.nodes.map {
+                    .init(allow: true, type: $0.type, major: $0.major, minor: $0.minor, access: "rw")
+                },
+            // Swap would keep a job that needs more than it asked for alive, and slow down everybody.
+            memory: request.memoryLimit.map { .init(limit: $0.rawValue, swap: limitsSwap ? $0.rawValue : nil) },
+            cpu: .init(
+                shares: UInt64(min(262_144, max(2, (request.cpuAllocation.rawValue * 1024).rounded()))),
+                quota: request.cpuLimit.map { Int64(max(1000, ($0.rawValue * Double(period)).rounded())) },
+                period: request.cpuLimit.map { _ in period }
+            ),
+            pids: .init(limit: Int64(processLimit))
+        )
+    }
+
+    private func standardMounts(_ request: StartRequest) throws -> [RuntimeSpecification.Mount] {
+        let shared = (request.setup.sharedMemory ?? request.memoryLimit).map { ["size=\($0.rawValue)"] } ?? []
+        var mounts: [RuntimeSpecification.Mount] = [
+            .init(destination: "/proc", type: "proc", source: "proc", options: ["nosuid", "noexec", "nodev"]),
+            .init(
+                destination: "/dev",
+                type: "tmpfs",
+                source: "tmpfs",
+                options: ["nosuid", "strictatime", "mode=755", "size=65536k"]
+            ),
+            .init(
+                destination: "/dev/pts",
+                type: "devpts",
+                source: "devpts",
+                options: ["nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620", "gid=5"]
+            ),
+            // Unless the job says otherwise as large as the memory limit, which it counts against: frameworks that
+            // share memory between processes need it.
+            .init(
+                destination: "/dev/shm",
+                type: "tmpfs",
+                source: "shm",
+                options: ["nosuid", "noexec", "nodev", "mode=1777"] + shared
+            ),
+            .init(
+                destination: "/dev/mqueue",
+                type: "mqueue",
+                source: "mqueue",
+                options: ["nosuid", "noexec", "nodev"]
+            ),
+            .init(destination: "/sys", type: "sysfs", source: "sysfs", options: ["nosuid", "noexec", "nodev", "ro"]),
+            .init(
+                destination: "/sys/fs/cgroup",
+                type: "cgroup",
+                source: "cgroup",
+                options: ["nosuid", "noexec", "nodev", "relatime", "ro"]
+            ),
+        ]
+        // Copies, so that a container keeps its own over a move to another node.
+        for file in ["hosts", "resolv.conf", "hostname"] {
+            mounts.append(
+                .init(
+                    destination: "/etc/\(file)",
+                    type: "bind",
+                    source: folder.network(file),
+                    options: ["bind", "rprivate", "nosuid", "nodev", "ro"]
+                )
+            )
+        }
+        return mounts
+    }
+
+    /// Outer folders before what is mounted in them, which they would hide; otherwise in the order given.
+    static func nested(_ mounts: [RuntimeSpecification.Mount]) -> [RuntimeSpecification.Mount] {
+        func depth(_ mount: RuntimeSpecification.Mount) -> Int {
+            mount.destination.split(separator: "/").count { $0 != "." }
+        }
+        return mounts.sorted { depth($0) < depth($1) }
+    }
+
+    private func bind(_ mount: JobSpecification.Mount) throws -> RuntimeSpecification.Mount {
+        guard FileSystem.exists(mount.source) else {
+            throw ContainerError(
+                .settingInvalid,
+                "The mount source \(mount.source) does not exist on this node.",
+                remedy: "Create it, or correct the job's mounts."
+            )
+        }
+        guard mount.target.hasPrefix("/"), !mount.target.split(separator: "/").contains("..") else {
+            throw ContainerError(
+                .settingInvalid,
+                "The mount target \"\(mount.target)\" is not an absolute path without \"..\".",
+                remedy: "Write it from the container's root."
+            )
+        }
+        return .init(
+            destination: mount.target,
+            type: "bind",
+            source: mount.source,
+            options: ["rbind", "rprivate", "nosuid", "nodev", mount.isReadOnly ? "ro" : "rw"]
+        )
+    }
+
+    private static let maskedFiles = [
+        "/proc/interrupts", "/proc/kcore", "/proc/keys", "/proc/latency_stats", "/proc/sched_debug", "/proc/timer_list",
+        "/proc/timer_stats",
+    ]
+
+    private static let readonlyPaths = ["/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"]
+}

@@ -1,0 +1,124 @@
+internal import JobModel
+internal import Glibc
+internal import LinuxSystem
+
+/// Looks into a running container for what CRIU would fail on, so that it is said before and not after.
+struct ObstacleSearch {
+    let processes: [Int32]
+    let tcpEstablished: Bool
+    /// Whether a process that has been stopped cannot be dumped, `Cgroup.freezerHoldsTracers`.
+    let refusesStopped: Bool
+    /// The Unix sockets of the container's network namespace and their peers; nil when the kernel does not say.
+    let peers: [UInt32: UInt32]?
+
+    func run() -> [CheckpointObstacle] {
+        var obstacles: [CheckpointObstacle] = []
+        var sockets: [UInt64: Int32] = [:]
+        for process in processes {
+            var kinds: Set<CheckpointObstacle.Kind> = []
+            for target in Self.descriptors(of: process) {
+                if let inode = Self.socketInode(target) {
+                    sockets[inode] = process
+                } else if let obstacle = Self.obstacle(target, of: process), kinds.insert(obstacle.kind).inserted {
+                    obstacles.append(obstacle)
+                }
+            }
+            if let obstacle = standstill(of: process) { obstacles.append(obstacle) }
+        }
+        if !tcpEstablished, let obstacle = connection(sockets) { obstacles.append(obstacle) }
+        if let obstacle = externalSocket(sockets) { obstacles.append(obstacle) }
+        return obstacles
+    }
+
+    private static func obstacle(_ target: String, of process: Int32) -> CheckpointObstacle? {
+        if target.hasPrefix("anon_inode:[io_uring]") {
+            return CheckpointObstacle(
+                kind: .ioUring,
+                process: process,
+                reason: "Process \(process) uses io_uring, which CRIU cannot keep.",
+                remedy: "Switch io_uring off in the program."
+            )
+        }
+        if ["/dev/nvidia", "/dev/dri/", "/dev/kfd"].contains(where: target.hasPrefix) {
+            return CheckpointObstacle(
+                kind: .gpuDevice,
+                process: process,
+                reason: "Process \(process) has the GPU open (\(target)).",
+                remedy:
+                    "A container that uses a GPU cannot be checkpointed yet; let the program write its own checkpoints."
+            )
+        }
+        return nil
+    }
+
+    /// What keeps CRIU from tracing the process (proc_pid_status(5)).
+    private func standstill(of process: Int32) -> CheckpointObstacle? {
+        guard let status = try? FileSystem.readText("/proc/\(process)/status") else { return nil }
+        func value(_ key: String) -> Substring? {
+            status.split(separator: "\n").first { $0.hasPrefix(key) }?.split(whereSeparator: \.isWhitespace)
+                .dropFirst().first
+        }
+        if let tracer = value("TracerPid:").flatMap({ Int32($0) }), tracer != 0 {
+            return CheckpointObstacle(
+                kind: .debugger,
+                process: process,
+                reason: "Process \(process) is being traced by process \(tracer).",
+                remedy: "Detach the debugger and try again."
+            )
+        }
+        guard refusesStopped, value("State:") == "T" else { return nil }
+        return CheckpointObstacle(
+            kind: .stopped,
+            process: process,
+            reason: "Process \(process) has been stopped (SIGSTOP), and this node's cgroups keep CRIU from it.",
+            remedy: "Let it run with `kill -CONT \(process)`, or use a node with cgroup version 2."
+        )
+    }
+
+    /// A TCP socket of the container that is neither listening nor closed (proc_net_tcp.txt).
+    private func connection(_ sockets: [UInt64: Int32]) -> CheckpointObstacle? {
+        guard !sockets.isEmpty, let first = processes.first else { return nil }
+        for file in ["tcp", "tcp6"] {
+            guard let text = try? FileSystem.readText("/proc/\(first)/net/\(file)", limit: 64 << 20) else { continue }
+            for line in text.split(separator: "\n").dropFirst() {
+                let words = line.split(separator: " ")
+                guard words.count > 9, words[3] != "0A", words[3] != "07", let inode = UInt64(words[9]),
+                    let process = sockets[inode]
+                else { continue }
+                return CheckpointObstacle(
+                    kind: .establishedTCP,
+                    process: process,
+                    reason: "Process \(process) has an established TCP connection.",
+                    remedy:
+                        "Allow it with `checkpoint.tcpEstablished: true`, or let the program close its connections first."
+                )
+            }
+        }
+        return nil
+    }
+
+    private func externalSocket(_ sockets: [UInt64: Int32]) -> CheckpointObstacle? {
+        guard !sockets.isEmpty, let peers else { return nil }
+        for (inode, process) in sockets.sorted(by: { $0.key < $1.key }) {
+            guard let number = UInt32(exactly: inode), let peer = peers[number], peer != 0, sockets[UInt64(peer)] == nil
+            else { continue }
+            return CheckpointObstacle(
+                kind: .externalUnixSocket,
+                process: process,
+                reason: "Process \(process) is connected to a Unix socket of a process outside the container.",
+                remedy: "Do not mount sockets of the node into a job that is to be checkpointed."
+            )
+        }
+        return nil
+    }
+
+    private static func descriptors(of process: Int32) -> [String] {
+        let folder = "/proc/\(process)/fd"
+        return ((try? FileSystem.list(folder)) ?? []).compactMap { FileSystem.linkTarget("\(folder)/\($0)") }
+    }
+
+    private static func socketInode(_ target: String) -> UInt64? {
+        guard target.hasPrefix("socket:["), target.hasSuffix("]") else { return nil }
+        return UInt64(target.dropFirst(8).dropLast())
+    }
+}

@@ -1,0 +1,338 @@
+internal import Checkpointing
+internal import JobModel
+internal import FoundationEssentials
+internal import Glibc
+internal import LinuxSystem
+internal import ResourceSamples
+internal import Synchronization
+
+extension ContainerRuntime {
+    /// Looks for what would make a checkpoint fail; empty when nothing is known to.
+    package func checkpointObstacles(of id: ContainerID, tcpEstablished: Bool) async throws -> [CheckpointObstacle] {
+        _ = try existingFolder(of: id)
+        let namespace = try networkNamespace(of: id)
+        // Of a socket only its own network namespace knows.
+        let peers = try? await NetworkNamespace.run(in: namespace) { UnixSocketPeers.all() }
+        let cgroup = try cgroup(of: id)
+        let search = ObstacleSearch(
+            processes: try ownProcesses(of: id),
+            tcpEstablished: tcpEstablished,
+            refusesStopped: cgroup.freezerHoldsTracers,
+            peers: peers ?? nil
+        )
+        return search.run()
+    }
+
+    /// Throws what is known in advance to make a checkpoint fail: a node without CRIU, what a process has open, too
+    /// little room in the folder, which is made.
+    ///
+    /// It changes nothing about the container, so it is asked before one is frozen.
+    package func requireCheckpointable(
+        _ id: ContainerID,
+        tcpEstablished: Bool,
+        in folder: String,
+        withMemory: Bool = true
+    ) async throws {
+        try requireCRIU(for: "checkpointed")
+        guard try existingFolder(of: id).readSpecification().attendedProgram == nil else {
+            throw ContainerError(
+                .checkpointObstructed,
+                "The job's program is attached to a user's terminal or input.",
+                remedy: "Run it without -i and -t."
+            )
+        }
+        var obstacles = try await checkpointObstacles(of: id, tcpEstablished: tcpEstablished)
+        if withMemory { obstacles += try space(for: cgroup(of: id), in: folder) }
+        guard let first = obstacles.first else { return }
+        throw ContainerError(
+            first.kind == .space ? .diskFull : .checkpointObstructed,
+            first.reason,
+            remedy: first.remedy,
+            details: obstacles.map(\.description).joined(separator: "\n")
+        )
+    }
+
+    /// Takes a checkpoint into a folder.
+    ///
+    /// The container stands still while CRIU dumps it and its writable layer is copied, which go side by side. If
+    /// anything fails, it runs on as before and the folder holds nothing of use. So it is when the task is cancelled,
+    /// as soon as CRIU has left the container's processes: nothing stops it half-way.
+    package func checkpoint(_ id: ContainerID, _ options: CheckpointOptions) async throws -> CheckpointDump {
+        let folder = try existingFolder(of: id)
+        guard folder.readExit() == nil, let process = folder.readProcess(), process.identity.isAlive else {
+            throw ContainerError(
+                .containerMissing,
+                "The container \(id) has ended, so it cannot be checkpointed.",
+                remedy: "Look at how it ended with `godwit job show`."
+            )
+        }
+        try await requireCheckpointable(
+            id,
+            tcpEstablished: options.tcpEstablished,
+            in: options.folder,
+            withMemory: options.frozenMemory == nil
+        )
+        let cgroup = try cgroup(of: id)
+        let patience = Interest()
+        let masks = try await maskOptions(of: process.identity.pid)
+        let work = Task(name: "checkpoint \(id)") { try await dump(id, folder, cgroup, options, masks, patience) }
+        return try await withTaskCancellationHandler {
+            try await work.value
+        } onCancel: {
+            patience.end()
+            // CRIU may wait for a process that the freezer holds, and could not even be killed.
+            if cgroup.freezerHoldsTracers { try? unfreeze(id) }
+        }
+    }
+
+    /// Lets a container that a checkpoint left frozen run on, with the quota it had; one that is not frozen is left as
+    /// it is.
+    package func thaw(_ id: ContainerID) async throws {
+        let folder = try existingFolder(of: id)
+        guard let mark = try? FileSystem.readLine(folder.freezeMark) else { return }
+        let cgroup = try cgroup(of: id)
+        do {
+            if let quota = Double(mark) { try cgroup.setCPUQuota(VCPUCount(quota)) }
+            try unfreeze(id)
+        } catch let error as SystemError {
+            if !error.isAbsent { throw ContainerError(error, while: "letting \(id) run on") }
+        }
+        try? FileSystem.removeAll(folder.freezeMark)
+    }
+
+    /// Empty for a process that has just ended; the dump says so.
+    private func maskOptions(of pid: Int32) async throws -> String {
+        guard let text = try? FileSystem.read("/proc/\(pid)/mountinfo", limit: 64 << 20) else { return "" }
+        let mounts = try MountEntry.parse(text.span)
+        return MaskedFolders.dumpOptions(mounts: mounts, leavesOut: await leavesOutMasks())
+    }
+
+    private func dump(
+        _ id: ContainerID,
+        _ folder: ContainerFolder,
+        _ cgroup: Cgroup,
+        _ options: CheckpointOptions,
+        _ maskOptions: String,
+        _ patience: Interest
+    ) async throws -> CheckpointDump {
+        try explaining("preparing the checkpoint's folder") { () throws(SystemError) in
+            for name in ["images", "work", "layer.tar", "container.json"] {
+                try FileSystem.removeAll("\(options.folder)/\(name)")
+            }
+            try FileSystem.createFolder("\(options.folder)/images", mode: 0o700)
+            try FileSystem.createFolder("\(options.folder)/work", mode: 0o700)
+        }
+        let watched = WatchedFiles(
+            processes: (try? ownProcesses(of: id)) ?? [],
+            root: folder.rootMount,
+            upper: folder.upper
+        )
+        let watchedOptions = await onThread { watched.options() }
+        let yardOption = CgroupYard.option(in: "\(options.folder)/work")
+        let specification = try FileSystem.read(folder.configuration, limit: 8 << 20)
+        do {
+            let quota = try cgroup.cpuQuota()
+            // The mark comes first: an agent that starts after this one was killed knows what to give back.
+            let mark = "\(quota.map { "\($0.rawValue)" } ?? "none")\n\(options.folder)\n"
+            try FileSystem.writePlain(Array(mark.utf8), to: folder.freezeMark)
+            try await lockNetwork(of: id)
+            // Our own lock keeps packets out, and what the end of the sockets would say in; see `cutNetwork(of:)`.
+            let endsInCRIU = options.endsInCRIU && !isNetworkLocked(of: id)
+            // A container that CRIU ends could not run on if what it then lacks were found out afterwards.
+            let remapOption = endsInCRIU ? "" : "link-remap\n"
+            let dumpOptions =
+                criuOptions + options.lazyOptions + watchedOptions + yardOption + maskOptions + remapOption
+            try explaining("writing CRIU's options") { () throws(SystemError) in
+                try FileSystem.writePlain(Array(dumpOptions.utf8), to: folder.criuOptions)
+            }
+            let dumper = Dumper { try await self.dumpProcesses(id, folder, options, endsInCRIU: endsInCRIU) }
+            // With connections, more must be done between the freeze and CRIU.
+            if !endsInCRIU, !isNetworkLocked(of: id) { await dumper.begin(heldAt: folder.criuOptions) }
+            let (takenAt, start) = (WallClock.now(), MonotonicClock.nanoseconds())
+            do {
+                try await options.whenReady()
+                // Lifted before freezing: a throttled process can be frozen only when its next period begins.
+                if quota != nil { try cgroup.setCPUQuota(nil) }
+                try await cgroup.freeze()
+                try patience.check()
+                try dumper.requireHeld(id)
+            } catch {
+                await dumper.abandon()
+                throw error
+            }
+            let frozenAt = MonotonicClock.nanoseconds()
+            // Long before CRIU looks at a socket, which it takes some tens of milliseconds to come to.
+            async let cut: Void = cutNetwork(of: id)
+            // Nothing in the container runs and CRIU writes only folders of its own, so the layer is final now.
+            async let layer = capture(folder.upper, to: "\(options.folder)/layer.tar")
+            if endsInCRIU { _ = try await layer }
+            let dumping: Duration
+            do {
+                dumping = try await dumper.finish()
+                try requireKeptNames("\(options.folder)/images", of: id)
+            } catch {
+                _ = try? await layer
+                _ = try? await cut
+                throw error
+            }
+            try await cut
+            let layerBytes = try await layer
+            // The container may have run meanwhile.
+            try patience.check()
+            var held = HeldCount()
+            switch options.afterwards {
+            case .thaw:
+                try await thaw(id)
+                held = try await unlockNetwork(of: id)
+            case .stayFrozen: break
+            case .kill: try await kill(id)
+            }
+            let end = MonotonicClock.nanoseconds()
+            if options.afterwards == .kill { _ = try await exit(of: id) }
+            try FileSystem.writePlain(specification, to: "\(options.folder)/container.json")
+            return CheckpointDump(
+                folder: options.folder,
+                imagesBytes: Self.sizeOfFiles(in: "\(options.folder)/images"),
+                layerBytes: layerBytes,
+                frozen: .nanoseconds(end - start),
+                freezing: .nanoseconds(frozenAt - start),
+                dumping: dumping,
+                held: held,
+                takenAt: takenAt
+            )
+        } catch {
+            await options.frozenMemory?.take()?.abort()
+            try? await thaw(id)
+            _ = try? await unlockNetwork(of: id)
+            for name in ["images", "layer.tar", "container.json"] {
+                try? FileSystem.removeAll("\(options.folder)/\(name)")
+            }
+            if let error = error as? SystemError { throw ContainerError(error, while: "checkpointing \(id)") }
+            throw error
+        }
+    }
+
+    /// runc leaves the container running: whether it ends is decided when everything has been captured.
+    ///
+    /// With connections to keep, it is CRIU that must end it, after the layer has been captured: only CRIU's own way
+    /// closes a socket without telling its peer, and keeps packets out until the restore.
+    private func dumpProcesses(
+        _ id: ContainerID,
+        _ folder: ContainerFolder,
+        _ options: CheckpointOptions,
+        endsInCRIU: Bool
+    ) async throws {
+        var arguments = runcArguments(log: "\(options.folder)/work/runc.log")
+        arguments += [
+            "checkpoint", "--image-path", "\(options.folder)/images", "--work-path", "\(options.folder)/work",
+        ]
+        arguments.append("--file-locks")
+        if !endsInCRIU, options.frozenMemory == nil { arguments.append("--leave-running") }
+        if options.tcpEstablished { arguments.append("--tcp-established") }
+        if let slot = options.frozenMemory {
+            return try await dumpLazily(id, options.folder, arguments, into: slot)
+        }
+        let result = try await runc.run(
+            arguments + [id.rawValue],
+            environment: criuEnvironment,
+            timeout: configuration.checkpointTimeout
+        )
+        if result.isSuccess { return }
+        throw CRIULog.failure(
+            .checkpointFailed,
+            "The container \(id) could not be checkpointed and runs on",
+            log: "\(options.folder)/work/dump.log",
+            complaint: result.complaint
+        )
+    }
+
+    /// Refuses a dump that needs files under names which CRIU gave them while the writable layer was being packed.
+    ///
+    /// CRIU keeps the content of `/dev/shm` itself, where named semaphores and shared memory are.
+    private func requireKeptNames(_ images: String, of id: ContainerID) throws {
+        guard let bytes = try? FileSystem.read("\(images)/files.img", limit: 256 << 20),
+            let name = (try? OpenFiles(bytes))?.temporaryNames.first(where: { !$0.hasPrefix("/dev/") })
+        else { return }
+        throw ContainerError(
+            .checkpointFailed,
+            "The container \(id) could not be checkpointed and runs on: the program holds a file in \(FileSystem.parent(of: name)) open "
+                + "whose name was deleted while another name remains.",
+            remedy: "Close such files before a checkpoint.",
+            details: "CRIU needs \(name)."
+        )
+    }
+
+    /// Where CRIU mounts something of its own in the container while it dumps it: folders that come and go.
+    private var criuFolders: [String] { ["/cr-tmpfs.??????", "/tmp/cr-tmpfs.??????"] }
+
+    /// Whether all that tar saw change are the folders in which CRIU makes its own, `/` and `/tmp`.
+    ///
+    /// Status 1 says that something changed or vanished while it was read; what could not be read is status 2 (tar(1)).
+    private func concernsOnlyCRIU(_ result: ProgramResult) -> Bool {
+        result.exit == .exited(code: 1)
+            && result.complaint.split(separator: "\n").allSatisfy {
+                $0.contains(": .: file changed") || $0.contains(": ./tmp: file changed") || $0.contains("/cr-tmpfs.")
+            }
+    }
+
+    /// Packs a writable layer; an empty one makes no file.
+    private func capture(_ upper: String, to archive: String) async throws -> ByteCount {
+        guard try !FileSystem.list(upper).isEmpty else { return .zero }
+        // Whiteouts are devices 0:0 and opaque folders an attribute of overlayfs; `origin` refers to inodes of this
+        // node's image.
+        let result = try await Tool("tar").run(
+            [
+                "--create", "--file", archive, "--directory", upper, "--numeric-owner", "--sparse", "--xattrs",
+                "--xattrs-include=*", "--xattrs-exclude=trusted.overlay.origin", "--warning=no-file-ignored",
+            ] + criuFolders.map { "--exclude=.\($0)" } + ["."],
+            timeout: configuration.checkpointTimeout
+        )
+        guard result.isSuccess || concernsOnlyCRIU(result) else {
+            throw ContainerError(
+                saysDiskIsFull(result.complaint) ? .diskFull : .checkpointFailed,
+                "The files that the container has written could not be captured: \(lastSentence(of: result.complaint))",
+                remedy: "Free memory or space in \(FileSystem.parent(of: archive)).",
+                details: result.complaint
+            )
+        }
+        return FileSystem.status(archive)?.size ?? .zero
+    }
+
+    /// An obstacle when the folder's file system is smaller than the container's memory.
+    private func space(for cgroup: Cgroup, in folder: String) throws -> [CheckpointObstacle] {
+        try explaining("making the checkpoint's folder") { () throws(SystemError) in
+            try FileSystem.createFolder(folder, mode: 0o700)
+        }
+        guard let memory = try? cgroup.memoryStatistics(), let space = try? FileSystem.space(at: folder) else {
+            return []
+        }
+        let needed = memory.anonymous + memory.shared + .mebibytes(8)
+        if space.available >= needed { return [] }
+        return [
+            CheckpointObstacle(
+                kind: .space,
+                process: nil,
+                reason: "The checkpoint needs about \(needed) in \(folder), where \(space.available) are free.",
+                remedy: "Free memory or space there, or choose another folder for checkpoints under way."
+            )
+        ]
+    }
+
+    static func sizeOfFiles(in folder: String) -> ByteCount {
+        ((try? FileSystem.list(folder)) ?? []).reduce(.zero) {
+            $0 + (FileSystem.status("\(folder)/\($1)")?.size ?? .zero)
+        }
+    }
+
+    /// Options that runc's command line lacks; runc hands this file to CRIU (annotation `org.criu.config`).
+    ///
+    /// A connection that the program has not accepted yet is no part of it: its peer connects again.
+    var criuOptions: String { "ghost-limit \(configuration.deletedFileLimit.rawValue)\nskip-in-flight\n" }
+}
+
+/// Whether anybody still wants a checkpoint, for one that cannot be stopped half-way.
+private final class Interest: Sendable {
+    private let hasEnded = Atomic(false)
+    func end() { hasEnded.store(true, ordering: .releasing) }
+    func check() throws { if hasEnded.load(ordering: .acquiring) { throw CancellationError() } }
+}

@@ -1,0 +1,128 @@
+internal import JobModel
+internal import FoundationEssentials
+internal import Glibc
+package import LinuxSystem
+
+/// A further program in a running container.
+package struct ContainerCommand: Sendable {
+    /// runc, which stands for it: it passes input, output and the exit code on.
+    package let program: AttachedProgram
+    fileprivate let cgroup: Cgroup
+    fileprivate let folder: String
+    /// The container whose own program it is.
+    fileprivate var attended: ContainerFolder?
+
+    /// Waits for its end; a container whose own program it is ends with the same code.
+    package func status() async -> Int32 {
+        let status = await program.status()
+        attended?.tellInit(InitProcess.endedSignal, status)
+        return status
+    }
+
+    /// Ends what an attended program has left running, which would hold its output open; at once for any other.
+    package func endWhatOutlivesIt() async throws {
+        guard let first = attended?.readProcess()?.identity.pid else { return }
+        while Self.session(folder).map({ Glibc.kill($0, 0) == 0 }) ?? true {
+            try await Task.sleep(for: .milliseconds(100))
+        }
+        for pid in (try? cgroup.processes()) ?? [] where pid != first { try? ProcessControl.signal(SIGKILL, to: pid) }
+    }
+
+    /// Kills it with all that is in its session, and removes its files.
+    package func end() {
+        Self.end(folder, in: cgroup)
+        program.kill()
+        attended?.hangUp()
+    }
+
+    fileprivate static func end(_ folder: String, in cgroup: Cgroup) {
+        let session = session(folder)
+        for pid in (try? cgroup.processes()) ?? [] where getsid(pid) == session {
+            try? ProcessControl.signal(SIGKILL, to: pid)
+        }
+        try? FileSystem.removeAll(folder)
+    }
+
+    /// runc makes the program the leader of a session.
+    fileprivate static func session(_ folder: String) -> Int32? {
+        (try? FileSystem.readLine(folder + "/pid")).flatMap { Int32($0) }
+    }
+}
+
+extension RuntimeSpecification {
+    /// The program that waits for a user; nil when the container starts its own.
+    var attendedProgram: [String]? {
+        process.args.starts(with: InitProcess.attending) ? Array(process.args.dropFirst(2)) : nil
+    }
+}
+
+extension ContainerFolder {
+    fileprivate func tellInit(_ signal: Int32, _ value: Int32 = 0) {
+        guard let process = readProcess()?.identity, process.isAlive else { return }
+        _ = unsafe sigqueue(process.pid, signal, sigval(sival_int: value))
+    }
+
+    /// Ends an attended container as a shell ends whose terminal is gone, unless it has heard of another end.
+    fileprivate func hangUp() { tellInit(InitProcess.endedSignal, 128 + SIGHUP) }
+
+    fileprivate var commands: [String] {
+        ((try? FileSystem.list(path)) ?? []).filter { $0.hasPrefix("command-") }.map { "\(path)/\($0)" }
+    }
+}
+
+extension ContainerRuntime {
+    /// Starts a program in a container, with the user, variables and limits of its first one.
+    ///
+    /// Without `arguments` it is the one that an attended container waits for. A program that cannot be started ends
+    /// with 255 and runc's words for it.
+    package func run(_ arguments: [String], in id: ContainerID, terminal: TerminalSize?) throws -> ContainerCommand {
+        let container = try existingFolder(of: id)
+        let specification = try container.readSpecification()
+        var process = specification.process
+        (process.args, process.terminal) = (arguments, terminal != nil)
+        if arguments.isEmpty {
+            guard let own = specification.attendedProgram,
+                (try? FileSystem.create(container.attendedMark, mode: 0o600)) != nil
+            else {
+                throw ContainerError(
+                    .programInvalid,
+                    "The job's program runs already.",
+                    remedy: "Use `godwit job exec`."
+                )
+            }
+            process.args = own
+        }
+        // runc, as root, follows the path and looks groups up in files that the job controls; unlike at the start,
+        // nothing can be inspected before the program runs.
+        process.cwd = "/proc/1/cwd"
+        // As for every job of an account.
+        if process.capabilities.bounding.isEmpty { process.user.additionalGids = nil }
+        if terminal != nil, !process.env.contains(where: { $0.hasPrefix("TERM=") }) { process.env.append("TERM=xterm") }
+        let (folder, document) = (
+            "\(container.path)/command-\(UInt64.random(in: 0 ... .max))", try JSONEncoder().encode(process)
+        )
+        let words = ["exec", "--process", folder + "/process.json", "--pid-file", folder + "/pid", id.rawValue]
+        let command = ProgramCommand.tool(runc.path, ["--root", configuration.runcRoot] + words).withOpenUmask
+        let program = try explaining("starting a program in the container") { () throws(SystemError) in
+            try FileSystem.createFolder(folder, mode: 0o700)
+            try FileSystem.writePlain(Array(document), to: folder + "/process.json")
+            return try AttachedProgram(command, terminal: terminal)
+        }
+        let attended = arguments.isEmpty ? container : nil
+        attended?.tellInit(InitProcess.attachedSignal)
+        return ContainerCommand(program: program, cgroup: try cgroup(of: id), folder: folder, attended: attended)
+    }
+
+    /// The processes of a container without those of further programs, which no checkpoint takes.
+    func ownProcesses(of id: ContainerID) throws -> [Int32] {
+        let sessions = try folder(of: id).commands.compactMap(ContainerCommand.session)
+        return try cgroup(of: id).processes().filter { sessions.isEmpty || !sessions.contains(getsid($0)) }
+    }
+
+    /// Ends the programs to which an earlier agent was attached.
+    func endCommands(in id: ContainerID) throws {
+        let container = try folder(of: id)
+        for command in container.commands { ContainerCommand.end(command, in: try cgroup(of: id)) }
+        if FileSystem.exists(container.attendedMark) { container.hangUp() }
+    }
+}

@@ -1,0 +1,120 @@
+internal import JobModel
+internal import Glibc
+internal import LinuxSystem
+
+// Starting a container's shim, for a start and a restore alike.
+extension ContainerRuntime {
+    /// What is being launched, for the words of a failure.
+    enum Operation {
+        case start(StartRequest)
+        case restore
+    }
+
+    /// Starts the shim and waits for its word.
+    func launch(
+        _ id: ContainerID,
+        _ folder: ContainerFolder,
+        _ cgroup: Cgroup,
+        _ verb: [String],
+        operation: Operation,
+        isFenced: Bool,
+        keepsMoreLogs: Bool,
+        fetching fetch: PageFetch? = nil
+    ) async throws -> RunningContainer {
+        let bundle = FileSystem.exists(folder.stagedBundle) ? folder.stagedBundle : folder.bundle
+        let command =
+            [runc.path] + runcArguments(log: folder.runtimeLog) + verb
+            + ["--pid-file", "init.pid", "--bundle", bundle, id.rawValue]
+        var lines = command.map { "command \($0)" }
+        lines.append("search-path \(searchPath)")
+        lines.append("process-file init.pid")
+        lines.append("log-file-bytes \(configuration.logFileLimit.rawValue)")
+        lines.append("log-file-count \(configuration.logFileCount * (keepsMoreLogs ? 64 : 1))")
+        if let events = memoryEvents(cgroup) { lines.append("memory-events \(events)") }
+        if let list = cgroup.processList { lines.append("processes \(list)") }
+        if isFenced { lines += leaseLines(of: id, cgroup) }
+        lines += fetch?.lines ?? []
+        guard !lines.contains(where: { $0.utf8.contains(UInt8(ascii: "\n")) }) else {
+            throw ContainerError(
+                .settingInvalid,
+                "A path holds a line end.",
+                remedy: "Choose folders without line ends."
+            )
+        }
+        let timeout =
+            if case .restore = operation { configuration.checkpointTimeout } else { configuration.startTimeout }
+        let (shim, text) = (shim, lines.joined(separator: "\n") + "\n")
+        let spawned: (pid: Int32, report: Int32) = try explaining("starting the shim") { () throws(SystemError) in
+            try FileSystem.writePlain(Array(text.utf8), to: folder.shimSpecification)
+            return try OwnedDescriptor.pipe().take { (reading, writing) throws(SystemError) in
+                let pid = try ProcessRunner.spawn(
+                    ProgramCommand(shim, [folder.path], environment: ["PATH=\(searchPath)"], startsSession: true),
+                    inherited: [writing.rawValue] + (fetch.map { [$0.socket] } ?? [])
+                )
+                return (pid, reading.release())
+            }
+        }
+        let restoreLog = "\(folder.criuWork)/restore.log"
+        let report = await onThread {
+            Self.firstLine(of: spawned.report, timeout: timeout) { CRIULog.hasGivenUp(restoreLog) }
+        }
+        let words = report?.split(separator: " ", maxSplits: 3).map(String.init) ?? []
+        if words.count >= 3, words[0] == "running", let pid = Int32(words[1]), let ticks = UInt64(words[2]) {
+            let identity = ProcessIdentity(pid: pid, startTicks: ticks, boot: Machine.bootID)
+            watch(id, folder)
+            return RunningContainer(
+                id: id,
+                process: identity,
+                startedAt: folder.readProcess()?.startedAt ?? WallClock.now(),
+                cgroupPath: cgroup.path
+            )
+        }
+        // The shim leads a process group, in which runc is but the container is not.
+        if report == nil {
+            // Before the program that fetches its memory, and could not any more.
+            if fetch != nil { try? await cgroup.kill(timeout: .seconds(5)) }
+            _ = Glibc.kill(-spawned.pid, SIGKILL)
+        }
+        _ = try? await watcher.exit(of: spawned.pid)
+        guard let report else {
+            if CRIULog.hasGivenUp(restoreLog) { throw failure(of: operation, folder, shimSaid: "CRIU did not exit.") }
+            throw ContainerError(
+                .timedOut,
+                "The container did not start within \(timeout.text).",
+                remedy: "Look at the load and the disk of this node; the job can be started again."
+            )
+        }
+        if words.first == "fenced" {
+            throw ContainerError(
+                .fenced,
+                "This node has been out of touch with its cluster for too long, so nothing may be started on it.",
+                remedy: "It starts jobs again as soon as it hears from the cluster's leader; look at its network."
+            )
+        }
+        throw failure(of: operation, folder, shimSaid: report)
+    }
+
+    /// Nil when none has come in time, or `hasFailed` has been true for a while: CRIU can fail and never exit.
+    private static func firstLine(of descriptor: Int32, timeout: Duration, hasFailed: () -> Bool) -> String? {
+        defer { close(descriptor) }
+        var end = MonotonicClock.nanoseconds() + timeout.nanoseconds
+        var bytes: [UInt8] = []
+        while !bytes.contains(UInt8(ascii: "\n")) {
+            let left = (end - MonotonicClock.nanoseconds()) / 1_000_000
+            if left <= 0 { return nil }
+            var query = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
+            let ready = unsafe poll(&query, 1, Int32(min(left, 2000)))
+            if ready == 0, hasFailed() {
+                end = min(end, MonotonicClock.nanoseconds() + Duration.seconds(5).nanoseconds)
+            }
+            if ready == 0 || ready < 0 && errno == EINTR { continue }
+            if ready < 0 { return nil }
+            var buffer = [UInt8](repeating: 0, count: 512)
+            let count = unsafe read(descriptor, &buffer, buffer.count)
+            if count < 0 && errno == EINTR { continue }
+            if count <= 0 { break }
+            bytes += buffer[..<count]
+        }
+        return String(decoding: bytes.prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
+    }
+}

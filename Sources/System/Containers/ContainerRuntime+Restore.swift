@@ -1,0 +1,165 @@
+internal import Checkpointing
+internal import JobModel
+internal import Glibc
+internal import LinuxSystem
+
+extension ContainerRuntime {
+    /// Starts a container from a checkpoint, under another identity; on failure nothing of it is left.
+    package func restore(_ request: RestoreRequest) async throws -> RunningContainer {
+        try requireCRIU(for: "restored")
+        let folder = try folder(of: request.id)
+        let cgroup = try cgroup(of: request.id)
+        for name in ["images/inventory.img", "container.json"] where !FileSystem.exists("\(request.folder)/\(name)") {
+            throw ContainerError(
+                .restoreFailed,
+                "The checkpoint in \(request.folder) is incomplete: \(name) is missing.",
+                remedy: "Take the generation before it."
+            )
+        }
+        let dumped = try ContainerFolder.readSpecification(at: "\(request.folder)/container.json")
+        let networkPath = try request.network.map { NetworkNamespace.path(try newLink(request.id, $0).namespace) }
+        let specification = BundleBuilder.adapt(
+            dumped,
+            to: folder,
+            cgroupPath: cgroup.path,
+            networkPath: networkPath
+        )
+        try specification.process.requireRights(allowing: configuration.allowedCapabilities)
+        try BundleBuilder.requireMountSources(specification, in: folder)
+        // The others are those of its devices, which the node chose.
+        let named = request.mounts.map(\.source)
+        let mounts = specification.nodeMounts(beside: folder).filter {
+            request.securityContext == nil || named.contains($0.source)
+                // A folder that was open to the user at the start, and may be no more.
+                || request.image.key.isOfNode && !NodeFiles.mounts.map(\.source).contains($0.source)
+        }
+        let paths = try HeldPaths(image: request.image, mounts: mounts, by: pathGuard(request.securityContext))
+        return try await undoing(request.id) {
+            try folder.create(
+                image: request.image,
+                hostname: specification.hostname,
+                network: request.network,
+                nameServerFile: configuration.nameServerFile
+            )
+            // What arrives before its sockets are there would be answered with a reset.
+            try await makeNetwork(request.network, of: request.id, isHeld: true)
+            if FileSystem.exists("\(request.folder)/layer.tar") {
+                try await unpackLayer("\(request.folder)/layer.tar", into: folder.upper)
+            }
+            try await LayerWriter(folder: folder, image: request.image.rootFolder, specification: specification).put(
+                request.files
+            )
+            try paths.mountRoot(of: request.image, in: folder)
+            let record = ContainerFolder.Record(
+                image: request.image,
+                cgroupPath: cgroup.path,
+                stopSignal: InitProcess.stopSignal(of: specification.process.args) ?? request.stopSignal
+                    ?? request.image.stopSignal,
+                network: request.network
+            )
+            let maskOptions = try explaining("preparing the restore") { () throws(SystemError) in
+                try MaskedFolders.restoreOptions(in: folder)
+            }
+            try folder.write(record, specification, criuOptions: criuOptions + maskOptions + placeOptions(cgroup))
+            defer { stage(of: request.id).clear() }
+            try paths.stage(specification, of: folder, on: stage(of: request.id), isRestore: true)
+            try prepareOpenFiles("\(request.folder)/images/files.img", specification)
+            let running: RunningContainer
+            do { running = try await restoreInspected(request, as: paths.account, folder, cgroup) } catch {
+                if CRIULog.mayHaveResumed("\(folder.criuWork)/restore.log") { noteRun(of: request.id) }
+                throw error
+            }
+            // What fails from here on fails after it ran.
+            noteRun(of: request.id)
+            try requirePlace(of: running, in: cgroup)
+            if !request.staysLocked {
+                try await announce(request.id)
+                try await unlockNetwork(of: request.id)
+            }
+            do {
+                try cgroup.setCPUWeight(request.cpuAllocation)
+                // A limit that is refused does not keep the job from going on: its agent writes it once more, and tells
+                // of it.
+                if let limit = request.cpuLimit {
+                    do { try cgroup.setCPUQuota(limit) } catch let error as SystemError where error.code == EINVAL {}
+                }
+                if let limit = request.memoryLimit {
+                    do { try cgroup.setMemoryLimit(limit) } catch let error as SystemError where error.code == EBUSY {}
+                }
+            } catch let error as SystemError {
+                // A short program may have ended already, and its cgroup with it.
+                if !error.isAbsent {
+                    throw ContainerError(error, while: "setting the limits of the restored container")
+                }
+            }
+            setKillOrder(request.killOrder, of: request.id)
+            forgetRun(of: request.id)
+            return running
+        }
+    }
+
+    /// Keeps CRIU from restoring the cgroup and the AppArmor profile that the container had where it was dumped.
+    private func placeOptions(_ cgroup: Cgroup) -> String {
+        // runc names the new cgroup to CRIU only on cgroup v1.
+        let root = cgroup.hierarchy.mode == .v2 ? "cgroup-root \"\(cgroup.path)\"\n" : ""
+        // The profile may not be loaded here. Without it the processes inherit that of runc, as at a start.
+        let hasAppArmor = FileSystem.exists("/sys/kernel/security/apparmor")
+        return root + (hasAppArmor ? "lsm-profile none:\n" : "")
+    }
+
+    /// Sets right what would keep the program from going on; see ``OpenFiles/prepareForRestore(sizeNow:)``.
+    private func prepareOpenFiles(_ path: String, _ specification: RuntimeSpecification) throws {
+        // What is no such list, CRIU refuses with its own words.
+        guard let bytes = try? FileSystem.read(path, limit: 256 << 20), var files = try? OpenFiles(bytes) else {
+            return
+        }
+        let isChanged = files.prepareForRestore { name in
+            let mount = specification.mounts.filter { $0.type == "bind" && name.hasPrefix($0.destination + "/") }
+                .max { $0.destination.count < $1.destination.count }
+            guard let mount else { return nil }
+            let place = mount.source + name.dropFirst(mount.destination.count)
+            return FileSystem.status(place).map { UInt64(max(0, $0.size.rawValue)) }
+        }
+        guard isChanged else { return }
+        try explaining("preparing the restore") { () throws(SystemError) in
+            try FileSystem.writePlain(files.bytes, to: path)
+        }
+    }
+
+    private func unpackLayer(_ archive: String, into upper: String) async throws {
+        let result = try await Tool("tar").run(
+            [
+                "--extract", "--file", archive, "--directory", upper, "--numeric-owner", "--same-permissions",
+                "--same-owner",
+                "--xattrs", "--xattrs-include=*",
+            ],
+            forContainers: true,
+            timeout: configuration.checkpointTimeout
+        )
+        if result.isSuccess { return }
+        throw ContainerError(
+            saysDiskIsFull(result.complaint) ? .diskFull : .restoreFailed,
+            "The files of the checkpoint could not be unpacked: \(lastSentence(of: result.complaint))",
+            remedy: "Free space in \(configuration.stateFolder), or take the generation before it.",
+            details: result.complaint
+        )
+    }
+
+    // MARK: Words for failures
+
+    /// Says what runc's last error means.
+    func failure(of operation: Operation, _ folder: ContainerFolder, shimSaid: String) -> ContainerError {
+        let log = (try? FileSystem.readText(folder.runtimeLog, limit: 1 << 20)) ?? ""
+        let message = folder.withNamedSources(RuntimeLog.lastError(in: log) ?? shimSaid)
+        switch operation {
+        case .start(let request): return RuntimeLog.explain(message, request)
+        case .restore:
+            return CRIULog.failure(
+                .restoreFailed,
+                "The checkpoint could not be restored",
+                log: "\(folder.criuWork)/restore.log",
+                complaint: message
+            )
+        }
+    }
+}

@@ -1,0 +1,51 @@
+package import JobModel
+internal import Glibc
+internal import LinuxSystem
+
+/// When a container is warned, stopped and killed.
+package struct ContainerAlarm: Sendable, Equatable {
+    /// When its time is over.
+    package var end: Timestamp
+    package var warning: SchedulingOptions.Warning?
+    /// How long it may go on after the stop signal that it gets at ``end``; nil kills it then.
+    package var overtime: Duration?
+
+    package init(end: Timestamp, warning: SchedulingOptions.Warning?, overtime: Duration? = nil) {
+        (self.end, self.warning, self.overtime) = (end, warning, overtime)
+    }
+
+    /// When it is killed.
+    package var kill: Timestamp { end + (overtime ?? .zero) }
+}
+
+// Alarms and pauses; both outlast the agent.
+extension ContainerRuntime {
+    /// Tells the shim when to warn and to kill the container; nil is never.
+    package func setAlarm(_ alarm: ContainerAlarm?, of id: ContainerID) throws {
+        let folder = try folder(of: id)
+        let (path, end) = (folder.alarm, alarm?.end ?? .epoch)
+        // Only where it is needed: the shim of an older release takes no longer line.
+        let stop = alarm?.overtime == nil ? "" : " \(end.rawValue) \(folder.readRecord()?.stopSignal ?? SIGTERM)"
+        let warning = alarm?.warning.map { "\((end - $0.grace).rawValue) \($0.signal)" } ?? "0 0"
+        // For reading too: a shim that ends in this moment must not bring the agent a SIGPIPE.
+        try OwnedDescriptor(opening: path, O_RDWR | O_NONBLOCK).write(
+            Array("\((alarm?.kill ?? end).rawValue) \(warning)\(stop)\n".utf8),
+            path: path
+        )
+    }
+
+    /// Freezes a container for a user, or thaws it.
+    package func setPaused(_ isPaused: Bool, of id: ContainerID) async throws {
+        let (mark, cgroup) = (try folder(of: id).pauseMark, try cgroup(of: id))
+        guard isPaused else {
+            try FileSystem.removeAll(mark)
+            return try unfreeze(id)
+        }
+        try await cgroup.freeze()
+        // Without it the next agent lets the container run for a moment, and no more.
+        try? FileSystem.writePlain([], to: mark)
+    }
+
+    /// Whether a container is frozen for a user.
+    package func isPaused(_ id: ContainerID) -> Bool { (try? FileSystem.exists(folder(of: id).pauseMark)) ?? false }
+}

@@ -1,0 +1,168 @@
+package import AccessRules
+internal import JobModel
+internal import FoundationEssentials
+internal import Glibc
+internal import LinuxSystem
+
+// What a container has written, on its way to a folder of the user's.
+extension ContainerRuntime {
+    /// Moves what a container that has ended wrote at some paths and patterns into a folder on the same disk; may be
+    /// repeated.
+    ///
+    /// The files at `secrets` are deleted first, so that no pattern selects them.
+    package func takeOut(
+        _ paths: [String],
+        of id: ContainerID,
+        withholding secrets: [String],
+        to target: String
+    ) throws -> OutputPlan {
+        let folder = try existingFolder(of: id)
+        // After a restart of the machine only the writable layer is there.
+        let root = try Mounts.isMountPoint(folder.rootMount) ? folder.rootMount : folder.upper
+        // No link is left in it, and no process could make one.
+        let files = ContainerFiles(root: root, mounts: [], user: .init(uid: 0, gid: 0))
+        func resolve(_ path: String) throws -> String? {
+            guard let inner = files.place(of: path)?.dropFirst(root.count),
+                [.file, .folder].contains(FileSystem.status(folder.upper + inner)?.kind),
+                try HeldFile(folder.upper + inner).realPath == HeldFile(folder.upper).realPath.map({ $0 + inner })
+            else { return nil }
+            return String(inner)
+        }
+        // A repetition would not find what has moved already, so it follows the first plan.
+        let saved = folder.path + "/output-plan.json"
+        let plan: OutputPlan
+        if let bytes = try? FileSystem.read(saved, limit: 1 << 30) {
+            plan = try JSONDecoder().decode(OutputPlan.self, from: Data(bytes))
+        } else {
+            for secret in try secrets.compactMap(resolve) where FileSystem.status(folder.upper + secret)?.kind == .file
+            {
+                try FileSystem.removeAll(folder.upper + secret)
+            }
+            plan = try OutputPlan(paths: paths, layer: folder.upper, resolve: resolve)
+            // A full disk is no reason to lose the output.
+            try? FileSystem.writeAtomically([UInt8](JSONEncoder().encode(plan)), to: saved, mode: 0o600)
+        }
+        for item in plan.items where FileSystem.status(folder.upper + item.source) != nil {
+            try FileSystem.createFolder(FileSystem.parent(of: "\(target)/\(item.name)"))
+            try FileSystem.move(folder.upper + item.source, to: "\(target)/\(item.name)")
+        }
+        return plan
+    }
+
+    /// Copies the content of a folder of the agent's into one of the user's; nil only makes that one.
+    ///
+    /// The folder above `path` must be there: on a node that lacks a shared one, the output would stay unseen. `names`
+    /// are folders below it.
+    package func deliver(
+        _ source: String?,
+        to path: String,
+        below names: [String] = [],
+        under securityContext: SecurityContext?
+    ) async throws {
+        let pathGuard = pathGuard(securityContext)
+        try await tryOnThread {
+            guard FileSystem.exists(FileSystem.parent(of: path)) else {
+                throw ContainerError(
+                    .settingInvalid,
+                    "There is no folder \(FileSystem.parent(of: path)) on this node.",
+                    remedy: "Make it there, or name nodes that have it in `constraints`."
+                )
+            }
+            let account = securityContext?.account ?? Self.owner(of: path)
+            var held = path
+            do {
+                try Self.makeFolder(path, mode: 0o755, as: account)
+                let target = try pathGuard.require(path, for: .mount(isWritten: true))
+                defer { withExtendedLifetime(target) {} }
+                held = target.path
+                try account.withRights { try target.require(W_OK | X_OK) }
+                guard let source else { return }
+                var folders = [held]
+                for name in names {
+                    folders.append(folders[folders.count - 1] + "/" + name)
+                    try Self.copy(source, .folder, mode: 0o755, to: folders[folders.count - 1], as: account)
+                }
+                let root = folders[folders.count - 1]
+                for entry in try FileSystem.tree(at: source).dropFirst() {
+                    try Self.copy(
+                        source + entry.path,
+                        entry.status.kind,
+                        mode: entry.status.mode,
+                        to: root + entry.path,
+                        as: account
+                    )
+                    if entry.status.kind == .folder { folders.append(root + entry.path) }
+                }
+                // The agent's copy goes next.
+                try account.withRights { for folder in folders { try FileSystem.synchronizeFolder(of: folder + "/x") } }
+            } catch let error as SystemError {
+                throw ContainerError(
+                    .pathRefused,
+                    "The account \(account) cannot \(error.operation) \(error.path.replacing(held, with: path)): \(error.reason).",
+                    remedy: "Mend that, or name another folder in `output`."
+                )
+            }
+        }
+    }
+
+    /// As whom a job without an account writes: the last on the path who is not root, or who has put a link there.
+    private static func owner(of path: String) -> Account {
+        var (owner, place) = (Account(uid: 0, gid: 0), "")
+        for name in path.split(separator: "/") {
+            place += "/" + name
+            guard let status = FileSystem.status(place), status.user != 0 else { continue }
+            owner = Account(uid: status.user, gid: status.group)
+            if status.kind == .symbolicLink { break }
+        }
+        return owner
+    }
+
+    /// With this mode whatever the agent's umask; one that is there stays as it is.
+    private static func makeFolder(_ path: String, mode: UInt32, as account: Account) throws {
+        try account.withRights {
+            if FileSystem.status(path, followingLinks: true)?.kind == .folder { return }
+            try FileSystem.createFolder(path)
+            let folder = try OwnedDescriptor(opening: path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW)
+            // A folder of a group passes that on by its set-group-ID bit.
+            _ = fchmod(folder.rawValue, mode | (FileSystem.status(path)?.mode ?? 0) & 0o2000)
+        }
+    }
+
+    private static func copy(
+        _ source: String,
+        _ kind: FileSystem.Status.Kind,
+        mode: UInt32,
+        to path: String,
+        as account: Account
+    ) throws {
+        // A file appears whole or not at all, and takes the place of a link instead of following it.
+        let part = FileSystem.parent(of: path) + "/.godwit-\(UInt64.random(in: 0 ... .max))"
+        switch kind {
+        case .other: return
+        case .folder:
+            try account.withRights { if FileSystem.status(path)?.kind == .symbolicLink { _ = unsafe unlink(path) } }
+            return try makeFolder(path, mode: mode & 0o755 | 0o700, as: account)
+        case .symbolicLink:
+            let target = FileSystem.linkTarget(source) ?? ""
+            try account.withRights { try FileSystem.link(part, to: target) }
+        case .file:
+            let file = try OwnedDescriptor(opening: source, O_RDONLY | O_NOFOLLOW)
+            try account.withRights {
+                do {
+                    let copy = try FileSystem.create(part, mode: mode & 0o755 | 0o600)
+                    try file.copy(to: copy, path: path)
+                    try copy.synchronize(path: path)
+                } catch {
+                    _ = unsafe unlink(part)
+                    throw error
+                }
+            }
+        }
+        try account.withRights {
+            guard unsafe rename(part, path) != 0 else { return }
+            let error = SystemError.last("replace", path)
+            _ = unsafe unlink(part)
+            throw error
+        }
+    }
+}

@@ -1,0 +1,124 @@
+internal import JobModel
+internal import Glibc
+internal import LinuxSystem
+
+/// A file or folder that a container finds when it starts.
+package struct ContainerFile: Sendable {
+    /// What it holds.
+    package enum Content: Sendable {
+        case bytes([UInt8], mode: UInt32)
+        /// A copy of a file or folder of the agent's; it belongs to the container's user, and goes into checkpoints.
+        case copy(of: String)
+        /// The same without a copy: its files stay root's, and a restore must be given it again.
+        case shared(String)
+        case folder
+    }
+
+    /// An absolute path in the container.
+    package var target: String
+    package var content: Content
+
+    package init(_ content: Content, at target: String) { (self.content, self.target) = (content, target) }
+}
+
+/// Puts files into the layers of a container that does not run yet.
+///
+/// Root writes here by names that users chose, so no link is ever followed on the node: what is in the way is replaced.
+struct LayerWriter: Sendable {
+    let folder: ContainerFolder
+    /// The root file system of the image.
+    let image: String
+    let specification: RuntimeSpecification
+
+    func put(_ files: [ContainerFile]) async throws {
+        guard !files.isEmpty else { return }
+        try await tryOnThread {
+            for file in files {
+                do { try put(file) } catch let error as SystemError {
+                    throw ContainerError(error, while: "putting \(file.target) into the container")
+                }
+            }
+        }
+    }
+
+    private func put(_ file: ContainerFile) throws {
+        let target = try resolved(file.target)
+        var layer = folder.upper
+        if case .shared = file.content { layer = folder.sharedFiles }
+        try FileSystem.createReadableFolder(layer)
+        let names = target.split(separator: "/")
+        for depth in 1..<names.count { try makeFolder("/" + names[..<depth].joined(separator: "/"), in: layer) }
+        switch file.content {
+        case .folder:
+            try makeFolder(target, in: layer)
+            try give(layer + target)
+        case .bytes(let bytes, let mode): try makeFile(target, in: layer, mode: mode).write(bytes, path: file.target)
+        case .copy(let source), .shared(let source):
+            for entry in try FileSystem.tree(at: source) {
+                try put(source + entry.path, entry.status, at: target + entry.path, in: layer)
+            }
+        }
+    }
+
+    private func put(_ source: String, _ status: FileSystem.Status, at path: String, in layer: String) throws {
+        switch status.kind {
+        case .folder: try makeFolder(path, in: layer)
+        case .symbolicLink:
+            try FileSystem.removeAll(layer + path)
+            try FileSystem.link(layer + path, to: FileSystem.linkTarget(source) ?? "")
+        case .file:
+            try requireNoFolder(at: path)
+            try FileSystem.removeAll(layer + path)
+            if layer == folder.sharedFiles, FileSystem.hardLink(layer + path, to: source) { return }
+            let copy = try makeFile(path, in: layer, mode: status.mode & 0o755)
+            try OwnedDescriptor(opening: source, O_RDONLY).copy(to: copy, path: path)
+        case .other: break
+        }
+    }
+
+    /// Where a path leads through the links of the image: a folder `/bin` in a layer would hide the link of that name.
+    private func resolved(_ target: String) throws -> String {
+        let files = ContainerFiles(root: image, mounts: [], user: specification.process.user)
+        let path = files.place(of: target).map { String($0.dropFirst(image.count)) } ?? ""
+        let mount = specification.mounts.first { path == $0.destination || path.hasPrefix($0.destination + "/") }
+        guard path.isEmpty || path == InitProcess.path || mount != nil else { return path }
+        throw ContainerError(
+            .settingInvalid,
+            "\(target) leads to \(mount?.destination ?? "a place") in this container, where no file can be put.",
+            remedy: "Choose another path in `to`."
+        )
+    }
+
+    /// The uppermost layer says whose a folder is, so one that the image has too is made like that.
+    private func makeFolder(_ path: String, in layer: String) throws(SystemError) {
+        let place = layer + path
+        guard FileSystem.status(place)?.kind != .folder else { return }
+        try FileSystem.removeAll(place)
+        try FileSystem.createReadableFolder(place)
+        guard let known = FileSystem.status(image + path), known.kind == .folder else { return try give(place) }
+        try give(place, to: (known.user, known.group))
+        try FileSystem.setMode(place, known.mode)
+    }
+
+    private func makeFile(_ path: String, in layer: String, mode: UInt32) throws -> OwnedDescriptor {
+        try requireNoFolder(at: path)
+        try FileSystem.removeAll(layer + path)
+        let file = try FileSystem.create(layer + path, mode: mode)
+        try give(layer + path)
+        return file
+    }
+
+    private func requireNoFolder(at path: String) throws {
+        guard FileSystem.status(image + path)?.kind == .folder else { return }
+        throw ContainerError(
+            .settingInvalid,
+            "A file would hide the folder \(path) of the image.",
+            remedy: "End `to` with the name of the file."
+        )
+    }
+
+    private func give(_ path: String, to owner: (UInt32, UInt32)? = nil) throws(SystemError) {
+        let (user, group) = owner ?? (specification.process.user.uid, specification.process.user.gid)
+        if unsafe lchown(path, user, group) != 0 { throw SystemError.last("change the owner of", path) }
+    }
+}

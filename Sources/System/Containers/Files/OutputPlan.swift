@@ -1,0 +1,118 @@
+internal import JobModel
+internal import Glibc
+internal import LinuxSystem
+
+/// Which files of a container's writable layer `output.paths` selects, and under which names they are stored.
+package struct OutputPlan: Sendable, Codable, Equatable {
+    /// A file or folder to store.
+    struct Item: Sendable, Codable, Equatable {
+        /// In the container, with links resolved.
+        var source: String
+        /// Relative to the destination.
+        var name: String
+    }
+
+    private(set) var items: [Item] = []
+    /// The paths and patterns that select nothing.
+    package private(set) var missing: [String] = []
+    /// One sentence for each kind of surprise, such as a file that had to be renamed.
+    package private(set) var warnings: [String] = []
+
+    /// Most directory entries that one pattern is compared with.
+    private static let visitLimit = 1 << 20
+
+    /// `resolve` follows the container's links in a path, and gives nil unless the result is in `layer`.
+    init(paths: [String], layer: String, resolve: (String) throws -> String?) throws {
+        var (plain, matched) = ([Item](), [Item]())
+        for path in paths {
+            let names = path.split(separator: "/").map(String.init)
+            // As in a shell, a file may have a wildcard in its name.
+            if let source = try resolve(path), !source.isEmpty {
+                plain.append(Item(source: source, name: names.last ?? ""))
+                continue
+            }
+            let fixed = names.prefix { !JobOutput.isPattern($0) }
+            var found: [Item] = []
+            if fixed.count < names.count, let folder = try resolve("/" + fixed.joined(separator: "/")) {
+                found = try matches(of: Array(names[fixed.count...]), in: layer + folder).map {
+                    Item(source: "\(folder)/\($0)", name: $0)
+                }
+            }
+            if found.isEmpty { missing.append(path) }
+            matched += found
+        }
+        name(plain + matched)
+    }
+
+    /// Relative paths, sorted; links are not followed, and a folder that matches is taken whole.
+    private mutating func matches(of pattern: [String], in root: String) throws -> [String] {
+        guard FileSystem.status(root)?.kind == .folder else { return [] }
+        // Each folder is read once, with all positions in the pattern that its entries may stand at.
+        var (found, open, visits) = ([String](), [(folder: "", positions: Set([0]))], 0)
+        var unreadable: String?
+        while case (let folder, var positions)? = open.popLast() {
+            for position in pattern.indices.dropLast() where pattern[position] == "**" && positions.contains(position) {
+                positions.insert(position + 1)
+            }
+            let names = try FileSystem.list("\(root)/\(folder)")
+            for name in names {
+                let passed = positions.filter { unsafe fnmatch(pattern[$0], name, FNM_PERIOD) == 0 }
+                guard !passed.isEmpty else { continue }
+                let kind = FileSystem.status("\(root)/\(folder)\(name)")?.kind
+                if kind == nil {
+                    unreadable = folder + name
+                } else if passed.contains(pattern.count - 1) {
+                    // The layer marks a deleted file of the image with a device.
+                    if kind != .other { found.append(folder + name) }
+                } else if kind == .folder {
+                    open.append(("\(folder)\(name)/", Set(passed.map { pattern[$0] == "**" ? $0 : $0 + 1 })))
+                }
+            }
+            visits += names.count
+            if visits > Self.visitLimit {
+                warnings.append("The search for a pattern stopped after a million files; name their folder instead.")
+                break
+            }
+        }
+        if let unreadable {
+            warnings.append("Names that are not UTF-8 are left out, such as \(unreadable.prefix(200)).")
+        }
+        return found.sorted()
+    }
+
+    /// Takes each file once, and lets none replace another or lie below another's link.
+    private mutating func name(_ wanted: [Item]) {
+        let sources = Set(wanted.map(\.source))
+        var (seen, folders, renamed) = (Set<String>(), Set<String>(), [Item]())
+        var taken: Set = [JobOutput.streamNames.output, JobOutput.streamNames.errors]
+        for var item in wanted where seen.insert(item.source).inserted {
+            if Self.ancestors(of: item.source).contains(where: sources.contains) { continue }
+            let first = Self.ancestors(of: item.name).first ?? item.name
+            let rest = String(decoding: item.name.utf8.dropFirst(first.utf8.count), as: UTF8.self)
+            var number = 1
+            while folders.contains(item.name)
+                || (Self.ancestors(of: item.name) + [item.name]).contains(where: taken.contains)
+            {
+                number += 1
+                item.name = "\(first).\(number)\(rest)"
+            }
+            taken.insert(item.name)
+            folders.formUnion(Self.ancestors(of: item.name))
+            items.append(item)
+            if number > 1 { renamed.append(item) }
+        }
+        guard let first = renamed.first else { return }
+        warnings.append(
+            "\(first.source.prefix(200)) is stored as \(first.name.prefix(200)), because its name was taken"
+                + (renamed.count > 1 ? " (\(renamed.count) are renamed)." : ".")
+        )
+    }
+
+    /// Outermost first.
+    private static func ancestors(of path: String) -> [String] {
+        let bytes = Array(path.utf8)
+        return bytes.indices.dropFirst().filter { bytes[$0] == UInt8(ascii: "/") }.map {
+            String(decoding: bytes[..<$0], as: UTF8.self)
+        }
+    }
+}

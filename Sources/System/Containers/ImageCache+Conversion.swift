@@ -1,0 +1,138 @@
+internal import JobModel
+internal import FoundationEssentials
+internal import Glibc
+internal import LinuxSystem
+
+/// Turns images into what every umoci unpacks.
+///
+/// umoci finds images by tag only, and up to 0.4 it refuses Docker's documents, layers that zstd compressed, and layers
+/// that are not compressed as their media type says. skopeo reads all of these.
+extension ImageCache {
+    private static let layer = "application/vnd.oci.image.layer.v1.tar"
+
+    /// Makes `folder`, which is there and empty, a layout with the one image `image`.
+    ///
+    /// An image of OCI documents with gzip layers is linked as it is. Any other gets OCI documents and uncompressed
+    /// layers there, and takes its uncompressed size on disk until the folder is removed.
+    func offer(_ image: OCILayout.Image, of layout: OCILayout, in folder: String) async throws {
+        if try image.manifest.layers.allSatisfy({ try isPlain($0, layout) })
+            && image.manifest.config.mediaType == "application/vnd.oci.image.config.v1+json"
+        {
+            try explaining("linking the image") { () throws(SystemError) in
+                try FileSystem.link("\(folder)/blobs", to: "\(layout.folder)/blobs")
+            }
+            try tag(image.digest, at: try layout.blob(image.digest), in: folder)
+        } else {
+            try await convert(image, of: layout, in: folder)
+        }
+    }
+
+    /// Whether umoci understands a layer: a tar, or a gzip of one that is called so.
+    private func isPlain(_ layer: OCIImage.Descriptor, _ layout: OCILayout) throws -> Bool {
+        let path = try layout.blob(layer.digest)
+        let isGzip = (try? FileSystem.readHead(path, count: 2)) == [0x1f, 0x8b]
+        return layer.mediaType == (isGzip ? "\(Self.layer)+gzip" : Self.layer)
+    }
+
+    private func tag(_ digest: String, at path: String, in folder: String) throws {
+        var entry = OCIImage.Descriptor(digest: digest)
+        entry.mediaType = OCIImage.manifestType
+        entry.annotations = [OCIImage.nameAnnotation: "image"]
+        entry.size = FileSystem.status(path, followingLinks: true)?.size.rawValue
+        let index = try JSONEncoder().encode(OCIImage.Index(manifests: [entry]))
+        try explaining("naming the image") { () throws(SystemError) in
+            try FileSystem.writeAtomically(Array(index), to: "\(folder)/index.json")
+            try FileSystem.writeAtomically("{\"imageLayoutVersion\":\"1.0.0\"}", to: "\(folder)/oci-layout")
+        }
+    }
+
+    /// Has skopeo copy the image between two folders as its transport `dir:` keeps them (`manifest.json` beside blobs
+    /// that are named by their digests): with `oci:` it would take every manifest for an OCI one.
+    private func convert(_ image: OCILayout.Image, of layout: OCILayout, in folder: String) async throws {
+        let (given, converted) = ("\(folder)/given", "\(folder)/converted")
+        let manifest = try layout.blob(image.digest)
+        let blobs = try ([image.manifest.config] + image.manifest.layers).map { try layout.blob($0.digest) }
+        try explaining("linking the image") { () throws(SystemError) in
+            try FileSystem.createFolder(given)
+            try FileSystem.createFolder("\(folder)/blobs")
+            try FileSystem.link("\(given)/manifest.json", to: manifest)
+            for blob in Set(blobs) { try FileSystem.link("\(given)/\(FileSystem.name(of: blob))", to: blob) }
+        }
+        // skopeo checks what the manifest names, but takes the manifest itself as it is.
+        guard try await digest(of: manifest, layout) == image.digest else { throw layout.damaged(image.digest) }
+        let copy = ["copy", "--quiet", "--format", "oci", "--dest-decompress", "dir:\(given)", "dir:\(converted)"]
+        try await runSkopeo(copy, for: layout.name)
+
+        var plain = try layout.decode(OCIImage.Manifest.self, at: "\(converted)/manifest.json", "manifest.json")
+        // A layer that was called compressed and was not has kept its media type.
+        for index in plain.layers.indices { plain.layers[index].mediaType = Self.layer }
+        let document = Array(try JSONEncoder().encode(plain))
+        try explaining("writing the converted image") { () throws(SystemError) in
+            try FileSystem.writeAtomically(document, to: "\(converted)/manifest.json")
+        }
+        let digest = try await digest(of: "\(converted)/manifest.json", layout)
+        let path = "\(converted)/\(digest.split(separator: ":").last ?? "")"
+        try explaining("naming the converted image") { () throws(SystemError) in
+            try FileSystem.move("\(converted)/manifest.json", to: path)
+            try FileSystem.link("\(folder)/blobs/sha256", to: converted)
+        }
+        try tag(digest, at: path, in: folder)
+    }
+
+    private func digest(of manifest: String, _ layout: OCILayout) async throws -> String {
+        try await runSkopeo(["manifest-digest", manifest], for: layout.name).outputText
+    }
+
+    @discardableResult
+    private func runSkopeo(_ arguments: [String], for name: String) async throws -> ProgramResult {
+        let result = try await Tool(skopeo, package: "skopeo").run(arguments, timeout: timeout)
+        if result.isSuccess { return result }
+        if saysDiskIsFull(result.complaint) { throw diskFull("unpacking \(name)") }
+        throw damaged(name, result.complaint)
+    }
+
+    // MARK: What `docker save` writes
+
+    /// Makes a layout of one image out of a tar as `docker save` and `podman save` write it.
+    ///
+    /// `reference` is `NAME:TAG` or `TAG` of the image that is meant; nil takes the only one, or the one tagged
+    /// `latest`. `folder` holds the files of the tar, and the layout afterwards. Its layers are not compressed, and
+    /// stay so: what a compressor makes of them may differ between nodes, and with it the image's key.
+    func layoutOfDockerArchive(
+        _ file: HeldFile,
+        named path: String,
+        reference: String?,
+        in folder: String
+    ) async throws -> OCILayout {
+        let index = try OCILayout.indexInDockerArchive(folder, reference: reference, name: path)
+        // skopeo ends the path at the first colon.
+        let (archive, layout) = ("\(folder)/archive.tar", "\(folder)/layout")
+        try explaining("linking \(path)") { () throws(SystemError) in
+            // skopeo reads the tar itself. Its files take room, and a link among them could lead what is written here
+            // out of the folder.
+            try FileSystem.removeAll(folder)
+            try FileSystem.createFolder(folder, mode: 0o700)
+            try FileSystem.link(archive, to: file.path)
+        }
+        // `docker save | gzip`, which Debian's skopeo cannot read.
+        if (try? FileSystem.readHead(file.path, count: 2)) == [0x1F, 0x8B] {
+            let plain = archive + ".plain"
+            let command = #"exec gzip --decompress --stdout <"$1" >"$2""#
+            let result = try await Tool("sh").run(["-c", command, "sh", file.path, plain], timeout: timeout)
+            guard result.isSuccess else {
+                throw saysDiskIsFull(result.complaint) ? diskFull("unpacking \(path)") : damaged(path, result.complaint)
+            }
+            try explaining("naming \(plain)") { () throws(SystemError) in try FileSystem.move(plain, to: archive) }
+        }
+        try await runSkopeo(
+            [
+                "copy", "--quiet", "--dest-oci-accept-uncompressed-layers", "docker-archive:\(archive):@\(index)",
+                "oci:\(layout):image",
+            ],
+            for: path
+        )
+        // Its room is wanted for what comes of it.
+        try? FileSystem.removeAll(archive)
+        return try OCILayout(folder: layout, name: path)
+    }
+}

@@ -1,0 +1,59 @@
+package import AccessRules
+package import JobModel
+internal import FoundationEssentials
+internal import LinuxSystem
+
+// Images between nodes. They travel unpacked, so the taker needs neither registry nor archive, and cannot check them:
+// what a node has given is kept under that node's name, and never takes the place of the real one.
+extension ImageCache {
+    /// Whether the image could be made here without a registry.
+    package func has(
+        _ source: JobSpecification.ImageSource,
+        under securityContext: SecurityContext?,
+        _ access: ImageAccess
+    ) -> Bool {
+        switch source {
+        case .registry(let reference): copy(of: reference, access) != nil
+        case .ociFolder(let path, _), .ociArchive(let path, _), .rootArchive(let path):
+            (try? PathGuard(configuration: configuration, securityContext: securityContext).open(path, for: .image))
+                != nil
+        case .rootFolder: false
+        }
+    }
+
+    /// Writes the files of an image as a tar.
+    package func pack(_ image: PreparedImage, to archive: String) async throws {
+        let result = try await Tool("tar").run(
+            [
+                "--create", "--file", archive, "--directory", image.rootFolder, "--numeric-owner", "--sparse",
+                "--xattrs", "--xattrs-include=*", "--sort=name", "--pax-option=delete=atime,delete=ctime", ".",
+            ],
+            timeout: timeout
+        )
+        if result.isSuccess { return }
+        throw saysDiskIsFull(result.complaint)
+            ? diskFull("packing \(image.key)") : damaged("\(image.key)", result.complaint)
+    }
+
+    /// Keeps an image as another node describes it; `archive` gives its tar, unless it is here already.
+    package func take(
+        _ described: PreparedImage,
+        from node: NodeID,
+        archive: @Sendable () async throws -> String
+    ) async throws -> PreparedImage {
+        let origin = described.key.origin.rawValue
+        guard origin.utf8.count <= 180, ["sha256-", "sha512-", "tar-"].contains(where: origin.hasPrefix),
+            origin.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-") })
+        else { throw damaged("of node \(node)", "it has no valid key.") }
+        let key = ImageKey(rawValue: "\(origin)@\(node)")
+        if let image = stored(key) { return image }
+        let file = try HeldFile(try await archive())
+        defer { withExtendedLifetime(file) {} }
+        return try await store(key) { root, _ in
+            try await unpackTar(file, named: "the image of node \(node)", into: root)
+            var image = described
+            image.key = key
+            return image
+        }
+    }
+}

@@ -1,0 +1,156 @@
+internal import JobModel
+internal import FoundationEssentials
+internal import LinuxSystem
+
+// Images of registries, through skopeo.
+extension ImageCache {
+    /// Downloads an image unless this node's copy is current, or the job is content with it.
+    func pull(_ reference: String, _ access: ImageAccess) async throws -> PreparedImage {
+        let (known, named) = (cached(reference, access), Self.digest(in: reference))
+        // What a digest names never changes.
+        if let known, access.pull == .missing || access.pull == .newer && named != nil { return known.image }
+        let fallback = access.pull == .always ? nil : known?.image
+        return try await inTemporaryFolder { temporary in
+            try FileSystem.createFolder(temporary, mode: 0o700)
+            var (options, logins): ([String], [UInt8]?) = ([], nil)
+            if let login = access.login {
+                let content = try ImageAccess.logins(try await login.value(), for: reference)
+                try FileSystem.writeAtomically(content, to: temporary + "/logins.json", mode: 0o600)
+                (options, logins) = (["--authfile", temporary + "/logins.json"], content)
+            }
+            // As it is written otherwise: a signature may have to be of that tag.
+            let source = named.flatMap { Self.exactReference(.registry(reference: reference), $0) } ?? reference
+            do {
+                // Before the download: if the tag moves meanwhile, the next job sees another digest and pulls again.
+                var digest = named
+                if reference.hasPrefix("docker://"), named == nil || known != nil {
+                    let answer = await access.probe?(source, logins)
+                    if answer == .unavailable, let fallback { return fallback }
+                    if case .digest(let current) = answer {
+                        digest = current
+                    } else {
+                        digest = try await manifestDigest(of: source, named: reference, in: temporary, options)
+                    }
+                    if let known, known.digest == digest { return known.image }
+                }
+                let arguments = ["copy", "--quiet", "--override-os", "linux"] + options
+                try await runSkopeo(arguments + [source, "oci:\(temporary):image"], for: reference)
+                let image = try await unpack(OCILayout(folder: temporary, name: reference), reference: nil)
+                let note = note(of: reference, access)
+                try? FileSystem.writeAtomically("\(note.head)\(image.key)\n\(digest ?? "")", to: note.path)
+                return noting(digest, of: image)
+            } catch let error as ContainerError {
+                // Other nodes would only add to the load of a registry that is overloaded.
+                guard Self.isOverloaded(error), let fallback else { throw error }
+                return fallback
+            }
+        }
+    }
+
+    /// What a reference meant when this node last asked with the same login.
+    func copy(of reference: String, _ access: ImageAccess) -> PreparedImage? { cached(reference, access)?.image }
+
+    /// The same with the registry's digest of that time: two tags can give one image under different digests.
+    private func cached(_ reference: String, _ access: ImageAccess) -> (image: PreparedImage, digest: String?)? {
+        let note = note(of: reference, access)
+        guard let text = try? FileSystem.readText(note.path), text.hasPrefix(note.head) else { return nil }
+        let lines = text.dropFirst(note.head.count).split(separator: "\n").map(String.init)
+        return lines.first.flatMap { stored(ImageKey(rawValue: $0)) }.map { ($0, lines.dropFirst().first) }
+    }
+
+    /// The file says whose it is, since two can be made to have one fingerprint.
+    private func note(of reference: String, _ access: ImageAccess) -> (path: String, head: String) {
+        let head = "\(access.circle)\n\(reference)\n"
+        return ("\(folder)/registry-\(fingerprint(head))", head)
+    }
+
+    /// Whether a failure says that no registry answered, as opposed to one that said no.
+    static func isUnanswered(_ error: ContainerError) -> Bool {
+        isOverloaded(error)
+            || ["pinging container registry", "dial tcp"].contains { error.details?.contains($0) == true }
+    }
+
+    /// Whether the registry or its token server answered with 429 or 5xx, in the wordings of skopeo's versions.
+    static func isOverloaded(_ error: ContainerError) -> Bool {
+        let statuses = ["HTTP status: ", "status code from registry ", "StatusCode: ", "error parsing HTTP "]
+        let signs = ["toomanyrequests: ", "too many requests"] + statuses.flatMap { [$0 + "429", $0 + "5"] }
+        return signs.contains { error.details?.contains($0) == true }
+    }
+
+    /// The reference by which a registry gives the image of this digest only; nil for other sources.
+    ///
+    /// It has no tag: that says nothing beside a digest, and skopeo refuses it there.
+    static func exactReference(_ source: JobSpecification.ImageSource, _ digest: String) -> String? {
+        guard case .registry(let reference) = source, reference.hasPrefix("docker://") else { return nil }
+        var name = reference[..<(reference.lastIndex(of: "@") ?? reference.endIndex)]
+        if let slash = name.lastIndex(of: "/"), let colon = name[slash...].lastIndex(of: ":") { name = name[..<colon] }
+        return "\(name)@\(digest)"
+    }
+
+    /// The digest that a reference to a registry names; nil when it names none.
+    private static func digest(in reference: String) -> String? {
+        guard reference.hasPrefix("docker://"), let at = reference.lastIndex(of: "@") else { return nil }
+        return String(reference[reference.index(after: at)...])
+    }
+
+    /// The digest of the manifest that a reference means now; no layer is downloaded.
+    private func manifestDigest(
+        of reference: String,
+        named name: String,
+        in folder: String,
+        _ options: [String]
+    ) async throws -> String {
+        let manifest = try await runSkopeo(["inspect", "--raw"] + options + [reference], for: name)
+        try FileSystem.writePlain(manifest.output, to: folder + "/manifest")
+        return try await runSkopeo(["manifest-digest", folder + "/manifest"], for: name).outputText
+    }
+
+    /// Keeps what the registry calls an image with it; one that cannot be kept is found out again by the next who asks.
+    func noting(_ digest: String?, of image: PreparedImage) -> PreparedImage {
+        guard let digest, digest != image.registryDigest else { return image }
+        var image = image
+        image.registryDigest = digest
+        if let document = try? JSONEncoder().encode(image) {
+            try? FileSystem.writeAtomically(Array(document), to: "\(folder)/\(image.key)/image.json")
+        }
+        return image
+    }
+
+    static func fetchRemedy(_ reference: String) -> String {
+        let remedy =
+            "Check the reference with `skopeo inspect \(reference)` on this node; "
+            + "for a private registry name a secret in `registryLogin`, or log in there as root with "
+            + "`skopeo login --authfile /root/.config/containers/auth.json`."
+        // `images/tool` is a name at Docker Hub, and a path whose beginning was left out.
+        let name = reference.dropFirst("docker://".count)
+        guard reference.hasPrefix("docker://"), let host = name.split(separator: "/").first, host.count < name.count,
+            !host.contains("."), !host.contains(":")
+        else { return remedy }
+        return "\(remedy) If it is a file or folder, write ./\(name)."
+    }
+
+    @discardableResult
+    private func runSkopeo(_ arguments: [String], for name: String) async throws -> ProgramResult {
+        let result = try await Tool(skopeo, package: "skopeo").run(
+            arguments,
+            // Proxies, certificates and credential helpers are set there.
+            environment: ProcessRunner.environment,
+            timeout: timeout
+        )
+        if result.isSuccess { return result }
+        let complaint = result.complaint
+        if saysDiskIsFull(complaint) { throw diskFull("fetching \(name)") }
+        var error = ContainerError(
+            .imageMissing,
+            "The image \(name) could not be fetched: \(lastSentence(of: complaint))",
+            remedy: Self.fetchRemedy(name),
+            details: complaint
+        )
+        if Self.isOverloaded(error) {
+            error.remedy =
+                "The registry is overloaded or limits the rate of pulls. Try again later, or name a secret in "
+                + "`registryLogin` for a higher limit."
+        }
+        throw error
+    }
+}

@@ -1,0 +1,81 @@
+internal import JobModel
+internal import LinuxSystem
+
+/// The files by which a container finds names: they speak of the node, so they are made anew wherever it runs.
+enum NameFiles {
+    /// What resolvers of the node ask themselves: systemd-resolved (resolved.conf(5)), and those that NetworkManager
+    /// starts.
+    private static let upstreamResolvers = [
+        "/run/systemd/resolve/resolv.conf", "/run/NetworkManager/no-stub-resolv.conf",
+    ]
+
+    /// `/etc/hosts` of a container that uses the node's network: the node's names, and its own.
+    static func hosts(_ hostname: String, node: String) -> String {
+        let known = node.split(whereSeparator: \.isNewline).flatMap { line in
+            line.prefix { $0 != "#" }.split(whereSeparator: \.isWhitespace).dropFirst().map { $0.lowercased() }
+        }
+        let missing = ["localhost", hostname].filter { !known.contains($0.lowercased()) }
+        let isWhole = node.isEmpty || node.last?.isNewline == true
+        return node + (isWhole ? "" : "\n") + missing.map { "127.0.0.1\t\($0)\n" }.joined()
+    }
+
+    /// `/etc/hosts` of one with an address of its own: the node's would name interfaces that it does not have.
+    static func hosts(_ hostname: String, _ network: ContainerNetwork) -> String {
+        "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n\(network.address.address)\t\(hostname)\n"
+    }
+
+    /// `/etc/resolv.conf` of one with an address of its own, which reaches no server that listens on the node's
+    /// loopback interface.
+    ///
+    /// `upstream` are the files in which such a server says whom it asks itself; the first that names one which can be
+    /// reached is taken.
+    static func resolver(node: String, upstream: [String]) -> String {
+        let files = ([node] + upstream).map { file in
+            let lines = file.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
+            return lines.filter { !isLoopbackServer($0) }
+        }
+        if let file = files.first(where: { $0.contains { server($0) != nil } }) { return file.joined(separator: "\n") }
+        // Whoever looks for the reason looks here.
+        let reason =
+            "# The node's name server answers on its loopback interface only, which this container does not reach.\n"
+        return (node.isEmpty ? "" : reason) + files[0].joined(separator: "\n")
+    }
+
+    /// `/etc/resolv.conf` in the cluster's network, whose server asks the node's for all other names.
+    ///
+    /// A container on the node's network keeps those as the next: it runs on when the cluster's is switched off.
+    static func resolver(node: String, server own: String, keepsServers: Bool) -> String {
+        let lines = node.split(whereSeparator: \.isNewline).filter { keepsServers || server($0) == nil }.map { line in
+            line.hasPrefix("options")
+                ? line.split(whereSeparator: \.isWhitespace).filter { $0 != "rotate" }.joined(separator: " ")
+                : String(line)
+        }
+        return (["nameserver \(own)"] + lines).joined(separator: "\n") + "\n"
+    }
+
+    /// What the node has, as a container is to see it.
+    static func content(of file: String, hostname: String, network: ContainerNetwork?, server: String? = nil) -> String
+    {
+        let node = (try? FileSystem.readText("/etc/\(file)")) ?? ""
+        if file == "resolv.conf", let server, network == nil || network?.routed != nil {
+            return resolver(node: node, server: server, keepsServers: network == nil)
+        }
+        return switch (file, network) {
+        case ("hostname", _): "\(hostname)\n"
+        case ("hosts", let network?): hosts(hostname, network)
+        case ("hosts", nil): hosts(hostname, node: node)
+        case ("resolv.conf", .some):
+            resolver(node: node, upstream: upstreamResolvers.compactMap { try? FileSystem.readText($0) })
+        default: node
+        }
+    }
+
+    private static func server(_ line: Substring) -> Substring? {
+        let words = line.split(whereSeparator: \.isWhitespace)
+        return words.count > 1 && words[0] == "nameserver" ? words[1] : nil
+    }
+
+    private static func isLoopbackServer(_ line: Substring) -> Bool {
+        server(line).map { $0.hasPrefix("127.") || $0 == "::1" } ?? false
+    }
+}

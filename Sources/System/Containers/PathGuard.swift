@@ -1,0 +1,133 @@
+internal import AccessRules
+internal import JobModel
+internal import Glibc
+internal import LinuxSystem
+internal import ResourceSamples
+
+/// Opens the paths that a job names, and judges what it has opened instead of the name.
+struct PathGuard: Sendable {
+    /// What a job wants with a path.
+    enum Use: Equatable {
+        case mount(isWritten: Bool)
+        /// Root reads it for the job, itself or through overlayfs, so the kernel will not ask for the account's rights.
+        case image
+    }
+
+    /// A place in a file system, the same through every mount that shows it.
+    private struct Place {
+        let mount: MountEntry
+        let path: NodePath
+
+        func overlaps(_ other: Place) -> Bool { mount.device == other.mount.device && path.overlaps(other.path) }
+
+        /// Through /proc/PID/root each of them has all files of the node.
+        var showsProcesses: Bool {
+            mount.fileSystem == "proc"
+                && path.names.first.map { Int(String(decoding: $0, as: UTF8.self)) != nil } ?? true
+        }
+    }
+
+    let configuration: ContainersConfiguration
+    /// nil for a job that may use all but Godwit's own.
+    let securityContext: SecurityContext?
+
+    /// Whether a mount brings along what is mounted below it, which would stay writable under a read-only one.
+    var isRecursive: Bool { securityContext == nil }
+
+    /// The file or folder, if the job may use it; nil when there is none.
+    func open(_ path: String, for use: Use) throws -> HeldFile? {
+        guard let file = try reach(path, for: use) else { return nil }
+        let mounts = try Machine.mounts()
+        guard let real = file.realPath, let place = Self.place(of: file, at: NodePath(real), in: mounts) else {
+            throw ContainerError(
+                .pathRefused,
+                "\(path) leads out of this node's file systems.",
+                remedy: "Name the file or folder itself."
+            )
+        }
+        let below =
+            isRecursive && use != .image ? mounts.filter { NodePath(real).contains(NodePath($0.mountPoint)) } : []
+        let shown = [place] + below.map { Place(mount: $0, path: NodePath($0.root)) }
+        if let own = try privatePath(among: shown, at: NodePath(real), mounts) {
+            throw ContainerError(
+                .pathRefused,
+                "\(path) would open \(own) to the job; Godwit's keys, state and sockets are open to no job.",
+                remedy: "No right allows it: name a path that neither holds that one nor lies in it."
+            )
+        }
+        do throws(AccessDenial) { try securityContext?.check(real, isWritten: use == .mount(isWritten: true)) } catch {
+            let way = real == path ? "" : "\(path) leads to \(real). "
+            throw ContainerError(.pathRefused, way + error.reason, remedy: error.remedy)
+        }
+        return file
+    }
+
+    /// As ``open(_:for:)``, for what must be there.
+    func require(_ path: String, for use: Use) throws -> HeldFile {
+        if let file = try open(path, for: use) { return file }
+        guard use == .image else {
+            throw ContainerError(
+                .settingInvalid,
+                "The mount source \(path) does not exist on this node.",
+                remedy: "Create it, or correct the job's mounts."
+            )
+        }
+        throw ContainerError(.imageMissing, "There is no \(path) on this node.", remedy: "Put the image there.")
+    }
+
+    private func reach(_ path: String, for use: Use) throws -> HeldFile? {
+        do {
+            guard let account = securityContext?.account else { return try HeldFile(path) }
+            return try account.withRights {
+                let file = try HeldFile(path)
+                if use == .image { try file.require(file.status?.kind == .folder ? R_OK | X_OK : R_OK) }
+                return file
+            }
+        } catch let error as SystemError {
+            if error.isAbsent || error.code == ENOTDIR { return nil }
+            guard error.code == EACCES, let securityContext else {
+                throw ContainerError(error, while: "opening \(path)")
+            }
+            throw ContainerError(
+                .pathRefused,
+                "The account \(securityContext.account), which \(securityContext.user) stands for, may not read \(path).",
+                remedy: "Its owner can allow that, or an administrator adds a group with `godwit access accounts set`."
+            )
+        }
+    }
+
+    /// What of Godwit's own lies in one of the places, or holds one.
+    private func privatePath(among shown: [Place], at real: NodePath, _ mounts: [MountEntry]) throws -> String? {
+        let state = configuration.stateFolder
+        // A part of the state may be a disk of its own, or a link to one.
+        let parts = try FileSystem.list(state).map { "\(state)/\($0)" }
+        for path in [state, configuration.runtimeFolder] + configuration.privatePaths + parts {
+            let file: HeldFile
+            do throws(SystemError) { file = try HeldFile(path) } catch {
+                // What the agent cannot reach, no job can.
+                if error.isAbsent || [EACCES, ENOTDIR, ELOOP, EIO, ESTALE].contains(error.code) { continue }
+                throw error
+            }
+            let found = file.realPath.map { NodePath($0) }
+            if (found ?? NodePath(path)).overlaps(real) { return path }
+            guard let found, let own = Self.place(of: file, at: found, in: mounts) else { continue }
+            if shown.contains(where: own.overlaps) { return path }
+        }
+        return shown.contains(where: \.showsProcesses) ? "the node's /proc" : nil
+    }
+
+    /// nil for what was reached through a mount of another namespace, whose names mean nothing here.
+    private static func place(of file: HeldFile, at real: NodePath, in mounts: [MountEntry]) -> Place? {
+        guard let number = file.mount, let mount = mounts.first(where: { $0.id == number }) else { return nil }
+        var path = NodePath(mount.root)
+        path.names += real.names.dropFirst(NodePath(mount.mountPoint).names.count)
+        return Place(mount: mount, path: path)
+    }
+}
+
+extension Account {
+    /// Uses files as this account does.
+    func withRights<Result>(_ body: () throws -> Result) throws -> Result {
+        try FileSystem.withRights(user: uid, group: gid, groups: groups, body)
+    }
+}
