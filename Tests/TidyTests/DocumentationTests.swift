@@ -153,7 +153,7 @@ struct DocumentationTests {
 
     /// What is wrong with a module's page; nil is a page that is not there.
     static func problems(inPage text: String?, of name: String) -> [String] {
-        let path = "Sources/\(name)/\(name).docc/\(name).md"
+        let path = "\(name).docc/\(name).md"
         guard let text else { return ["\(path) is missing: say what \(name) promises and why it is shaped so"] }
         guard text.hasPrefix("# ``\(name)``\n") else { return ["\(path): the first line must be # ``\(name)``"] }
         return text.count < 200 ? ["\(path): too short to say what \(name) promises and why it is shaped so"] : []
@@ -161,10 +161,10 @@ struct DocumentationTests {
 
     @Test func everyModuleHasItsPage() throws {
         for target in try Manifest.ofThisPackage().targets
-        where target.kind == .target && target.name != "ControlMessages" {
-            let swift = try Repository.files(below: target.folder, suffix: ".swift")
-            // A target without Swift only declares C.
-            guard !swift.isEmpty else { continue }
+        where target.kind == .module {
+            let swift = try Repository.files(below: target.folder, suffix: ".swift").filter { !$0.isGenerated }
+            // Others only declare C, or hold generated messages.
+            guard swift.contains(where: { !$0.path.hasSuffix("/Exports.swift") }) else { continue }
             let page = try? Repository.text(of: "\(target.folder)/\(target.name).docc/\(target.name).md")
             expectNone(Self.problems(inPage: page, of: target.name))
         }

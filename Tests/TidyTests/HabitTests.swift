@@ -131,7 +131,7 @@ struct HabitTests {
         let tests = try #require(script.firstMatch(of: /watched='([^']+)'/)).1.split(separator: " ")
         let watched = Set(tests.map { String($0.dropLast("Tests".count)) })
         for file in try Repository.files(below: "Sources", suffix: ".swift") where !file.isGenerated {
-            guard let module = file.path.split(separator: "/").dropFirst().first.map(String.init),
+            guard let module = file.path.split(separator: "/").dropFirst(2).first.map(String.init),
                 !watched.contains(module)
             else { continue }
             expectNone(Self.problems(ofVouchingIn: file.path, text: file.text))

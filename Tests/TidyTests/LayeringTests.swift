@@ -22,7 +22,9 @@ struct LayeringTests {
         of target: Manifest.Target,
         in manifest: Manifest
     ) -> [String] {
-        var allowed = Set(target.targets)
+        var allowed = target.kind == .tests ? manifest.needs(of: target) : Set(target.targets)
+        // JobModel re-exports it.
+        if allowed.contains("JobModel") { allowed.insert("ClusterModel") }
         if target.isPure {
             allowed = allowed.filter { manifest[$0]?.isPure == true }
         } else {
@@ -55,10 +57,10 @@ struct LayeringTests {
     /// Programs are not meant: a test names them so that they are built.
     static func problems(ofUnused target: Manifest.Target, texts: [String], in manifest: Manifest) -> [String] {
         let imported = Set(texts.flatMap { imports(of: $0).map(\.module) })
-        let targets = target.targets.filter {
-            manifest[$0]?.kind != .executableTarget && !imported.contains($0)
+        let targets = target.own.targets.filter {
+            manifest[$0]?.kind != .program && !imported.contains($0)
         }
-        let products = target.products.filter { ofProduct[$0, default: [$0]].isDisjoint(with: imported) }
+        let products = target.own.products.filter { ofProduct[$0, default: [$0]].isDisjoint(with: imported) }
         return (targets + products).map { "Package.swift: \(target.name) names \($0) and does not import it" }
     }
 
@@ -125,29 +127,25 @@ struct LayeringTests {
     static let small = Manifest(
         """
         let nio = Target.Dependency.product(name: "NIO", package: "swift-nio")
-            targets: [
-                // MARK: Vocabulary (pure)
-                .target(name: "Model"),
-                .target(name: "Policy", dependencies: ["Model"]),
-                // MARK: System: touches the kernel
-                .target(
-                    name: "Shell",
-                    dependencies: ["Model", nio]
-                ),
-                .executableTarget(name: "a-program"),
-                .testTarget(name: "ShellTests", dependencies: ["Shell", "Later", "a-program"]),
-                .target(name: "Later"),
-            ]
-        )
-        package.targets.append(.target(name: "OnDemand", dependencies: ["Later"]))
+        let layers: [[Target]] = [
+            pureLayer("Model", [module("Model"), module("Policy", ["Model"])]),
+            layer(
+                "System",
+                shared: ["Model"],
+                [module("Shell", [nio]), program("a-program")]
+            ),
+            [tests("ShellTests", ["Shell", "Later", "a-program"]), tests("Later", [])],
+        ]
+        package.targets.append(module("OnDemand", ["Later"]))
         """
     )
 
     @Test func manifestIsReadAsWritten() throws {
         let shell = try #require(Self.small["Shell"])
         #expect(
-            shell.targets == ["Model"] && shell.products == ["NIO"] && !shell.isPure && shell.folder == "Sources/Shell"
+            shell.targets == ["Model"] && shell.products == ["NIO"] && !shell.isPure
         )
+        #expect(shell.folder == "Sources/System/Shell")
         #expect(Self.small["Policy"]?.isPure == true)
         #expect(Self.small["ShellTests"]?.folder == "Tests/ShellTests")
         #expect(Self.small.targets.map(\.name) == ["Model", "Policy", "Shell", "a-program", "ShellTests", "Later"])
@@ -159,7 +157,7 @@ struct LayeringTests {
         ("// import Glibc\nlet a = \"import Foundation\"", "Policy", 0),
         ("import Policy", "Shell", 1), ("import struct Foundation.Data\nimport NIOCore", "Shell", 0),
         ("internal import Yams", "Shell", 1), ("@testable import a_program", "ShellTests", 0),
-        ("import a_program", "Shell", 1),
+        ("import a_program", "Shell", 1), ("import Model", "ShellTests", 0), ("import Policy", "ShellTests", 1),
     ])
     func plantedImportIsFound(text: String, name: String, count: Int) throws {
         let target = try #require(Self.small[name])
@@ -169,11 +167,12 @@ struct LayeringTests {
     @Test func plantedNamesWithoutImportAreFound() throws {
         let shell = try #require(Self.small["Shell"])
         #expect(Self.problems(ofUnused: shell, texts: ["import Model", "import NIOCore"], in: Self.small) == [])
-        #expect(Self.problems(ofUnused: shell, texts: ["import NIO\n// import Model"], in: Self.small).count == 1)
-        #expect(Self.problems(ofUnused: shell, texts: [""], in: Self.small).count == 2)
+        #expect(Self.problems(ofUnused: shell, texts: ["// import NIO"], in: Self.small).count == 1)
+        let policy = try #require(Self.small["Policy"])
+        #expect(Self.problems(ofUnused: policy, texts: [""], in: Self.small).count == 1)
         let unused = "let nio = Target.Dependency.product(name: \"NIO\", package: \"swift-nio\")\n"
         #expect(Self.problems(ofUnusedProductsIn: unused).count == 1)
-        #expect(Self.problems(ofUnusedProductsIn: unused + ".target(name: \"A\", dependencies: [nio])") == [])
+        #expect(Self.problems(ofUnusedProductsIn: unused + "module(\"A\", [nio])") == [])
     }
 
     @Test func plantedOrderIsFound() {

@@ -1,8 +1,9 @@
 import Foundation
 import Testing
 
-/// The checkout looks as README.md draws it.
+/// The checkout looks as the architecture page describes it.
 struct LayoutTests {
+    static let page = "agents/docs/internals/architecture.md"
     static let allowed: Set = [
         "Package.swift", "Sources", "Tests", "agents", "proto", "integration", "README.md", "LICENSE",
     ]
@@ -19,22 +20,22 @@ struct LayoutTests {
         expectNone(Self.problems(inTopLevel: try Repository.names(in: "")))
     }
 
-    /// What is wrong with the map in README.md: the rows of its tables that start with a target's name, in order.
-    static func problems(inMap readme: String, of manifest: Manifest) -> [String] {
-        let drawn = readme.matches(of: /(?m)^\| ((?:`[\w-]+`(?:, | ))+)\|/).flatMap { row in
+    /// What is wrong with the map of modules: the rows of its tables that start with a target's name, in order.
+    static func problems(inMap text: String, of manifest: Manifest) -> [String] {
+        let drawn = text.matches(of: /(?m)^\| ((?:`[\w-]+`(?:, | ))+)\|/).flatMap { row in
             row.1.matches(of: /`([\w-]+)`/).map { String($0.1) }
         }
-        let built = manifest.targets.filter { $0.kind != .testTarget }.map(\.name)
-        let missing = built.filter { !drawn.contains($0) }.map { "README.md: the map does not name \($0)" }
+        let built = manifest.targets.filter { $0.kind != .tests }.map(\.name)
+        let missing = built.filter { !drawn.contains($0) }.map { "\(page): the map does not name \($0)" }
         let extra = drawn.filter { !built.contains($0) }.map {
-            "README.md: the map names \($0), which Package.swift does not"
+            "\(page): the map names \($0), which Package.swift does not"
         }
         guard missing.isEmpty, extra.isEmpty, drawn != built else { return missing + extra }
-        return ["README.md: the map must follow Package.swift's order: \(built.joined(separator: ", "))"]
+        return ["\(page): the map must follow Package.swift's order: \(built.joined(separator: ", "))"]
     }
 
     @Test func mapNamesEveryTargetInOrder() throws {
-        expectNone(Self.problems(inMap: try Repository.text(of: "README.md"), of: try Manifest.ofThisPackage()))
+        expectNone(Self.problems(inMap: try Repository.text(of: Self.page), of: try Manifest.ofThisPackage()))
     }
 
     /// Folders under Sources and Tests that no target owns.
@@ -45,7 +46,8 @@ struct LayoutTests {
     }
 
     @Test func everyFolderBelongsToATarget() throws {
-        let folders = try ["Sources", "Tests"].flatMap { parent in
+        let layers = try Repository.names(in: "Sources").map { "Sources/\($0)" }
+        let folders = try (layers + ["Tests"]).flatMap { parent in
             try Repository.names(in: parent).map { "\(parent)/\($0)" }
         }
         expectNone(Self.problems(inFolders: folders, of: try Manifest.ofThisPackage()))
@@ -71,13 +73,15 @@ struct LayoutTests {
 
     @Test func plantedMapsAreFound() {
         let manifest = Manifest(
-            "    targets: [\n.target(name: \"A\"),\n.target(name: \"B-c\"),\n.testTarget(name: \"ATests\"),\n]"
+            "let layers = [\nlayer(\"L\", [module(\"A\"), module(\"B-c\")]), [tests(\"ATests\", [])]\n]"
         )
         #expect(Self.problems(inMap: "| `A` | x |\n| `B-c` | y |", of: manifest) == [])
         #expect(Self.problems(inMap: "| `A`, `B-c` | x |", of: manifest) == [])
-        #expect(Self.problems(inMap: "| `A` | uses `B-c` |", of: manifest) == ["README.md: the map does not name B-c"])
+        #expect(
+            Self.problems(inMap: "| `A` | uses `B-c` |", of: manifest) == ["\(Self.page): the map does not name B-c"]
+        )
         #expect(Self.problems(inMap: "| `B-c` | y |\n| `A` | x |", of: manifest).count == 1)
         #expect(Self.problems(inMap: "| `A`, `B-c`, `D` | x |", of: manifest).count == 1)
-        #expect(Self.problems(inFolders: ["Sources/A", "Sources/D", "Tests/ATests"], of: manifest).count == 1)
+        #expect(Self.problems(inFolders: ["Sources/L/A", "Sources/L/D", "Tests/ATests"], of: manifest).count == 1)
     }
 }

@@ -1,20 +1,29 @@
-/// What Package.swift says about the house: its targets in order, what each may use, which are pure.
+/// What Package.swift says about the targets: their order, what each may import, and which are pure.
 struct Manifest {
-    /// One entry of the list of targets.
+    /// One target.
     struct Target: Equatable {
+        /// The helper of Package.swift that declares it.
         enum Kind: String {
-            case target, systemLibrary, executableTarget, testTarget
+            case module, systemLibrary, program, tests
         }
         let name: String
         let kind: Kind
         /// Folder of its sources, from the root.
         let folder: String
-        /// Names of targets of this package.
-        let targets: [String]
-        /// Names of products of other packages.
-        let products: [String]
-        /// Stands under a heading that says "(pure)", or is the simulator, which the headings put under verification.
+        /// What it names itself: targets of this package, and products of others.
+        let own: Dependencies
+        /// What its layer names.
+        let shared: Dependencies
+        /// It is in a pure layer, or is one of the two pure modules of other layers.
         let isPure: Bool
+
+        var targets: [String] { own.targets + shared.targets }
+        var products: [String] { own.products + shared.products }
+    }
+
+    struct Dependencies: Equatable {
+        var targets: [String] = []
+        var products: [String] = []
     }
 
     let targets: [Target]
@@ -26,65 +35,59 @@ struct Manifest {
         Set(targets.prefix { $0.name != name }.map(\.name))
     }
 
+    /// The targets that a target depends on, directly or through others.
+    func needs(of target: Target) -> Set<String> {
+        var found = Set<String>()
+        var open = target.targets
+        while let name = open.popLast() {
+            if found.insert(name).inserted { open += self[name]?.targets ?? [] }
+        }
+        return found
+    }
+
     init(_ text: String) {
         var productOf: [String: String] = [:]
         for match in text.matches(of: /let (\w+) = Target\.Dependency\.product\(name: "([^"]+)"/) {
             productOf[String(match.1)] = String(match.2)
         }
-        guard let start = text.firstRange(of: "    targets: [\n") else {
-            targets = []
-            return
+        func dependencies(_ list: Substring?) -> Dependencies {
+            let list = list ?? ""
+            return Dependencies(
+                targets: list.matches(of: /"([^"]+)"/).map { String($0.1) },
+                products: list.replacing(/"[^"]*"/, with: "").matches(of: /\w+/).compactMap { productOf[String($0.0)] }
+            )
         }
-        var body = text[start.upperBound...]
-        // What stands below the list is built on demand only, such as benchmarks with the peers they measure against.
-        if let end = body.firstRange(of: "\n    ]\n)") { body = body[..<end.lowerBound] }
-        let names = Set(
-            body.matches(of: /\.(?:target|systemLibrary|executableTarget|testTarget)\(\s*name: "([^"]+)"/).map {
-                String($0.1)
-            }
-        )
 
+        // What stands below the layers is built on demand only, such as the benchmarks.
+        let layers = text.firstMatch(of: /(?s)let layers\b.*?\n\]/)?.0 ?? ""
+        let declaration =
+            #/
+            \b(pureLayer|layer)\(\s*"(\w+)"(?:,\s*shared:\ \[([^\]]*)\])?
+            |\b(module|systemLibrary|program|tests)\(\s*(?:name:\ )?"([^"]+)"
+                (?:,\s*\[([^\]]*)\])?(?:,\s*path:\ "([^"]+)")?
+            /#
         var found: [Target] = []
-        var isPureSection = false
-        var rest = body
-        while let next = rest.firstMatch(of: /MARK: ([^\n]*)|\.(target|systemLibrary|executableTarget|testTarget)\(/) {
-            if let heading = next.1 {
-                isPureSection = heading.contains("(pure)")
-                rest = rest[next.range.upperBound...]
+        var layer = (folder: "", shared: Dependencies(), isPure: false)
+        for match in layers.matches(of: declaration) {
+            if let folder = match.2 {
+                layer = ("Sources/\(folder)", dependencies(match.3), match.1 == "pureLayer")
+            }
+            guard let kind = match.4.flatMap({ Target.Kind(rawValue: String($0)) }), let name = match.5 else {
                 continue
             }
-            let entry = Self.balanced(rest[next.range.upperBound...])
-            rest = rest[entry.endIndex...]
-            guard let kind = next.2.flatMap({ Target.Kind(rawValue: String($0)) }),
-                let name = entry.firstMatch(of: /name: "([^"]+)"/).map({ String($0.1) })
-            else { continue }
-            let dependencies = entry.firstMatch(of: /dependencies: \[([^\]]*)\]/).map { String($0.1) } ?? ""
-            let quoted = dependencies.matches(of: /"([^"]+)"/).map { String($0.1) }
-            let variables = dependencies.replacing(/"[^"]*"/, with: "").matches(of: /\w+/).map { String($0.0) }
-            let parent = kind == .testTarget ? "Tests" : "Sources"
+            if kind == .tests || match.7 != nil { layer = ("Tests", Dependencies(), false) }
             found.append(
                 Target(
-                    name: name,
+                    name: String(name),
                     kind: kind,
-                    folder: entry.firstMatch(of: /path: "([^"]+)"/).map { String($0.1) } ?? "\(parent)/\(name)",
-                    targets: quoted.filter(names.contains),
-                    products: variables.compactMap { productOf[$0] },
-                    isPure: isPureSection || name == "ClusterSim"
+                    folder: match.7.map(String.init) ?? "\(layer.folder)/\(name)",
+                    own: dependencies(match.6),
+                    shared: layer.shared,
+                    isPure: layer.isPure || name == "ClusterSim" || name == "ForeignJobs"
                 )
             )
         }
         targets = found
-    }
-
-    /// The text up to the parenthesis that closes the one already opened.
-    private static func balanced(_ text: Substring) -> Substring {
-        var depth = 1
-        for index in text.indices {
-            if text[index] == "(" { depth += 1 }
-            if text[index] == ")" { depth -= 1 }
-            if depth == 0 { return text[..<index] }
-        }
-        return text
     }
 
     /// Package.swift of this checkout.
