@@ -1,0 +1,32 @@
+/// Why something failed, waits or was decided, in a form that programs can rely on.
+///
+/// A message for people travels beside it and may be reworded at any time. `agents/reason-codes.md` lists the codes.
+package struct Reason: Sendable, Hashable, Codable {
+    /// A stable name in lower camel case.
+    ///
+    /// The set is open: each module declares its codes in an extension, and a code of a newer agent passes through.
+    package struct Code: Identifier {
+        package let rawValue: String
+        package init(rawValue: String) { self.rawValue = rawValue }
+    }
+
+    package var code: Code
+    /// The node that the reason is about.
+    package var node: NodeID?
+    /// The job that the reason is about.
+    package var job: JobID?
+    /// Quantities by name, in lower camel case with the unit last: `neededVCPUs`, `lateSeconds`.
+    package var numbers: [String: Double]
+    /// Other things that the reason names, by their kind: `account`, `queue`.
+    package var names: [String: String]
+
+    package init(
+        _ code: Code,
+        node: NodeID? = nil,
+        job: JobID? = nil,
+        numbers: [String: Double] = [:],
+        names: [String: String] = [:]
+    ) {
+        (self.code, self.node, self.job, self.numbers, self.names) = (code, node, job, numbers, names)
+    }
+}
