@@ -51,6 +51,7 @@ let layers: [[Target]] = [
             module("ClusterModel"),
             module("WireFormat"),
             module("JobModel", ["ClusterModel"]),
+            module("JobFile", ["JobModel"]),
             module("AgentConfiguration", ["ClusterModel"]),
             module("ResourceSamples", ["ClusterModel"]),
         ]
@@ -189,7 +190,7 @@ let layers: [[Target]] = [
             module(
                 "Control",
                 [
-                    "ResourceSamples", "Checkpointing", "Queueing", "Placement", "SWIM", "YAML", "Storage",
+                    "JobFile", "ResourceSamples", "Checkpointing", "Queueing", "Placement", "SWIM", "YAML", "Storage",
                     "ImageStore", "GPU", "Gossip", "Secrets", "Copies", "Jobs", "Cluster", "Certificates",
                 ]
             ),
@@ -207,7 +208,7 @@ let layers: [[Target]] = [
         "Client",
         shared: ["ClusterModel"],
         [
-            module("ForeignJobs", ["JobModel"]),
+            module("ForeignJobs", ["JobModel", "JobFile"]),
             module("ControlAPI", ["TLS", "Transport", "ControlMessages", "Methods", nio, protobuf]),
         ]
     ),
@@ -218,8 +219,8 @@ let layers: [[Target]] = [
             program(
                 "godwit",
                 [
-                    "JobModel", "LinuxSystem", "Digests", "YAML", "TLS", "Transport", "ControlMessages", "Methods",
-                    "ForeignJobs", "ControlAPI", argumentParser, nio, protobuf,
+                    "JobModel", "JobFile", "LinuxSystem", "Digests", "YAML", "TLS", "Transport", "ControlMessages",
+                    "Methods", "ForeignJobs", "ControlAPI", argumentParser, nio, protobuf,
                 ]
             ),
             program("godwit-shim", ["CPOSIX", "CLinux"]),
@@ -259,7 +260,7 @@ let layers: [[Target]] = [
                 "machines", "sites", "slurm", "test", "traces", "README.md",
             ]
         ),
-        tests("ClusterModelTests", ["JobModel"]),
+        tests("ClusterModelTests", ["JobFile"]),
         tests("WireFormatTests", ["ClusterModel", "WireFormat"]),
         tests("QoSTests", ["QoS"]),
         tests("CheckpointingTests", ["Checkpointing"]),

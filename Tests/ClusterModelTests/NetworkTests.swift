@@ -1,3 +1,4 @@
+import JobFile
 import JobModel
 import Foundation
 import Testing

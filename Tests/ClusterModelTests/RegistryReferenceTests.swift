@@ -1,7 +1,7 @@
 import Testing
 
 @testable import ClusterModel
-@testable import JobModel
+@testable import JobFile
 
 struct RegistryReferenceTests {
     private let digest = "sha256:" + String(repeating: "0f", count: 32)

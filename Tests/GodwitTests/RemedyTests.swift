@@ -1,3 +1,4 @@
+import JobFile
 import AgentConfiguration
 import ArgumentParser
 import JobModel

@@ -1,3 +1,4 @@
+import JobFile
 package import JobModel
 
 /// Reads a list of Chronos jobs that are tied by `parents` as one workflow with the schedule of the first ones.

@@ -1,3 +1,4 @@
+import JobFile
 import JobModel
 
 /// The job while a file is read, with all that was remarked and all that is wrong.

@@ -76,7 +76,8 @@ package struct Ulimit: Sendable, Codable, Equatable {
             return position < 9 ? position : position + 1
         }
 
-        var countsBytes: Bool { [.fsize, .data, .stack, .core, .rss, .memlock, .msgqueue].contains(self) }
+        /// Whether its unit is bytes.
+        package var countsBytes: Bool { [.fsize, .data, .stack, .core, .rss, .memlock, .msgqueue].contains(self) }
     }
 
     /// Stands for no limit.
@@ -93,7 +94,8 @@ package struct Ulimit: Sendable, Codable, Equatable {
     /// One value as a document has it.
     package static func text(_ value: Int64) -> String { value == unlimited ? "unlimited" : "\(value)" }
 
-    var text: String { soft == hard ? Self.text(soft) : "\(Self.text(soft)):\(Self.text(hard))" }
+    /// Both values as a document has them.
+    package var text: String { soft == hard ? Self.text(soft) : "\(Self.text(soft)):\(Self.text(hard))" }
 }
 
 extension JobSpecification {

@@ -3,7 +3,7 @@ package struct SchedulingOptions: Sendable, Codable, Hashable {
     /// What tells a program that its time is nearly over.
     package struct Warning: Sendable, Codable, Hashable {
         /// The signals that programs take for such news.
-        static let signals = ["HUP", "INT", "QUIT", "USR1", "USR2", "ALRM", "TERM", "URG", "XCPU"]
+        package static let signals = ["HUP", "INT", "QUIT", "USR1", "USR2", "ALRM", "TERM", "URG", "XCPU"]
 
         /// Its number.
         package var signal: Int32

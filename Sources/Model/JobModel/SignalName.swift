@@ -17,5 +17,5 @@ package enum SignalName {
     }
 
     /// Such as `USR1`, or else the number.
-    static func text(_ number: Int32) -> String { numbers.first { $0.value == number }?.key ?? "\(number)" }
+    package static func text(_ number: Int32) -> String { numbers.first { $0.value == number }?.key ?? "\(number)" }
 }

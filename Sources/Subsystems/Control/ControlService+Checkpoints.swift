@@ -1,3 +1,4 @@
+import JobFile
 import SubsystemCore
 import Checkpointing
 import JobModel

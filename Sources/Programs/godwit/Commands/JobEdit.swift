@@ -1,3 +1,4 @@
+import JobFile
 import ArgumentParser
 import JobModel
 import ControlMessages

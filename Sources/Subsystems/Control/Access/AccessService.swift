@@ -1,3 +1,4 @@
+import JobFile
 import Cluster
 import JobModel
 import ClusterState

@@ -1,3 +1,5 @@
+import JobModel
+
 // Files in and out, secrets, and how the image is fetched.
 extension JobSpecificationParser {
     /// `job` has its image and its mounts already.

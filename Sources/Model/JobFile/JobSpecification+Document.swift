@@ -1,3 +1,5 @@
+package import JobModel
+
 extension JobSpecification {
     /// The specification as a document that says everything that differs from the defaults, in the order of the schema.
     ///

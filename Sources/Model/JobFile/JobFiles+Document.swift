@@ -1,3 +1,5 @@
+import JobModel
+
 extension JobFiles {
     var documentPairs: [(String, DocumentNode?)] {
         [

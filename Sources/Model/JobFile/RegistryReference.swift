@@ -1,3 +1,5 @@
+package import JobModel
+
 /// What names an image that is not a file: a name as Docker reads it, or a reference with a transport of skopeo.
 ///
 /// The grammar of names is that of the distribution project (`reference/regexp.go`):

@@ -1,3 +1,5 @@
+import JobModel
+
 // Arrays, schedules and dependencies in a job's document.
 extension JobSpecificationParser {
     private static let dependencyLimit = 1000

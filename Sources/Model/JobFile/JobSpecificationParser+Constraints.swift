@@ -1,3 +1,5 @@
+import JobModel
+
 // Where a job may run.
 extension JobSpecificationParser {
     /// Names that one constraint may list.

@@ -1,3 +1,5 @@
+import JobModel
+
 // A job's place in the queue, its longest run, and its GPUs.
 extension JobSpecificationParser {
     mutating func terms(_ root: DocumentMapping) -> SchedulingOptions {

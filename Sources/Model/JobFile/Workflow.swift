@@ -1,3 +1,5 @@
+package import JobModel
+
 /// Several jobs of one document, which are submitted together or not at all.
 package struct Workflow: Sendable, Equatable {
     /// Unique among the jobs that have not ended, as theirs are.

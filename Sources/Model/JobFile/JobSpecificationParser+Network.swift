@@ -1,3 +1,5 @@
+import JobModel
+
 // An address of the container's own.
 extension JobSpecificationParser {
     mutating func network(_ node: DocumentNode) -> JobSpecification.Network? {

@@ -1,3 +1,5 @@
+import JobModel
+
 // What a job must reach, and by when.
 extension JobSpecificationParser {
     mutating func objective(

@@ -1,3 +1,5 @@
+import JobModel
+
 // What a job changes of its container.
 extension JobSpecificationParser {
     mutating func container(_ root: DocumentMapping) -> ContainerSetup {

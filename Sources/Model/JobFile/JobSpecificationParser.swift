@@ -1,3 +1,5 @@
+package import JobModel
+
 /// Turns a job document into a valid specification, or tells everything that is wrong with it.
 ///
 /// The keys are those of `JobKey.all`.

@@ -1,0 +1,40 @@
+import JobModel
+
+extension JobSpecificationParser {
+    mutating func notify(_ node: DocumentNode) -> JobSpecification.Notify? {
+        guard let mapping = reader.mapping(node, path: "notify") else { return nil }
+        var notify = JobSpecification.Notify()
+        if let node = mapping["url"], let text = reader.text(node, path: "notify.url") {
+            notify.url = text
+            if !NotifyRules.isURL(text) {
+                // Not quoted: it may hold a token.
+                reader.report(node.place, "notify.url", "write https://HOST/PATH, without a user, spaces, # or ..")
+            }
+        }
+        if let node = mapping["mail"], let text = reader.text(node, path: "notify.mail") {
+            notify.mail = text
+            if !NotifyRules.isAddress(text) {
+                reader.report(node.place, "notify.mail", "write one address such as ada@example.org")
+            }
+        }
+        if let node = mapping["on"] { notify.on = reader.choice(node, path: "notify.on") ?? .end }
+        if mapping["url"] == nil, mapping["mail"] == nil {
+            reader.report(node.place, "notify", "say whom to tell with `url` or `mail`")
+        }
+        return notify
+    }
+}
+
+extension JobKey {
+    static let notify: [JobKey] = [
+        JobKey(.notify, "notify.url", "an http or https URL", "none", "gets a POST with JSON about the job"),
+        JobKey(.notify, "notify.mail", "one address", "none", "gets a mail"),
+        JobKey(
+            .notify,
+            "notify.on",
+            "`end`, `success` or `failure`",
+            "`end`",
+            "which ends are told; a job that was cancelled did not succeed"
+        ),
+    ]
+}
