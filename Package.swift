@@ -282,7 +282,12 @@ let layers: [[Target]] = [
         tests("ProvidersTests", ["Providers"]),
         tests("NetworkTests", ["Network"]),
         tests("SitesTests", ["Sites", logging, nio, protobuf]),
-        tests("AgentTests", ["Agent", "ControlAPI", lifecycle, logging, metrics, nio, protobuf]),
+        tests("AgentTestSupport", ["Agent", "ControlAPI", lifecycle, logging, nio, protobuf]),
+        tests("RuntimeTests", ["AgentTestSupport", logging, metrics, nio, protobuf]),
+        tests("JobsTests", ["AgentTestSupport", logging]),
+        tests("SubsystemsTests", ["AgentTestSupport", logging, nio, protobuf]),
+        tests("ControlTests", ["AgentTestSupport", protobuf]),
+        tests("AgentTests", ["AgentTestSupport", logging, nio, protobuf]),
         tests(
             "GodwitTests",
             [

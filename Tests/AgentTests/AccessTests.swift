@@ -9,6 +9,7 @@ import TLS
 import Testing
 import Transport
 
+@testable import AgentTestSupport
 @testable import Replication
 
 /// What administrators allow, in whole clusters.

@@ -9,6 +9,7 @@ import Testing
 import Transport
 
 @testable import Agent
+@testable import AgentTestSupport
 @testable import Jobs
 @testable import Replication
 

@@ -10,6 +10,7 @@ import Testing
 import Transport
 
 @testable import Agent
+@testable import AgentTestSupport
 @testable import Cluster
 @testable import Jobs
 @testable import Replication

@@ -12,6 +12,7 @@ import Testing
 import Transport
 
 @testable import Agent
+@testable import AgentTestSupport
 @testable import Cluster
 @testable import Peers
 @testable import Replication

@@ -4,6 +4,7 @@ import Synchronization
 import Testing
 
 @testable import Agent
+@testable import AgentTestSupport
 @testable import Replication
 
 /// Of a job that is forgotten nothing stays on the disk, whatever went wrong in between.

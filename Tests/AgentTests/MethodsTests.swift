@@ -10,6 +10,7 @@ import Testing
 import Transport
 
 @testable import Agent
+@testable import AgentTestSupport
 @testable import Peers
 @testable import Telemetry
 

@@ -5,6 +5,7 @@ import Testing
 import Transport
 
 @testable import Agent
+@testable import AgentTestSupport
 @testable import Telemetry
 
 /// An agent's log is read through any other agent.

@@ -11,6 +11,7 @@ import Testing
 import Transport
 
 @testable import Agent
+@testable import AgentTestSupport
 @testable import Cluster
 @testable import Copies
 @testable import Peers

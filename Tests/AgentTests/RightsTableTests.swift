@@ -10,6 +10,7 @@ import Testing
 import Transport
 
 @testable import Agent
+@testable import AgentTestSupport
 @testable import Certificates
 @testable import Peers
 @testable import Replication

@@ -18,6 +18,7 @@ import Testing
 import Transport
 
 @testable import Agent
+@testable import AgentTestSupport
 @testable import Cluster
 @testable import Control
 @testable import Files

@@ -10,6 +10,7 @@ import Testing
 import Tunnels
 
 @testable import Agent
+@testable import AgentTestSupport
 @testable import Telemetry
 
 @Suite(.timeLimit(.minutes(5)))

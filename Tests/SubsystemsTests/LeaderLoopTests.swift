@@ -1,0 +1,241 @@
+import JobModel
+import ClusterState
+import Logging
+import Placement
+import Raft
+import Storage
+import Synchronization
+import Testing
+import Transport
+
+@testable import AgentTestSupport
+@testable import SubsystemCore
+@testable import Cluster
+@testable import Gossip
+@testable import Jobs
+@testable import Replication
+@testable import Telemetry
+
+/// What the leader does for all, with a clock that the test moves.
+@Suite(.timeLimit(.minutes(5)))
+struct LeaderLoopTests {
+    private final class Clocks: Sendable {
+        private let state = Mutex((now: Timestamp(seconds: 1_700_000_000), steady: ContinuousClock.now))
+        var now: Timestamp { state.withLock(\.now) }
+        var steady: ContinuousClock.Instant { state.withLock(\.steady) }
+        func advance(_ duration: Duration) { state.withLock { $0 = ($0.now + duration, $0.steady + duration) } }
+    }
+
+    private struct Rig {
+        let clocks: Clocks
+        let replica: Replica
+        let leadership: Leadership
+        let leader: LeaderLoop
+    }
+
+    /// A group of one whose list of nodes has others too.
+    private static func rig(
+        _ others: [String],
+        suspects: Set<NodeID> = [],
+        controllers: [any LeaderController] = [
+            AnnouncementController(), LossController(), PlacementController(), KeyringController(),
+        ]
+    ) async throws -> Rig {
+        let (bench, clocks) = (Bench(), Clocks())
+        let replica = try await Replica(
+            store: InMemoryStateStore(),
+            metrics: AgentMetrics(registry: MetricsRegistry()),
+            logger: bench.logger,
+            clock: { clocks.steady }
+        )
+        for (number, name) in (["a"] + others).enumerated() {
+            let registration = NodeRegistration(
+                node: NodeID(rawValue: name),
+                member: name == "a" ? replica.member.rawValue : UInt64(number + 1),
+                site: SiteID(rawValue: "coast"),
+                address: "\(name):7420",
+                vcpus: 4,
+                memory: .gibibytes(4),
+                time: clocks.now
+            )
+            #expect(try await replica.propose(.node(.registerNode(registration))).acceptance != nil)
+        }
+        let leadership = Leadership(
+            node: NodeID(rawValue: "a"),
+            replica: replica,
+            fencing: FencingConfiguration(),
+            suspects: { suspects },
+            logger: bench.logger,
+            now: { clocks.now }
+        )
+        let leader = LeaderLoop(
+            controllers,
+            leadership: leadership,
+            replica: replica,
+            hub: ChangeHub(),
+            logger: bench.logger
+        )
+        return Rig(clocks: clocks, replica: replica, leadership: leadership, leader: leader)
+    }
+
+    private static let (b, c) = (NodeID(rawValue: "b"), NodeID(rawValue: "c"))
+
+    @Test func aNodeIsLostAfterItsRightToRunAndNotWhileItAsksForIt() async throws {
+        let rig = try await Self.rig(["b", "c"])
+        await rig.leader.pass()
+        let delay = FencingConfiguration().lossDelay
+        rig.clocks.advance(delay - .seconds(1))
+        #expect(await rig.leadership.renew(Self.b) != nil)
+        await rig.leader.pass()
+        #expect(await rig.replica.state.nodes.allSatisfy { $0.state == .active })
+        rig.clocks.advance(.seconds(2))
+        await rig.leader.pass()
+        #expect(await rig.replica.state.node(Self.c)?.state == .lost)
+        #expect(await rig.replica.state.node(Self.b)?.state == .active, "counted from its last request")
+        #expect(await rig.replica.state.node(NodeID(rawValue: "a"))?.state == .active, "a leader does not lose itself")
+    }
+
+    @Test(arguments: [false, true])
+    func `Alone, the leader's looks may become rare while nothing is to begin`(isScheduled: Bool) async throws {
+        let bench = try await Bench.started()
+        let leadership = Leadership(
+            node: Bench.node,
+            replica: bench.replica,
+            fencing: FencingConfiguration(),
+            suspects: { [] },
+            logger: bench.logger,
+            now: { bench.time.now }
+        )
+        let leader = LeaderLoop(
+            [],
+            leadership: leadership,
+            replica: bench.replica,
+            hub: bench.hub,
+            logger: bench.logger
+        )
+        _ = try await bench.running(Bench.specification("first") { $0.resources.memory = .gibibytes(3) })
+        #expect(await leader.concern() == .jobs)
+        let second = Bench.specification("second") { job in
+            if isScheduled { job.schedule = .init(when: "R//PT1H") } else { job.resources.memory = .gibibytes(3) }
+        }
+        var submission = Submission(
+            id: bench.newID(),
+            specification: second,
+            submitter: Bench.user,
+            time: bench.time.now
+        )
+        if isScheduled {
+            submission.flow = Flow()
+            submission.flow?.turns = Turns(due: bench.time.now, zone: nil)
+        }
+        try await bench.propose(.job(.submit(submission)))
+        #expect(await leader.concern() == nil)
+        #expect(try await Self.rig(["b"]).leader.concern() == nil)
+        await bench.stop()
+    }
+
+    @Test func `A node that has announced a pause is doubted so much later`() async throws {
+        let rig = try await Self.rig(["b", "c"])
+        #expect(await rig.leadership.renew(Self.b, pause: .seconds(4)) != nil)
+        #expect(await rig.leadership.renew(Self.c) != nil)
+        rig.clocks.advance(.seconds(7))
+        #expect(await rig.leadership.doubted(rig.replica.state) == [Self.c])
+        #expect(await [rig.leadership.isAsking(Self.b), rig.leadership.isAsking(Self.c)] == [true, false])
+        rig.clocks.advance(.seconds(2))
+        #expect(await rig.leadership.doubted(rig.replica.state) == [Self.b, Self.c])
+    }
+
+    @Test func aLossIsNotDeclaredAfterARenewalNorInAnotherTerm() async throws {
+        let rig = try await Self.rig(["b", "c"])
+        let term = try #require(await rig.leadership.follow())
+        rig.clocks.advance(FencingConfiguration().lossDelay)
+        #expect(LossController().steps(try #require(await rig.leadership.view(in: term))).count == 2)
+        #expect(await rig.leadership.renew(Self.b) != nil)
+        try await rig.leadership.declareLost(Self.b, in: term)
+        try await rig.leadership.declareLost(Self.c, in: Term(rawValue: term.rawValue - 1))
+        #expect(await rig.replica.state.nodes.allSatisfy { $0.state == .active })
+        try await rig.leadership.declareLost(Self.c, in: term)
+        #expect(await rig.replica.state.node(Self.c)?.state == .lost)
+    }
+
+    /// Writes into the audit how often it has looked; fails while there is no keyring.
+    private struct Counting: LeaderController {
+        let name = "counting"
+        var count = 0
+
+        mutating func steps(_ view: LeaderView) throws -> [LeaderStep] {
+            count += 1
+            guard view.state.keyring != nil else { throw CancellationError() }
+            return [.propose(.trust(.auditEntry(by: name, what: "\(count)", time: view.now)))]
+        }
+    }
+
+    @Test(arguments: [(0, ["1", "2"]), (1, ["1", "2", "3"])])
+    func aDutySeesWhatThoseBeforeItDidAndForgetsALookThatFailed(place: Int, told: [String]) async throws {
+        var controllers: [any LeaderController] = [KeyringController()]
+        controllers.insert(Counting(), at: place)
+        let rig = try await Self.rig(["b"], controllers: controllers)
+        for _ in 0..<3 { await rig.leader.pass() }
+        #expect(await rig.replica.state.audit.filter { $0.by == "counting" }.map(\.what) == told)
+    }
+
+    @Test func theAnswerNamesTheEndOfTheLogSoThatNothingDecidedBeforeIsMissed() async throws {
+        let rig = try await Self.rig(["b"])
+        await rig.leader.pass()
+        rig.clocks.advance(FencingConfiguration().lossDelay + .seconds(1))
+        await rig.leader.pass()
+        let lost = await rig.replica.status.applied
+        let index = try #require(await rig.leadership.renew(Self.b))
+        #expect(index >= lost)
+    }
+
+    @Test func nothingIsPlacedOnANodeThatIsDoubtedOrSilent() async throws {
+        for isDoubted in [true, false] {
+            let rig = try await Self.rig(["b"], suspects: isDoubted ? [Self.b] : [])
+            await rig.leader.pass()
+            if !isDoubted { rig.clocks.advance(.seconds(5)) }
+            for number in 0..<4 {
+                let submission = Submission(
+                    id: JobID(rawValue: "job\(number)aaaaaaaa"),
+                    specification: Bench.specification("job-\(number)"),
+                    submitter: Bench.user,
+                    time: rig.clocks.now
+                )
+                try await rig.replica.propose(.job(.submit(submission)))
+            }
+            await rig.leader.pass()
+            let places = await rig.replica.state.liveJobs.compactMap(\.assignedNode)
+            #expect(!places.isEmpty)
+            #expect(!places.contains(Self.b), "doubted: \(isDoubted)")
+        }
+    }
+
+    @Test func aRotationGoesStepByStepSoThatNobodyIsLeftOut() async throws {
+        let rig = try await Self.rig(["b"])
+        func keyring() async throws -> GossipKeyring {
+            let bytes = try #require(await rig.replica.state.keyring).secret.bytes
+            return try GossipKeyring.decode(bytes.span)
+        }
+        await rig.leader.pass()
+        let first = try await keyring()
+        #expect(first.keyNumbers.count == 1)
+        var next = first
+        let number = try next.addRandomKey()
+        let stored = StoredKeyring(version: 2, secret: SecretBytes(next.encoded()), time: rig.clocks.now)
+        #expect(try await rig.replica.propose(.trust(.setKeyring(stored))).acceptance != nil)
+        await rig.leader.pass()
+        #expect(try await keyring().sendingNumber == first.sendingNumber, "not used before all have it")
+        rig.clocks.advance(.seconds(10))
+        await rig.leader.pass()
+        #expect(try await keyring().sendingNumber == number)
+        #expect(try await keyring().keyNumbers.count == 2, "the older one is still understood")
+        await rig.leader.pass()
+        #expect(try await keyring().keyNumbers.count == 2)
+        rig.clocks.advance(.seconds(10))
+        await rig.leader.pass()
+        #expect(try await keyring().keyNumbers == [number])
+        rig.clocks.advance(.seconds(60))
+        await rig.leader.pass()
+        #expect(await rig.replica.state.keyring?.version == 4)
+    }
+}
