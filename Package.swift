@@ -138,7 +138,7 @@ let layers: [[Target]] = [
             module("RPCMessages", [protobuf]),
             module("Transport", ["ClusterModel", "WireFormat", "TLS", "RPCMessages", nio, protobuf]),
             module("ControlMessages", ["RPCMessages", protobuf]),
-            module("Methods", ["TLS", "Transport", "ControlMessages", nio, protobuf]),
+            module("Methods", ["ClusterModel", "TLS", "Transport", "ControlMessages", nio, protobuf]),
         ]
     ),
     layer(

@@ -18,6 +18,9 @@ package struct Decision: Sendable, Codable, Equatable {
         case notified
         /// Its files or its image came to its node, or its output left it.
         case transferred
+
+        /// The general code, for decisions that have no specific one.
+        package var code: Reason.Code { Reason.Code(rawValue: rawValue) }
     }
 
     /// A named number that the decision rests on, for programs.
@@ -35,12 +38,26 @@ package struct Decision: Sendable, Codable, Equatable {
     /// One plain sentence with its numbers, ending with a full stop.
     package var sentence: String
     package var numbers: [Number]
+    /// The cause, for programs; nil only in decisions of releases up to 0.4.0, which ignore it.
+    @Rare package var reason: Reason?
 
-    package init(time: Timestamp, job: JobID, kind: Kind, sentence: String, numbers: [Number] = []) {
+    /// The reason, also for a decision of an earlier release.
+    package var cause: Reason { reason ?? LegacyMessages.reason(ofDecision: kind.rawValue, sentence) }
+
+    /// Without a reason, the decision gets the general one of its kind.
+    package init(
+        time: Timestamp,
+        job: JobID,
+        kind: Kind,
+        sentence: String,
+        numbers: [Number] = [],
+        reason: Reason? = nil
+    ) {
         self.time = time
         self.job = job
         self.kind = kind
         self.sentence = sentence
         self.numbers = numbers
+        self.reason = reason ?? Reason(kind.code)
     }
 }

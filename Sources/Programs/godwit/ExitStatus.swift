@@ -1,4 +1,6 @@
 import ControlMessages
+import JobModel
+import Transport
 
 /// How the program ends; the numbers are promised in `godwit --help` and godwit(1).
 struct ExitStatus: Sendable, Equatable {
@@ -24,6 +26,8 @@ struct CommandFailure: Error, Sendable, Equatable {
     var status: ExitStatus
     /// Without the program's name and without a full stop.
     var message: String
+    /// The cause that an agent gave.
+    var reason: Reason?
     /// What is wrong with the submitted document, when that is the reason.
     var problems: [WireDocumentProblem] = []
     /// Lines that are printed before the message: the document's problems in their place.
@@ -46,6 +50,7 @@ struct CommandFailure: Error, Sendable, Equatable {
                 .failure
             }
         message = failure.message.isEmpty ? "the agent refused without a reason (\(failure.code))" : failure.message
+        reason = RPCFailure(failure).reason
         problems = failure.problems
     }
 }

@@ -2638,6 +2638,16 @@ package nonisolated struct WireJobShowReply: @unchecked Sendable {
     set {_uniqueStorage()._exit = newValue}
   }
 
+  /// the same for programs; agents up to 0.4.0 send none
+  package var exitReason: WireReason {
+    get {_storage._exitReason ?? WireReason()}
+    set {_uniqueStorage()._exitReason = newValue}
+  }
+  /// Returns true if `exitReason` has been explicitly set.
+  package var hasExitReason: Bool {_storage._exitReason != nil}
+  /// Clears the value of `exitReason`. Subsequent reads from it will return its default value.
+  package mutating func clearExitReason() {_uniqueStorage()._exitReason = nil}
+
   package var speed: WireSpeedModel {
     get {_storage._speed ?? WireSpeedModel()}
     set {_uniqueStorage()._speed = newValue}
@@ -3227,9 +3237,21 @@ package nonisolated struct WireDecision: Sendable {
 
   package var numbers: Dictionary<String,Double> = [:]
 
+  /// the cause, for programs; agents up to 0.4.0 send none
+  package var reason: WireReason {
+    get {_reason ?? WireReason()}
+    set {_reason = newValue}
+  }
+  /// Returns true if `reason` has been explicitly set.
+  package var hasReason: Bool {self._reason != nil}
+  /// Clears the value of `reason`. Subsequent reads from it will return its default value.
+  package mutating func clearReason() {self._reason = nil}
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
+
+  fileprivate var _reason: WireReason? = nil
 }
 
 package nonisolated struct WireJobExplainRequest: Sendable {
@@ -3510,6 +3532,9 @@ package nonisolated struct WireJobResizeReply: Sendable {
   package var seconds: Double = 0
 
   package var message: String = String()
+
+  /// what was changed, without who did it; agents up to 0.4.0 send none
+  package var change: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -8313,7 +8338,7 @@ nonisolated extension WireJobShowRequest: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobShowReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{3}specification_json\0\u{1}checkpoints\0\u{3}recent_decisions\0\u{1}exit\0\u{1}speed\0\u{3}throttled_seconds\0\u{3}cpu_pressure\0\u{1}admission\0\u{3}memory_limit_bytes\0\u{3}memory_peak_bytes\0\u{3}age_seconds\0\u{1}migration\0\u{4}9failed_tasks\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{3}specification_json\0\u{1}checkpoints\0\u{3}recent_decisions\0\u{1}exit\0\u{1}speed\0\u{3}throttled_seconds\0\u{3}cpu_pressure\0\u{1}admission\0\u{3}memory_limit_bytes\0\u{3}memory_peak_bytes\0\u{3}age_seconds\0\u{1}migration\0\u{4}9failed_tasks\0\u{4}\u{a}exit_reason\0")
 
   fileprivate class _StorageClass {
     var _job: WireJobSummary? = nil
@@ -8322,6 +8347,7 @@ nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._Me
     var _checkpoints: [WireCheckpoint] = []
     var _recentDecisions: [WireDecision] = []
     var _exit: String = String()
+    var _exitReason: WireReason? = nil
     var _speed: WireSpeedModel? = nil
     var _throttledSeconds: Double = 0
     var _cpuPressure: Double = 0
@@ -8346,6 +8372,7 @@ nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._Me
       _checkpoints = source._checkpoints
       _recentDecisions = source._recentDecisions
       _exit = source._exit
+      _exitReason = source._exitReason
       _speed = source._speed
       _throttledSeconds = source._throttledSeconds
       _cpuPressure = source._cpuPressure
@@ -8386,6 +8413,7 @@ nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._Me
         case 12: try { try decoder.decodeSingularDoubleField(value: &_storage._ageSeconds) }()
         case 13: try { try decoder.decodeSingularMessageField(value: &_storage._migration) }()
         case 70: try { try decoder.decodeRepeatedMessageField(value: &_storage._failedTasks) }()
+        case 80: try { try decoder.decodeSingularMessageField(value: &_storage._exitReason) }()
         default: break
         }
       }
@@ -8440,6 +8468,9 @@ nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._Me
       if !_storage._failedTasks.isEmpty {
         try visitor.visitRepeatedMessageField(value: _storage._failedTasks, fieldNumber: 70)
       }
+      try { if let v = _storage._exitReason {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 80)
+      } }()
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -8455,6 +8486,7 @@ nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._Me
         if _storage._checkpoints != rhs_storage._checkpoints {return false}
         if _storage._recentDecisions != rhs_storage._recentDecisions {return false}
         if _storage._exit != rhs_storage._exit {return false}
+        if _storage._exitReason != rhs_storage._exitReason {return false}
         if _storage._speed != rhs_storage._speed {return false}
         if _storage._throttledSeconds != rhs_storage._throttledSeconds {return false}
         if _storage._cpuPressure != rhs_storage._cpuPressure {return false}
@@ -9435,7 +9467,7 @@ nonisolated extension WireJobWatchReply: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension WireDecision: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Decision"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}sequence\0\u{3}time_unix_seconds\0\u{3}job_id\0\u{3}job_name\0\u{1}kind\0\u{1}sentence\0\u{1}numbers\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}sequence\0\u{3}time_unix_seconds\0\u{3}job_id\0\u{3}job_name\0\u{1}kind\0\u{1}sentence\0\u{1}numbers\0\u{1}reason\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -9450,12 +9482,17 @@ nonisolated extension WireDecision: SwiftProtobuf.Message, SwiftProtobuf._Messag
       case 5: try { try decoder.decodeSingularStringField(value: &self.kind) }()
       case 6: try { try decoder.decodeSingularStringField(value: &self.sentence) }()
       case 7: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufDouble>.self, value: &self.numbers) }()
+      case 8: try { try decoder.decodeSingularMessageField(value: &self._reason) }()
       default: break
       }
     }
   }
 
   package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
     if self.sequence != 0 {
       try visitor.visitSingularUInt64Field(value: self.sequence, fieldNumber: 1)
     }
@@ -9477,6 +9514,9 @@ nonisolated extension WireDecision: SwiftProtobuf.Message, SwiftProtobuf._Messag
     if !self.numbers.isEmpty {
       try visitor.visitMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufDouble>.self, value: self.numbers, fieldNumber: 7)
     }
+    try { if let v = self._reason {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 8)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -9488,6 +9528,7 @@ nonisolated extension WireDecision: SwiftProtobuf.Message, SwiftProtobuf._Messag
     if lhs.kind != rhs.kind {return false}
     if lhs.sentence != rhs.sentence {return false}
     if lhs.numbers != rhs.numbers {return false}
+    if lhs._reason != rhs._reason {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -9988,7 +10029,7 @@ nonisolated extension WireJobResizeRequest: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension WireJobResizeReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobResizeReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}allocation_vcpus\0\u{1}seconds\0\u{1}message\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}allocation_vcpus\0\u{1}seconds\0\u{1}message\0\u{1}change\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -9999,6 +10040,7 @@ nonisolated extension WireJobResizeReply: SwiftProtobuf.Message, SwiftProtobuf._
       case 1: try { try decoder.decodeSingularDoubleField(value: &self.allocationVcpus) }()
       case 2: try { try decoder.decodeSingularDoubleField(value: &self.seconds) }()
       case 3: try { try decoder.decodeSingularStringField(value: &self.message) }()
+      case 4: try { try decoder.decodeSingularStringField(value: &self.change) }()
       default: break
       }
     }
@@ -10014,6 +10056,9 @@ nonisolated extension WireJobResizeReply: SwiftProtobuf.Message, SwiftProtobuf._
     if !self.message.isEmpty {
       try visitor.visitSingularStringField(value: self.message, fieldNumber: 3)
     }
+    if !self.change.isEmpty {
+      try visitor.visitSingularStringField(value: self.change, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -10021,6 +10066,7 @@ nonisolated extension WireJobResizeReply: SwiftProtobuf.Message, SwiftProtobuf._
     if lhs.allocationVcpus != rhs.allocationVcpus {return false}
     if lhs.seconds != rhs.seconds {return false}
     if lhs.message != rhs.message {return false}
+    if lhs.change != rhs.change {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

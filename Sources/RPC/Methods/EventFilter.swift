@@ -1,3 +1,4 @@
+import ClusterModel
 package import ControlMessages
 
 extension WireClusterEventsRequest {
@@ -15,7 +16,6 @@ extension WireClusterEvent {
     fileprivate func concerns(_ name: String) -> Bool {
         if node == name || by == "node:\(name)" || (onWordOfAgent && agent == name) { return true }
         // What the cluster did by itself names its node in the sentence only.
-        let words = sentence.split { !($0.isLetter || $0.isNumber || $0 == "-") }
-        return zip(words, words.dropFirst()).contains { $0.lowercased() == "node" && $1 == name }
+        return LegacyMessages.nodes(in: sentence).contains(NodeID(rawValue: name))
     }
 }

@@ -1,5 +1,6 @@
 import COpenSSL
 import CShims
+package import ClusterModel
 
 /// Why a certificate, a file or a handshake was refused.
 ///
@@ -38,8 +39,12 @@ package struct TLSError: Error, Sendable, Equatable, CustomStringConvertible {
     package var code: Code
     /// One sentence for people: what failed, why, and what to do next.
     package var message: String
+    /// The specific reason of a call that fails with this error.
+    package var reason: Reason?
 
-    package init(_ code: Code, _ message: String) { (self.code, self.message) = (code, message) }
+    package init(_ code: Code, _ message: String, reason: Reason? = nil) {
+        (self.code, self.message, self.reason) = (code, message, reason)
+    }
 
     package var description: String { message }
 }
@@ -80,7 +85,8 @@ extension TLSError {
         case X509_V_ERR_CERT_HAS_EXPIRED:
             return TLSError(
                 .certificateExpired,
-                "\(who) \(expiryWords)issue a new one with `godwit ca issue`, or correct this machine's clock"
+                "\(who) \(expiryWords)issue a new one with `godwit ca issue`, or correct this machine's clock",
+                reason: Reason(.certificateExpired)
             )
         case X509_V_ERR_CERT_NOT_YET_VALID:
             return TLSError(

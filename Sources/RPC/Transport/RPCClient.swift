@@ -354,7 +354,7 @@ package final class RPCClient: Sendable {
         let why: String
         switch error {
         case let error as RPCFailure: return error
-        case let error as TLSError: return RPCFailure(.forbidden, "\(place): \(error.message)")
+        case let error as TLSError: return RPCFailure(.forbidden, "\(place): \(error.message)", reason: error.reason)
         case let error as IOError where error.errnoCode == ECONNREFUSED:
             why = "connection refused: is godwitd running there?"
         case let error as IOError where [EHOSTUNREACH, ENETUNREACH].contains(error.errnoCode):

@@ -111,7 +111,7 @@ final class RPCClientConnection: ChannelInboundHandler {
                 case .truncated, .handshakeTimedOut, .notTLS, .library: .unavailable
                 default: .forbidden
                 }
-            end(RPCFailure(code, "\(place): \(error.message)"))
+            end(RPCFailure(code, "\(place): \(error.message)", reason: error.reason))
             if error.code == .truncated { context.close(promise: nil) }
         default:
             end(

@@ -24,11 +24,31 @@ package struct RPCFailure: Error, Sendable, Equatable, CustomStringConvertible {
         /// The callee does not know the method, or no common protocol version exists.
         case unimplemented = 9
         case `internal` = 10
+
+        /// The general reason, for failures that have no specific one.
+        package var reason: Reason {
+            let name =
+                switch self {
+                case .invalid: "invalid"
+                case .notFound: "notFound"
+                case .conflict: "conflict"
+                case .forbidden: "forbidden"
+                case .unavailable: "unavailable"
+                case .deadlineExceeded: "timedOut"
+                case .cancelled: "cancelled"
+                case .exhausted: "exhausted"
+                case .unimplemented: "unsupported"
+                case .internal: "internal"
+                }
+            return Reason(Reason.Code(rawValue: name))
+        }
     }
 
     package var code: Code
     /// One line for people: what failed, why, what to do next.
     package var message: String
+    /// The cause, for programs.
+    package var reason: Reason
     /// Every problem of a document, when the code is `invalid`.
     package var problems: [DocumentProblem]
     /// The call was not begun: asking again, or another agent, does no harm.
@@ -36,7 +56,14 @@ package struct RPCFailure: Error, Sendable, Equatable, CustomStringConvertible {
     /// False says nothing: the call may have been carried out.
     package var wasNotBegun: Bool
 
-    package init(_ code: Code, _ message: String, problems: [DocumentProblem] = [], wasNotBegun: Bool = false) {
+    package init(
+        _ code: Code,
+        _ message: String,
+        reason: Reason? = nil,
+        problems: [DocumentProblem] = [],
+        wasNotBegun: Bool = false
+    ) {
+        self.reason = reason ?? code.reason
         (self.code, self.message, self.problems, self.wasNotBegun) = (code, message, problems, wasNotBegun)
     }
 
@@ -48,6 +75,7 @@ package struct RPCFailure: Error, Sendable, Equatable, CustomStringConvertible {
     package init(_ wire: WireFailure) {
         code = Code(rawValue: wire.code.rawValue) ?? .internal
         message = wire.message
+        reason = Reason(wire.reason) ?? LegacyMessages.reason(ofFailure: wire.message) ?? code.reason
         wasNotBegun = wire.notBegun
         problems = wire.problems.map { problem in
             DocumentProblem(
@@ -63,6 +91,7 @@ package struct RPCFailure: Error, Sendable, Equatable, CustomStringConvertible {
         WireFailure.with { failure in
             failure.code = WireFailure.Code(rawValue: code.rawValue) ?? .internal
             failure.message = message
+            failure.reason = reason.wire
             failure.notBegun = wasNotBegun
             failure.problems = problems.map { problem in
                 WireDocumentProblem.with { wire in

@@ -287,7 +287,8 @@ final class PeerConnection: Sendable {
             if failure.code == .forbidden, failureCount < 2 {
                 context.observe(.certificateRefused(node, failure))
             }
-            throw RPCFailure(.unavailable, "node \(node) cannot be reached: \(failure.message)")
+            let reason = failure.reason.code == .certificateExpired ? Reason(.certificateExpired, node: node) : nil
+            throw RPCFailure(.unavailable, "node \(node) cannot be reached: \(failure.message)", reason: reason)
         } catch {
             throw RPCFailure(.unavailable, "node \(node) cannot be reached: \(error)")
         }

@@ -21,7 +21,7 @@ extension RPCFailure {
             case .invalid: .invalid
             case .exhausted: .exhausted
             }
-        self.init(code, refusal.message)
+        self.init(code, refusal.message, reason: refusal.reason)
     }
 
     /// What a caller is told of an error that refuses its call; nil for one that nobody expects.

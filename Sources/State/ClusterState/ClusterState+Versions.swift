@@ -23,7 +23,11 @@ extension ClusterState {
             case 2...5: "nodes \(some)"
             default: "nodes \(some) and \(older.count - 5) more"
             }
-        return Refusal(.conflict, "Not every node runs a version of godwitd that knows this; upgrade \(whom) first.")
+        return Refusal(
+            .conflict,
+            "Not every node runs a version of godwitd that knows this; upgrade \(whom) first.",
+            reason: Reason(.upgradeNeeded, node: older.first?.node)
+        )
     }
 
     /// The least that all live nodes know, unless it was more before.

@@ -28,7 +28,7 @@ extension JobChange {
         guard record.assignedNode != node else { return }
         record.assignment = JobAssignment(node: node, time: time, reason: reason)
         enter(.queued, reason)
-        decide(.placed, reason)
+        decide(.placed, reason, reason: Reason(.assigned, node: node))
     }
 
     mutating func unassign(because reason: String) throws(Refusal) {
@@ -66,6 +66,7 @@ extension JobChange {
 
     /// Goes on without a node that is gone; `cause` is a sentence that says so.
     mutating func nodeGone(_ node: NodeID, cause: String) {
+        trigger = Reason(nodes[node]?.state == .lost ? .nodeLost : .nodeLeft, node: node)
         if migrationNodeGone(node, cause: cause) { return }
         if record.state.mayHaveContainer, record.node == node { return ended(.lost, cause: cause) }
         guard record.state == .queued || record.state == .suspended else { return }

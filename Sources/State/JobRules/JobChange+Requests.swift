@@ -178,7 +178,11 @@ extension JobChange {
         decide(
             .resized,
             "Resized by \(resize.by): \(parts.joined(separator: "; ")).",
-            [.init(name: "allocationVCPUs", value: record.allocation.rawValue)] + numbers
+            [.init(name: "allocationVCPUs", value: record.allocation.rawValue)] + numbers,
+            reason: Reason(
+                Decision.Kind.resized.code,
+                names: ["user": resize.by.rawValue, "change": parts.joined(separator: "; ")]
+            )
         )
     }
 

@@ -12,6 +12,8 @@ struct JobChange {
     let keepsWaitingRestores: Bool
     let countsUsage: Bool
     let usesVersion10Rules: Bool
+    /// What set this transition off; the reason of its decisions, unless they have their own.
+    var trigger: Reason?
     private(set) var decisions: [Decision] = []
 
     init(_ record: JobRecord, at time: Timestamp, in cluster: JobContext) {
@@ -24,8 +26,16 @@ struct JobChange {
     }
 
     /// Adds a decision of this transition.
-    mutating func decide(_ kind: Decision.Kind, _ sentence: String, _ numbers: [Decision.Number] = []) {
-        decisions.append(Decision(time: time, job: record.id, kind: kind, sentence: sentence, numbers: numbers))
+    mutating func decide(
+        _ kind: Decision.Kind,
+        _ sentence: String,
+        _ numbers: [Decision.Number] = [],
+        reason: Reason? = nil
+    ) {
+        let reason = reason ?? trigger ?? Reason(kind.code, node: record.state.mayHaveContainer ? record.node : nil)
+        decisions.append(
+            Decision(time: time, job: record.id, kind: kind, sentence: sentence, numbers: numbers, reason: reason)
+        )
     }
 
     /// Adds a decision that a policy made, and takes over what it says about the deadline.
@@ -85,7 +95,12 @@ extension JobChange {
             if let end = admission.predictedEnd, let deadline = admission.deadline {
                 numbers.append(.init(name: "slackSeconds", value: (deadline - end).inSeconds))
             }
-            decide(.admitted, admission.reason, numbers)
+            decide(
+                .admitted,
+                admission.reason,
+                numbers,
+                reason: LegacyMessages.reason(ofDecision: "admitted", admission.reason)
+            )
             enter(.queued, admission.reason)
         } else {
             decide(.admitted, "Accepted from \(record.submitter).")
@@ -173,7 +188,7 @@ extension JobChange {
                 decide(.started, "Started after \((time - record.submitted).text).", numbers)
             }
         } else {
-            enter(.running, "Runs.")
+            enter(.running, JobState.plainRunningMessage)
             let when = record.firstStarted == time ? "\((time - record.submitted).text) after its submission" : "again"
             decide(.started, "Started \(when).", numbers)
         }
@@ -303,6 +318,7 @@ extension JobChange {
     }
 
     private mutating func retry(_ exit: ContainerExit, ran: Duration?) {
+        trigger = trigger ?? exit.reason(on: record.node)
         let diagnosis = ExitDiagnosis(exit, of: record)
         if case .notStarted = exit, keepsWaitingRestores, record.firstStarted != nil {
             return waitToStartAgain(diagnosis.sentence)
@@ -326,6 +342,7 @@ extension JobChange {
     }
 
     private mutating func recover(_ exit: ContainerExit, ran: Duration?, cause: String?) {
+        trigger = trigger ?? exit.reason(on: record.node)
         let diagnosis = cause ?? ExitDiagnosis(exit, of: record).sentence
         let began = ran.map { time - $0 }
         record.quickLosses = (ran ?? .zero) < JobRecord.quickLoss && exit != .shutdown ? record.quickLosses + 1 : 0

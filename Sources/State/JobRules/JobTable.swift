@@ -222,7 +222,8 @@ extension JobTable {
             throw Refusal(
                 .conflict,
                 "The name '\(name)' belongs to job \(holder), which has not ended. Choose another name, or end that "
-                    + "job with `godwit job cancel \(name)`."
+                    + "job with `godwit job cancel \(name)`.",
+                reason: Reason(.nameTaken, job: holder)
             )
         }
         guard records[submission.id] == nil else {

@@ -58,11 +58,14 @@ package struct Refusal: Error, Sendable, Equatable, CustomStringConvertible {
     package var code: Code
     /// One line for people: what was refused, why, and what to do instead.
     package var message: String
+    /// The specific cause, where programs need more than the code.
+    @Rare package var reason: Reason?
     package var description: String { message }
 
     /// Takes the values as they are.
-    package init(_ code: Code, _ message: String) {
+    package init(_ code: Code, _ message: String, reason: Reason? = nil) {
         self.code = code
         self.message = message
+        self.reason = reason
     }
 }

@@ -35,13 +35,12 @@ struct JobPlaces: Equatable {
         machines: MachineTable = MachineTable()
     ) {
         let known = Set(nodes).union(machines.all.map(\.name))
-        for decision in story where Self.tellsPlaces(decision.kind) {
-            for name in Self.names(in: decision.sentence) where known.contains(name) {
+        for decision in story {
+            for name in Self.nodes(of: decision) where known.contains(name) {
                 let place = machines.keeper(of: name, since: decision.time) ?? name
                 add(place, since: decision.time)
                 if decision.kind == .migrated { certain.insert(place) }
-                let isLost = decision.kind == .restarted && decision.sentence.hasPrefix("Node \(name) is lost")
-                if isLost { lost.insert(name) }
+                if decision.kind == .restarted, decision.cause == Reason(.nodeLost, node: name) { lost.insert(name) }
             }
         }
         if let last = record.node {
@@ -53,21 +52,16 @@ struct JobPlaces: Equatable {
         separateStays()
     }
 
-    /// What a sentence calls a node: a node may be called like any other word, too.
-    ///
-    /// The table of decisions has no column for it, and with one more the release before could not open the file.
-    private static func names(in sentence: String) -> [NodeID] {
-        let words = sentence.split(whereSeparator: { !($0.isLetter || $0.isNumber || $0 == "-") })
-        return words.indices.dropFirst().compactMap { index in
-            let isNamed = words[index - 1].lowercased() == "node" || index == 2 && words[..<2] == ["Goes", "to"]
-            return isNamed ? NodeID(rawValue: String(words[index])) : nil
-        }
-    }
-
-    private static func tellsPlaces(_ kind: Decision.Kind) -> Bool {
-        switch kind {
-        case .placed, .started, .restored, .migrated, .restarted, .adopted, .queued: true
-        default: false
+    /// The nodes on which a decision places the job, in order.
+    private static func nodes(of decision: Decision) -> [NodeID] {
+        switch (decision.kind, decision.reason) {
+        case (.placed, let reason?), (.started, let reason?), (.restored, let reason?), (.migrated, let reason?),
+            (.restarted, let reason?), (.adopted, let reason?):
+            [reason.names["source"].map(NodeID.init(rawValue:)), reason.node].compactMap(\.self)
+        case (.placed, nil), (.started, nil), (.restored, nil), (.migrated, nil), (.restarted, nil), (.adopted, nil),
+            (.queued, nil):
+            LegacyMessages.nodes(in: decision.sentence)
+        default: []
         }
     }
 

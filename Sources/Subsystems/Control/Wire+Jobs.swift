@@ -2,6 +2,7 @@ import JobModel
 import ClusterState
 import ControlMessages
 import Jobs
+import Transport
 
 extension JobRecord {
     /// The summary that lists and watches show.
@@ -118,6 +119,7 @@ extension NumberedDecision {
         message.jobName = jobName
         message.kind = decision.kind.rawValue
         message.sentence = decision.sentence
+        message.reason = decision.cause.wire
         for number in decision.numbers { message.numbers[number.name] = number.value }
         return message
     }

@@ -151,15 +151,14 @@ struct ScaleService: Sendable {
     private func events(about name: String, _ state: ClusterState, limit: UInt32) throws -> [WireScaleEvent] {
         let table = state.machines
         let node = NodeID(rawValue: name)
-        var words: Set<Substring> = [name[...]]
+        var names: Set = [name]
         if !name.isEmpty, !table.classes.contains(where: { $0.number(of: node) != nil }) {
             let own = try table.known(name).name
-            words.formUnion(table.all.filter { $0.className == own }.map { $0.name.rawValue[...] })
+            names.formUnion(table.all.filter { $0.className == own }.map(\.name.rawValue))
         }
         let entries = state.audit.filter { entry in
             entry.by == MachineTable.author
-                && (name.isEmpty
-                    || entry.what.split { !($0.isLetter || $0.isNumber || $0 == "-") }.contains(where: words.contains))
+                && (name.isEmpty || LegacyMessages.mentions(names, in: entry.what))
         }
         return entries.suffix(Int(limit)).map { entry in
             .with { ($0.timeUnixSeconds, $0.sentence) = (entry.time.seconds, entry.what) }

@@ -2,18 +2,31 @@ import ClusterModel
 
 /// Decisions with their reasons.
 enum DecisionTable {
+    /// Adds the column without a migration, which would lock earlier releases out; they leave it NULL.
+    static func addReasonColumn(to database: Database) throws {
+        let sql = "SELECT count(*) FROM pragma_table_info('decision') WHERE name = 'reason'"
+        guard try database.integer(sql) == 0 else { return }
+        try database.run(script: "ALTER TABLE decision ADD COLUMN reason TEXT")
+    }
+
     static func write(_ numbered: NumberedDecision, to database: Database) throws {
         let decision = numbered.decision
         // A number that JSON cannot hold tells nobody anything.
         let numbers = decision.numbers.filter(\.value.isFinite)
+        var reason = decision.reason
+        reason?.numbers = decision.reason?.numbers.filter(\.value.isFinite) ?? [:]
         try database.execute(
-            "INSERT OR REPLACE INTO decision (sequence, job, time, kind, sentence, numbers) VALUES (?, ?, ?, ?, ?, ?)",
+            """
+            INSERT OR REPLACE INTO decision (sequence, job, time, kind, sentence, numbers, reason)
+            VALUES (?, ?, ?, ?, ?, ?, ?)
+            """,
             .integer(Int64(numbered.sequence)),
             .text(decision.job.rawValue),
             .integer(decision.time.rawValue),
             .text(decision.kind.rawValue),
             .text(decision.sentence),
-            .text(String(decoding: try StateCoding.encode(numbers), as: UTF8.self))
+            .text(String(decoding: try StateCoding.encode(numbers), as: UTF8.self)),
+            .text(try reason.map { String(decoding: try StateCoding.encode($0), as: UTF8.self) })
         )
     }
 
@@ -25,22 +38,22 @@ enum DecisionTable {
     ) throws -> [NumberedDecision] {
         let condition = job == nil ? "sequence > ?" : "sequence > ? AND job = ?"
         let sql = """
-            SELECT sequence, job, time, kind, sentence, numbers FROM decision WHERE \(condition) ORDER BY sequence DESC LIMIT ?
+            SELECT sequence, job, time, kind, sentence, numbers, coalesce(reason, 'null') FROM decision
+            WHERE \(condition) ORDER BY sequence DESC LIMIT ?
             """
         var values: [Database.Value] = [.integer(Int64(clamping: sequence))]
         if let job { values.append(.text(job.rawValue)) }
         let newestFirst = try database.rows(sql, values + [bounded(limit)]) { row in
-            NumberedDecision(
-                sequence: UInt64(row.integer(0)),
-                decision: Decision(
-                    time: Timestamp(rawValue: row.integer(2)),
-                    job: JobID(rawValue: row.text(1)),
-                    // A kind that only a newer version knows is still a sentence worth reading.
-                    kind: Decision.Kind(rawValue: row.text(3)) ?? .warned,
-                    sentence: row.text(4),
-                    numbers: try StateCoding.decode([Decision.Number].self, from: row.bytes(5))
-                )
+            var decision = Decision(
+                time: Timestamp(rawValue: row.integer(2)),
+                job: JobID(rawValue: row.text(1)),
+                // A kind that only a newer version knows is still a sentence worth reading.
+                kind: Decision.Kind(rawValue: row.text(3)) ?? .warned,
+                sentence: row.text(4),
+                numbers: try StateCoding.decode([Decision.Number].self, from: row.bytes(5))
             )
+            decision.reason = try StateCoding.decode(Reason?.self, from: row.bytes(6))
+            return NumberedDecision(sequence: UInt64(row.integer(0)), decision: decision)
         }
         return newestFirst.reversed()
     }

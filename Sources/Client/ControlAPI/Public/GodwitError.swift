@@ -45,6 +45,8 @@ public struct GodwitError: Error, Sendable, Hashable, CustomStringConvertible {
     public let code: Code
     /// One line for people: what failed, why, what to do next.
     public let message: String
+    /// The cause, in more detail than ``code``.
+    public let reason: GodwitReason
     /// The mistakes of a document that was refused as `invalid`.
     public private(set) var problems: [Problem] = []
     /// True when the cluster is known to have done nothing; false says nothing.
@@ -54,7 +56,10 @@ public struct GodwitError: Error, Sendable, Hashable, CustomStringConvertible {
     public var description: String { ([message] + problems.map(\.description)).joined(separator: "\n") }
 
     /// Of a call that never left this process.
-    init(_ code: Code, _ message: String) { (self.code, self.message) = (code, message) }
+    init(_ code: Code, _ message: String) {
+        (self.code, self.message) = (code, message)
+        reason = GodwitReason(Reason(Reason.Code(rawValue: "\(code)")))
+    }
 
     init(_ failure: RPCFailure) {
         code =
@@ -71,6 +76,7 @@ public struct GodwitError: Error, Sendable, Hashable, CustomStringConvertible {
             case .internal: .internal
             }
         (message, wasNotBegun) = (failure.message, failure.wasNotBegun)
+        reason = GodwitReason(failure.reason)
         problems = failure.problems.map {
             Problem(line: $0.place.line, column: $0.place.column, path: $0.path, message: $0.message)
         }

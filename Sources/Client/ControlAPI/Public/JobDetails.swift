@@ -1,5 +1,6 @@
 import ControlMessages
 public import FoundationEssentials
+import Methods
 
 /// A job and what has led to its state.
 public struct JobDetails: Sendable, Hashable {
@@ -34,10 +35,13 @@ public struct JobDecision: Sendable, Hashable {
     public let kind: String
     /// What and why, for people.
     public let sentence: String
+    /// The cause, for programs.
+    public let reason: GodwitReason
     /// The numbers behind the sentence, by name.
     public let numbers: [String: Double]
 
     init(_ wire: WireDecision) {
+        reason = GodwitReason(wire.cause)
         time = Date(timeIntervalSince1970: wire.timeUnixSeconds)
         (kind, sentence, numbers) = (wire.kind, wire.sentence, wire.numbers)
     }

@@ -1,6 +1,7 @@
 import ControlMessages
 import ForeignJobs
 import FoundationEssentials
+import JobModel
 import Methods
 
 /// Brings a job of another system before an agent.
@@ -41,11 +42,9 @@ struct ForeignSubmission {
             document.content = Data(job.text(named: name, without: leftOut).utf8)
             do { return try await question(document) } catch let failure as CommandFailure {
                 attemptCount += 1
-                // The failure has no code of its own.
-                let isTaken = failure.message.contains("The name '\(name)' belongs to job")
-                if isTaken, !job.isScheduled, attemptCount < Self.attemptLimit {
+                if failure.reason?.code == .nameTaken, !job.isScheduled, attemptCount < Self.attemptLimit {
                     taken.insert(name)
-                } else if failure.status == .forbidden, failure.message.contains("`notify."),
+                } else if failure.reason?.code == .notifyForbidden,
                     leftOut.insert("notify").inserted
                 {
                     let note = "\(source.name): note: no mail is sent: administrators do not allow its address here"
@@ -74,7 +73,7 @@ struct ForeignSubmission {
     /// Whether the agent, or another node of its cluster, is too old for a key.
     private static func needsUpgrade(_ failure: CommandFailure) -> Bool {
         failure.problems.contains { ForeignJob.newerKeys.contains($0.path) }
-            || failure.message.contains("Not every node runs a version")
+            || failure.reason?.code == .upgradeNeeded
     }
 
     /// The names of the jobs that have not ended; none for a user who may not list them.

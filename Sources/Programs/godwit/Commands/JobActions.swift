@@ -157,9 +157,9 @@ struct JobResize: GodwitCommand {
             }
             let reply = try await connection.call(.jobResize, request)
             try options.print(reply, in: context) { style in
-                // Who did it knows that; behind it stands what was changed.
-                let message = oneLine(reply.message)
-                let change = message.firstRange(of: ": ").map { String(message[$0.upperBound...]) } ?? message
+                let change = oneLine(
+                    reply.change.isEmpty ? LegacyMessages.change(ofResize: reply.message) : reply.change
+                )
                 guard change.isEmpty else { return ["\(job.job) was resized: \(withoutStop(change))"] }
                 return ["\(job.job) is allocated \(style.vcpus(reply.allocationVcpus)) vCPUs"]
             }

@@ -3,6 +3,7 @@ import JobModel
 import ControlMessages
 import Methods
 import SwiftProtobuf
+import Transport
 
 /// `godwit run`.
 struct RunCommand: GodwitCommand {
@@ -175,16 +176,17 @@ struct RunCommand: GodwitCommand {
         }
     }
 
-    /// The container's exit code, which agents tell only in words; any other end is also explained.
+    /// The container's exit code; any other end is also explained.
     private static func status(of end: WireJobShowReply) throws -> ExitStatus {
         guard var failure = JobFollower.failure(of: end.job) else { return .success }
-        let number = end.exit.split(separator: " ").last.flatMap { UInt8($0) }.map(Int32.init) ?? 0
-        if end.exit.hasPrefix("exit code "), number > 0 {
-            failure.status = ExitStatus(rawValue: number)
+        let exit = Reason(end.exitReason) ?? LegacyMessages.reason(ofExit: end.exit)
+        if let code = exit?.numbers["exitCode"].flatMap(UInt8.init(exactly:)), code > 0 {
+            failure.status = ExitStatus(rawValue: Int32(code))
             if end.job.state == JobState.failed.rawValue { return failure.status }
         }
-        if end.exit.hasPrefix("ended by signal ") { failure.status = ExitStatus(rawValue: 128 + number) }
-        if end.exit.hasPrefix("killed by the kernel") { failure.status = ExitStatus(rawValue: 128 + 9) }
+        if let signal = exit?.numbers["signal"].flatMap(UInt8.init(exactly:)) {
+            failure.status = ExitStatus(rawValue: 128 + (exit?.code == .outOfMemory ? 9 : Int32(signal)))
+        }
         throw failure
     }
 }

@@ -110,7 +110,9 @@ extension Presentation {
         let kind = [job.kind, job.policy.isEmpty ? "" : "policy \(job.policy)"].filter { !$0.isEmpty }
         fields.add("kind", kind.joined(separator: dot))
         // "running: Runs." says nothing twice.
-        let says = job.message.isEmpty || job.message == "Runs." ? job.state : "\(job.stateText): \(job.message)"
+        let says =
+            job.message.isEmpty || job.message == JobState.plainRunningMessage
+            ? job.state : "\(job.stateText): \(job.message)"
         fields.add("state", says, job.stateTone)
         fields.add("output", oneLine(job.outputWarning), .warning)
         fields.add("in line", estimateText(job.estimate))

@@ -1,5 +1,6 @@
 import JobModel
 import ControlMessages
+import Methods
 
 /// One step of a job's story: a decision, or several of one kind told as one.
 struct StoryStep: Equatable {
@@ -85,7 +86,7 @@ extension WireDecision {
         case .resized: !isPolicyResize
         case .restored: numbers["generation"] != nil
         // Else it says what the job waited for.
-        case .admitted: job.hasDeadline || !sentence.hasPrefix("It has no deadline")
+        case .admitted: job.hasDeadline || cause.code != .noDeadline
         default: true
         }
     }

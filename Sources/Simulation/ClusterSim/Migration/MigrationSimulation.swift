@@ -179,8 +179,8 @@ package struct MigrationSimulation {
         if outcome.acceptance != nil { checkMove(command, before) }
         for numbered in outcome.acceptance?.decisions ?? [] {
             switch numbered.decision.kind {
-            case .migrated where numbered.decision.sentence.hasPrefix("Moved"): report.moved += 1
-            case .warned where numbered.decision.sentence.hasPrefix("The move"): report.keptRunning += 1
+            case .migrated where numbered.decision.cause.code == .migrationResumed: report.moved += 1
+            case .warned where numbered.decision.cause.code == .migrationFailed: report.keptRunning += 1
             case .restarted: report.restarts += 1
             default: break
             }

@@ -173,16 +173,12 @@ extension JobChange {
     /// Puts the job back into the queue until a cause outside of it is gone: `what` is told once for each reason, the
     /// pauses grow.
     mutating func waitOut(_ reason: String, _ what: String, _ numbers: [Decision.Number] = []) {
-        let isNews = record.restoreObstacle.map { Self.words(of: $0.reason) } != Self.words(of: reason)
+        // How much is free changes from try to try, and is no news.
+        let isNews = record.restoreObstacle.map { LegacyMessages.areAlike($0.reason, reason) } != true
         let obstacle = RestoreObstacle(reason: reason, tries: (record.restoreObstacle?.tries ?? 0) + 1)
         record.restoreObstacle = obstacle
         requeue(what, notBefore: time + obstacle.pause)
         if isNews { decide(.warned, what, numbers) }
-    }
-
-    /// A reason without its numbers: how much is free changes from try to try, and is no news.
-    private static func words(of reason: String) -> [Substring] {
-        reason.split(separator: " ").filter { word in !word.utf8.allSatisfy { "0123456789.".utf8.contains($0) } }
     }
 
     /// Gives up a checkpoint that no node can take.

@@ -37,7 +37,11 @@ extension JobChange {
         let number = (record.lastMigration ?? 0) + 1
         record.lastMigration = number
         record.migration = Migration(order, number: number, source: source, incarnation: record.incarnation)
-        decide(.placed, "Will move from node \(source) to node \(order.to). \(order.reason)")
+        decide(
+            .placed,
+            "Will move from node \(source) to node \(order.to). \(order.reason)",
+            reason: Reason(.migrationPlanned, node: order.to, names: ["source": source.rawValue])
+        )
     }
 
     /// The present move, if it is the one that is meant.
@@ -71,7 +75,8 @@ extension JobChange {
         noteFailedMigration(reason, declinedBy: node)
         decide(
             .warned,
-            "The move to node \(migration.destination) was given up: \(Self.clause(reason)). The job stays on node \(migration.source)."
+            "The move to node \(migration.destination) was given up: \(Self.clause(reason)). The job stays on node \(migration.source).",
+            reason: migration.cause(.migrationFailed)
         )
     }
 
@@ -128,7 +133,8 @@ extension JobChange {
             [
                 .init(name: "downtimeSeconds", value: downtime.inSeconds),
                 .init(name: "incarnation", value: Double(record.incarnation.rawValue)),
-            ]
+            ],
+            reason: migration.cause(.migrationResumed)
         )
     }
 
@@ -148,7 +154,8 @@ extension JobChange {
                 .init(name: "totalSeconds", value: total.inSeconds),
                 .init(name: "rawBytes", value: Double(handover.bytes.rawValue)),
                 .init(name: "sentBytes", value: Double(sent.rawValue)),
-            ]
+            ],
+            reason: Reason(.migrationCompleted, node: migration.destination)
         )
     }
 
@@ -183,7 +190,8 @@ extension JobChange {
             .warned,
             "The move to node \(destination) failed: \(reason). The job runs on, on node \(migration.source), where it stood still for "
                 + "\(stood.text); nothing is lost.",
-            [.init(name: "downtimeSeconds", value: stood.inSeconds)]
+            [.init(name: "downtimeSeconds", value: stood.inSeconds)],
+            reason: migration.cause(.migrationFailed)
         )
     }
 
@@ -225,7 +233,8 @@ extension JobRecord {
     }
 
     var runningMessage: String {
-        totalIterations > 1 ? "Iteration \(completedIterations + 1) of \(totalIterations) runs." : "Runs."
+        totalIterations > 1
+            ? "Iteration \(completedIterations + 1) of \(totalIterations) runs." : JobState.plainRunningMessage
     }
 }
 
@@ -236,5 +245,11 @@ extension JobRecord {
         var moved = self
         moved.migration = Migration(order, number: (lastMigration ?? 0) + 1, source: node, incarnation: incarnation)
         return moved
+    }
+}
+
+extension Migration {
+    fileprivate func cause(_ code: Reason.Code) -> Reason {
+        Reason(code, node: destination, names: ["source": source.rawValue])
     }
 }

@@ -1,0 +1,87 @@
+/// Reads what releases up to 0.4.0 stored or answered as text only.
+///
+/// No other code may match on a message. The wording here is that of those releases, so it never changes.
+package enum LegacyMessages {
+    /// The specific reason of a failed call, if it has one.
+    package static func reason(ofFailure message: String) -> Reason? {
+        let words = words(of: message)
+        if message.contains("The name '"), let holder = word(after: ["belongs", "to", "job"], in: words) {
+            return Reason(.nameTaken, job: JobID(rawValue: holder))
+        }
+        if message.contains("Not every node runs a version") { return Reason(.upgradeNeeded) }
+        if message.contains("`notify."), message.contains("is not allowed here") { return Reason(.notifyForbidden) }
+        return message.contains("has expired: ") ? Reason(.certificateExpired) : nil
+    }
+
+    /// The reason of a decision; the general one of its kind where the message tells no more.
+    package static func reason(ofDecision kind: String, _ message: String) -> Reason {
+        let nodes = nodes(in: message)
+        let source = nodes.first.map { ["source": $0.rawValue] } ?? [:]
+        switch Decision.Kind(rawValue: kind) {
+        case .admitted where message.hasPrefix("It has no deadline"): return Reason(.noDeadline)
+        case .placed where message.hasPrefix("Goes to "): return Reason(.assigned, node: nodes.first)
+        case .placed where message.hasPrefix("Will move from node "):
+            return Reason(.migrationPlanned, node: nodes.dropFirst().first, names: source)
+        case .migrated where message.hasPrefix("Moved from node "):
+            return Reason(.migrationResumed, node: nodes.dropFirst().first, names: source)
+        case .migrated where message.hasPrefix("The whole move "): return Reason(.migrationCompleted, node: nodes.first)
+        case .warned where message.hasPrefix("The move to node "): return Reason(.migrationFailed, node: nodes.first)
+        default:
+            if let node = nodes.first, message.hasPrefix("Node \(node) is lost") {
+                return Reason(.nodeLost, node: node)
+            }
+            return Reason(Reason.Code(rawValue: kind))
+        }
+    }
+
+    /// How a container ended, if its program's exit status follows from that.
+    package static func reason(ofExit message: String) -> Reason? {
+        if message.hasPrefix("killed by the kernel") { return Reason(.outOfMemory, numbers: ["signal": 9]) }
+        guard let number = words(of: message).last.flatMap({ UInt8($0) }).map(Double.init) else { return nil }
+        if message.hasPrefix("exit code ") { return Reason(.exited, numbers: ["exitCode": number]) }
+        return message.hasPrefix("ended by signal ") ? Reason(.signalled, numbers: ["signal": number]) : nil
+    }
+
+    /// The specific reason of a problem that an agent reports, if it has one.
+    package static func reason(ofProblem message: String) -> Reason? {
+        if message.contains("has expired: ") { return Reason(.certificateExpired) }
+        if message.hasPrefix("The certificate of ") { return Reason(.ownCertificateExpiring) }
+        if message.hasPrefix("Node ") { return Reason(.peerRefused) }
+        return message.hasPrefix("Job '") ? Reason(.jobProblem) : nil
+    }
+
+    /// What a resize changed: its message without the user.
+    package static func change(ofResize message: String) -> String {
+        message.firstRange(of: ": ").map { String(message[$0.upperBound...]) } ?? message
+    }
+
+    /// The words that stand where a node's name would, in order; some of them may be no node.
+    package static func nodes(in message: String) -> [NodeID] {
+        let words = words(of: message)
+        return words.indices.dropFirst().compactMap { index in
+            let isName = words[index - 1].lowercased() == "node" || index == 2 && words[..<2] == ["Goes", "to"]
+            return isName ? NodeID(rawValue: String(words[index])) : nil
+        }
+    }
+
+    /// Whether an audit entry mentions one of the names.
+    package static func mentions(_ names: Set<String>, in message: String) -> Bool {
+        words(of: message).contains { names.contains(String($0)) }
+    }
+
+    /// Whether two messages differ at most in their numbers; replicas of every release must agree on this.
+    package static func areAlike(_ first: String, _ second: String) -> Bool {
+        func withoutNumbers(_ message: String) -> [Substring] {
+            message.split(separator: " ").filter { word in !word.utf8.allSatisfy { "0123456789.".utf8.contains($0) } }
+        }
+        return withoutNumbers(first) == withoutNumbers(second)
+    }
+
+    private static func words(of message: String) -> [Substring] {
+        message.split { !($0.isLetter || $0.isNumber || $0 == "-") }
+    }
+
+    private static func word(after phrase: [Substring], in words: [Substring]) -> String? {
+        words.firstRange(of: phrase).flatMap { words[$0.upperBound...].first }.map(String.init)
+    }
+}

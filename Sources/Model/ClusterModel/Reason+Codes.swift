@@ -1,0 +1,73 @@
+// The codes that both agents and clients use. `agents/reason-codes.md` describes them.
+extension Reason.Code {
+    // MARK: Failures
+
+    /// A job that has not ended has the name.
+    package static let nameTaken = Self(rawValue: "nameTaken")
+    /// Some node runs a release that does not know the request.
+    package static let upgradeNeeded = Self(rawValue: "upgradeNeeded")
+    /// Administrators do not allow the job's notification address.
+    package static let notifyForbidden = Self(rawValue: "notifyForbidden")
+    /// The certificate of the other side has expired.
+    package static let certificateExpired = Self(rawValue: "certificateExpired")
+
+    // MARK: Problems of an agent
+
+    /// The agent's own certificate has expired, or will soon.
+    package static let ownCertificateExpiring = Self(rawValue: "ownCertificateExpiring")
+    /// Another agent refuses this one, or is refused by it.
+    package static let peerRefused = Self(rawValue: "peerRefused")
+    /// A job needs attention, whichever agent reports it.
+    package static let jobProblem = Self(rawValue: "jobProblem")
+
+    // MARK: Decisions
+
+    /// The job was admitted without a deadline.
+    package static let noDeadline = Self(rawValue: "noDeadline")
+    /// A node was chosen for the job.
+    package static let assigned = Self(rawValue: "assigned")
+    /// The job's node, or the one with its checkpoint, stopped answering.
+    package static let nodeLost = Self(rawValue: "nodeLost")
+    /// The job's node, or the one with its checkpoint, left the cluster.
+    package static let nodeLeft = Self(rawValue: "nodeLeft")
+    /// A migration was ordered.
+    package static let migrationPlanned = Self(rawValue: "migrationPlanned")
+    /// The job runs at the destination of its migration.
+    package static let migrationResumed = Self(rawValue: "migrationResumed")
+    /// The destination has all of the job's memory and files.
+    package static let migrationCompleted = Self(rawValue: "migrationCompleted")
+    /// A migration was given up, and the job runs on at the source.
+    package static let migrationFailed = Self(rawValue: "migrationFailed")
+
+    // MARK: How a container ended
+
+    /// The program exited by itself.
+    package static let exited = Self(rawValue: "exited")
+    /// A signal ended the program.
+    package static let signalled = Self(rawValue: "signalled")
+    /// The kernel killed the program for lack of memory.
+    package static let outOfMemory = Self(rawValue: "outOfMemory")
+    /// The container could not be started.
+    package static let startFailed = Self(rawValue: "startFailed")
+    /// The node ended the container because its lease ran out.
+    package static let fenced = Self(rawValue: "fenced")
+    /// The node shut down.
+    package static let nodeShutdown = Self(rawValue: "nodeShutdown")
+    /// The container is gone, and nobody saw it end.
+    package static let containerLost = Self(rawValue: "containerLost")
+}
+
+extension ContainerExit {
+    /// How the container ended, for programs.
+    package func reason(on node: NodeID?) -> Reason {
+        switch self {
+        case .exited(let code): Reason(.exited, node: node, numbers: ["exitCode": Double(code)])
+        case .signalled(let number, let isOutOfMemory):
+            Reason(isOutOfMemory ? .outOfMemory : .signalled, node: node, numbers: ["signal": Double(number)])
+        case .notStarted: Reason(.startFailed, node: node)
+        case .fenced: Reason(.fenced, node: node)
+        case .shutdown: Reason(.nodeShutdown, node: node)
+        case .lost: Reason(.containerLost, node: node)
+        }
+    }
+}

@@ -1,0 +1,8 @@
+package import ClusterModel
+package import ControlMessages
+import Transport
+
+extension WireDecision {
+    /// The reason, also for a decision from a 0.4.0 agent.
+    package var cause: Reason { Reason(reason) ?? LegacyMessages.reason(ofDecision: kind, sentence) }
+}
