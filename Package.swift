@@ -209,7 +209,21 @@ let layers: [[Target]] = [
         shared: ["ClusterModel"],
         [
             module("ForeignJobs", ["JobModel", "JobFile"]),
-            module("ControlAPI", ["TLS", "Transport", "ControlMessages", "Methods", nio, protobuf]),
+            module("Reports", ["JobModel", "ControlMessages", "Methods"]),
+            module(
+                "JobClient",
+                [
+                    "JobModel", "JobFile", "LinuxSystem", "Digests", "YAML", "Transport", "ControlMessages", "Methods",
+                    "ForeignJobs", "Reports", protobuf,
+                ]
+            ),
+            module(
+                "ControlAPI",
+                [
+                    "LinuxSystem", "TLS", "Transport", "ControlMessages", "Methods", "Reports", "JobClient", nio,
+                    protobuf,
+                ]
+            ),
         ]
     ),
     layer(
@@ -219,8 +233,8 @@ let layers: [[Target]] = [
             program(
                 "godwit",
                 [
-                    "JobModel", "JobFile", "LinuxSystem", "Digests", "YAML", "TLS", "Transport", "ControlMessages",
-                    "Methods", "ForeignJobs", "ControlAPI", argumentParser, nio, protobuf,
+                    "JobModel", "JobFile", "LinuxSystem", "YAML", "TLS", "Transport", "ControlMessages", "Methods",
+                    "ForeignJobs", "Reports", "JobClient", "ControlAPI", argumentParser, nio, protobuf,
                 ]
             ),
             program("godwit-shim", ["CPOSIX", "CLinux"]),
@@ -290,10 +304,7 @@ let layers: [[Target]] = [
         tests("AgentTests", ["AgentTestSupport", logging, nio, protobuf]),
         tests(
             "GodwitTests",
-            [
-                "AgentConfiguration", "LinuxSystem", "YAML", "Methods", "ForeignJobs", "godwitd", "godwit",
-                argumentParser, protobuf,
-            ],
+            ["AgentConfiguration", "JobClient", "godwitd", "godwit", argumentParser, protobuf],
             data: ["Golden"]
         ),
         tests("ClusterSimTests", ["ClusterSim"], data: ["Histories", "RecordedCluster.txt"]),
@@ -371,7 +382,7 @@ let shipped: Set = ["godwit", "godwitd", "godwit-init", "godwit-shim"]
 // These mostly wait for others. Optimised for size, they are compiled sooner.
 let waiting: Set = [
     "godwit", "Agent", "AgentConfiguration", "Certificates", "Cluster", "Containers", "Files", "ForeignJobs", "Network",
-    "Notifications", "Providers", "Scaling", "Secrets", "Tunnels",
+    "JobClient", "Notifications", "Providers", "Reports", "Scaling", "Secrets", "Tunnels",
 ]
 
 // Tests simulate whole clusters with these, for longer than it takes to optimise them; their assertions stay. Each one

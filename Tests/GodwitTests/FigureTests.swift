@@ -1,6 +1,7 @@
 import ControlMessages
 import Testing
 
+@testable import Reports
 @testable import godwit
 
 /// The drawing of a job's story.
@@ -28,7 +29,7 @@ struct FigureTests {
 
     @Test func everyDecisionHasOneMarkAndOneSentence() {
         let told = Scene.finished.decisions.filter { $0.matters(to: Scene.finished.job) }
-        let steps = StoryStep.steps(told, style: .reader())
+        let steps = HistoryStep.steps(told, style: .reader())
         let text = drawing(Scene.finished)
         let circles = text.split(separator: "\n").filter { $0.hasPrefix("<circle") }.count
         #expect(circles == 2 * steps.count)

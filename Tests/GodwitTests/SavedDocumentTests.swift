@@ -1,9 +1,12 @@
+import Reports
+import Transport
 import JobModel
 import ControlMessages
 import FoundationEssentials
 import SwiftProtobuf
 import Testing
 
+@testable import JobClient
 @testable import godwit
 
 /// Job files as people save and type them reach agents of every release as plain text with a deadline that says its
@@ -15,7 +18,11 @@ struct SavedDocumentTests {
     }
 
     private func zoned(_ text: String, _ problem: WireDocumentProblem, minutes: Int = 60) -> String? {
-        withTimeZone(Array(text.utf8), [problem], .fixed(minutes: minutes)).map {
+        withTimeZone(
+            Array(text.utf8),
+            RPCFailure(WireFailure.with { $0.problems = [problem] }).problems,
+            .fixed(minutes: minutes)
+        ).map {
             String(decoding: $0.content, as: UTF8.self)
         }
     }

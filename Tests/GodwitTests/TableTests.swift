@@ -3,6 +3,7 @@ import ControlMessages
 import SwiftProtobuf
 import Testing
 
+@testable import Reports
 @testable import godwit
 
 /// Tables, details and stories, compared with what was recorded and looked at.
@@ -73,11 +74,11 @@ struct TableTests {
 
     @Test func aStoryFoldsOnlyLongRunsOfOneKind() {
         let iterations = (1...4).map { Scene.decision($0, 40, .iterationCompleted, "Iteration \($0) of 9.") }
-        #expect(StoryStep.steps(Array(iterations.dropLast()), style: .reader()).count == 3)
-        #expect(StoryStep.steps(iterations, style: .reader()).count == 1)
+        #expect(HistoryStep.steps(Array(iterations.dropLast()), style: .reader()).count == 3)
+        #expect(HistoryStep.steps(iterations, style: .reader()).count == 1)
         let byHand = (1...4).map { Scene.decision($0, 40, .resized, "Resized by bob.", ["allocationVCPUs": 2]) }
-        #expect(StoryStep.steps(byHand, style: .reader()).count == 4)
-        #expect(StoryStep.steps([], style: .reader()).isEmpty)
+        #expect(HistoryStep.steps(byHand, style: .reader()).count == 4)
+        #expect(HistoryStep.steps([], style: .reader()).isEmpty)
         let checkpoints = (0..<5).map { number in
             WireDecision.with { decision in
                 (decision.kind, decision.timeUnixSeconds) = ("checkpointed", noon + 10 * Double(number))
@@ -85,7 +86,7 @@ struct TableTests {
             }
         }
         #expect(
-            StoryStep.steps(checkpoints, style: .reader()).map(\.sentence) == [
+            HistoryStep.steps(checkpoints, style: .reader()).map(\.sentence) == [
                 "5 checkpoints were taken within 40 s. The last: Checkpoint 5."
             ]
         )
@@ -103,12 +104,12 @@ struct TableTests {
         let refusal = Scene.decision(2, 40.1, .warned, "It keeps its limit.", limits)
         let undo = Scene.decision(3, 40.1, .resized, "Resized by node1.", ["memoryBytes": gibibyte])
         var wish = Scene.decision(1, 40, .resized, "Resized by bob.", ["memoryBytes": 50 * mebibyte])
-        #expect(StoryStep.steps([wish, refusal, undo], style: .reader()).map(\.sentence) == ["It keeps its limit."])
+        #expect(HistoryStep.steps([wish, refusal, undo], style: .reader()).map(\.sentence) == ["It keeps its limit."])
         let later = Scene.decision(3, 99, .resized, "Resized by bob.", ["memoryBytes": 2 * gibibyte])
-        #expect(StoryStep.steps([wish, refusal, later], style: .reader()).map(\.decisions[0].sequence) == [2, 3])
+        #expect(HistoryStep.steps([wish, refusal, later], style: .reader()).map(\.decisions[0].sequence) == [2, 3])
         // What else was changed with it is done.
         wish.numbers["cpuLimitVCPUs"] = 1
-        #expect(StoryStep.steps([wish, refusal, undo], style: .reader()).map(\.decisions[0].sequence) == [1, 2])
+        #expect(HistoryStep.steps([wish, refusal, undo], style: .reader()).map(\.decisions[0].sequence) == [1, 2])
     }
 
     @Test func aJobThatUsesIdleCPUTellsItsChangesOnlyWhenAskedForAll() {

@@ -17,6 +17,11 @@ package struct Remark: Sendable, Equatable {
     }
 }
 
+extension Remark {
+    /// A note about the whole file.
+    package init(note: String) { self.init(line: 0, subject: "", difference: nil, reason: note) }
+}
+
 /// The ways in which a job can do something else than where it comes from; users accept them by these names.
 package enum Difference: String, Sendable, CaseIterable {
     case containers, dependency, documents, files, health, index, limits, network, nodes, paths, placement, ports

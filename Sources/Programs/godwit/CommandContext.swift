@@ -1,3 +1,5 @@
+import Reports
+import JobClient
 import JobModel
 import ControlAPI
 import FoundationEssentials

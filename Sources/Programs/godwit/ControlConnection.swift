@@ -1,3 +1,4 @@
+import JobClient
 import JobModel
 import ControlAPI
 import ControlMessages

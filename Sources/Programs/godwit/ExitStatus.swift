@@ -1,3 +1,6 @@
+import Reports
+import JobClient
+import Transport
 import ControlMessages
 import JobModel
 import Transport
@@ -55,7 +58,22 @@ struct CommandFailure: Error, Sendable, Equatable {
     }
 }
 
-extension CommandFailure {
+extension CommandFailure: AgentFailure {
+    var rpcFailure: RPCFailure {
+        var wire = WireFailure()
+        wire.code =
+            switch status {
+            case .notFound: .notFound
+            case .forbidden: .forbidden
+            case .unreachable: .unavailable
+            case .timedOut: .deadlineExceeded
+            default: .invalid
+            }
+        (wire.message, wire.problems) = (message, problems)
+        if let reason { wire.reason = reason.wire }
+        return RPCFailure(wire)
+    }
+
     /// Says it on standard error.
     func tell(in context: CommandContext) {
         context.diagnostics.write(excerpt)

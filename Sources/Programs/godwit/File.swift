@@ -1,21 +1,16 @@
+import JobClient
 import Glibc
 
 /// Whole files, read and written with system calls.
 enum File {
-    /// The largest job document, as proto/control.proto promises.
-    static let documentLimitBytes = 1 << 20
-
     /// Reads a file of at most `limit` bytes.
-    static func read(_ path: String, limit: Int = documentLimitBytes) throws -> [UInt8] {
-        let descriptor = unsafe open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw CommandFailure(.failure, "cannot open \(path): \(reason())") }
-        defer { close(descriptor) }
-        return try readAll(descriptor, name: path, limit: limit)
+    static func read(_ path: String, limit: Int = LocalFiles.documentLimitBytes) throws -> [UInt8] {
+        try CommandFailure.translating { try LocalFiles.read(path, limit: limit) }
     }
 
     /// Reads standard input to its end.
     static func readStandardInput() throws -> [UInt8] {
-        try readAll(STDIN_FILENO, name: "standard input", limit: documentLimitBytes)
+        try CommandFailure.translating { try LocalFiles.read(descriptor: STDIN_FILENO, name: "standard input") }
     }
 
     /// Replaces a file at once: a reader sees the old or the new content, never half of one.
@@ -76,23 +71,6 @@ enum File {
             }
         }
         return nil
-    }
-
-    private static func readAll(_ descriptor: Int32, name: String, limit: Int) throws -> [UInt8] {
-        var bytes: [UInt8] = []
-        var chunk = [UInt8](repeating: 0, count: 64 << 10)
-        while true {
-            let count = unsafe chunk.withUnsafeMutableBytes { unsafe Glibc.read(descriptor, $0.baseAddress, $0.count) }
-            if count < 0 {
-                if errno == EINTR { continue }
-                throw CommandFailure(.failure, "cannot read \(name): \(reason())")
-            }
-            if count == 0 { return bytes }
-            bytes += chunk[..<count]
-            guard bytes.count <= limit else {
-                throw CommandFailure(.failure, "\(name) is larger than \(limit >> 10) KiB; is it the right file?")
-            }
-        }
     }
 
     private static func reason() -> String { unsafe String(cString: strerror(errno)) }

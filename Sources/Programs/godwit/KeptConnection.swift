@@ -1,3 +1,4 @@
+import JobClient
 import Methods
 import SwiftProtobuf
 import Synchronization

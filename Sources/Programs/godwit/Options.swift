@@ -1,3 +1,5 @@
+import Reports
+import JobClient
 import ArgumentParser
 import JobModel
 
@@ -128,15 +130,7 @@ struct GlobalOptions<Format: OutputChoice>: ParsableArguments {
         _ body: (any AgentConnection) async throws -> Result
     ) async throws -> Result {
         let request = ConnectionRequest(agents: agents, identity: identity, timeout: timeout)
-        let connection = try await context.connect(request)
-        do {
-            let result = try await body(connection)
-            await connection.close()
-            return result
-        } catch {
-            await connection.close()
-            throw error
-        }
+        return try await context.connect(request).closing(after: body)
     }
 }
 
@@ -219,11 +213,4 @@ func parseMemory(_ text: String) throws -> ByteCount {
     let bytes = (number * factor).rounded()
     guard bytes >= 1, bytes < 0x1p60 else { throw problem }
     return .bytes(Int64(bytes))
-}
-
-/// The text without spaces at its ends.
-func trimmed(_ text: String) -> String {
-    var rest = text.drop { $0.isWhitespace }
-    while rest.last?.isWhitespace == true { rest = rest.dropLast() }
-    return String(rest)
 }

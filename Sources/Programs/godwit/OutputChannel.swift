@@ -1,3 +1,4 @@
+import Reports
 import JobModel
 import Glibc
 import Synchronization
@@ -33,7 +34,7 @@ final class OutputChannel: Sendable {
 
     /// Writes a piece of what others made, and ends the command when nobody reads any more.
     func send(_ bytes: [UInt8]) throws {
-        guard isTerminal, !Terminal.isRaw else { return try pass(bytes) }
+        guard isTerminal, !RawText.isEnabled else { return try pass(bytes) }
         let text = unfinished.withLock { unfinished in
             let all = unfinished + bytes
             unfinished = all.suffix(Self.unfinishedCount(all))

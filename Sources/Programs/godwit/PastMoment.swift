@@ -1,3 +1,4 @@
+import Reports
 import JobModel
 
 /// A moment as an option names it: how long ago, a day, or a day and a time.

@@ -1,3 +1,4 @@
+import Reports
 import ArgumentParser
 import ControlAPI
 import LinuxSystem
@@ -36,7 +37,7 @@ enum Program {
         defer { for channel in [context.output, context.diagnostics] { channel.finish() } }
         // Before the first `await`, which waits for another thread to start.
         let command = direct(hoistingGlobalOptions(arguments))
-        return await Terminal.$isRaw.withValue(arguments.prefix { $0 != "--" }.contains("--raw")) {
+        return await RawText.$isEnabled.withValue(arguments.prefix { $0 != "--" }.contains("--raw")) {
             await $hasTerminator.withValue(arguments.contains("--")) { await run(command, arguments, in: context) }
         }
     }

@@ -1,3 +1,4 @@
+import JobClient
 import ControlMessages
 import FoundationEssentials
 import Glibc

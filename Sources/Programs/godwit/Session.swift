@@ -1,3 +1,5 @@
+import Reports
+import JobClient
 import Glibc
 import LinuxSystem
 
@@ -33,7 +35,7 @@ struct Session: Sendable {
     }
 
     private func attach(to command: RemoteCommand, in context: CommandContext) async throws -> ExitStatus {
-        try await Terminal.$isRaw.withValue(tty || isRaw) {
+        try await RawText.$isEnabled.withValue(tty || isRaw) {
             defer { context.output.finish() }
             return ExitStatus(
                 rawValue: try await command.status {

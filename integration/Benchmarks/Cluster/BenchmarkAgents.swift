@@ -123,7 +123,7 @@ struct BenchmarkAgents: Sendable {
 }
 
 /// An agent as one asks it about jobs.
-struct AgentConnection: JobClient {
+struct AgentConnection: JobDriver {
     let context: BenchmarkContext
     let client: ControlClient
 }

@@ -9,7 +9,7 @@ import TLS
 import Transport
 
 /// A private cluster of one with the settings that we ship: a real agent, and a connection to it.
-struct BenchmarkAgent: JobClient {
+struct BenchmarkAgent: JobDriver {
     let context: BenchmarkContext
     let pid: Int32
     let port: Int

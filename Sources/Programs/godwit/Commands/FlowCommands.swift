@@ -1,3 +1,5 @@
+import Reports
+import JobClient
 import ArgumentParser
 import ControlMessages
 import ForeignJobs
@@ -127,7 +129,7 @@ extension ClusterOptions {
             .ask(
                 outcome: outcome,
                 accepting: Difference.allCases,
-                enclosing: .variables,
+                attaching: .variables,
                 options: self,
                 in: context
             ) {

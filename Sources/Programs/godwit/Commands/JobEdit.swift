@@ -1,3 +1,5 @@
+import Reports
+import JobClient
 import JobFile
 import ArgumentParser
 import JobModel
@@ -183,7 +185,7 @@ struct JobEdit: GodwitCommand {
             about: document,
             outcome: outcome,
             accepting: [],
-            enclosing: .content,
+            attaching: .content,
             options: options,
             in: context
         ) { document in
@@ -197,7 +199,7 @@ struct JobEdit: GodwitCommand {
             throw CommandFailure(.refused, "\(withoutStop(plan.admission.reason))\(hint); \(outcome)")
         }
         if !job.hasEnded { try await cancel(job, in: context) }
-        let reply = try await Submission(options: options).submit(
+        let reply = try await SubmitOptions(options: options).submit(
             document,
             as: file,
             outcome: "it was not submitted",

@@ -1,3 +1,5 @@
+import Reports
+import JobClient
 import ArgumentParser
 import JobModel
 import ControlMessages
@@ -210,9 +212,6 @@ private struct WatchPicture {
         }
     }
 }
-
-/// A sentence as part of a longer one.
-func withoutStop(_ sentence: String) -> String { sentence.hasSuffix(".") ? String(sentence.dropLast()) : sentence }
 
 /// `godwit job explain`.
 struct JobExplain: GodwitCommand {

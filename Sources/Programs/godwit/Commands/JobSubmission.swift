@@ -1,11 +1,10 @@
+import JobClient
 import ArgumentParser
 import JobModel
 import ControlMessages
 import ForeignJobs
 import FoundationEssentials
 import Methods
-
-// Only for the type of `bytes` fields; SwiftProtobuf uses it anyway.
 
 /// A job document on the command line.
 struct DocumentArgument: ParsableArguments {
@@ -54,68 +53,6 @@ struct DocumentArgument: ParsableArguments {
     @Argument(help: ArgumentHelp("Arguments for a script, after --.", valueName: "argument"))
     var arguments: [String] = []
 
-    /// Asks an agent about the document and shows its problems in their places; `outcome` says what became of it then.
-    ///
-    /// The agent cannot know the time zone of a deadline that does not name one. It says where that deadline stands,
-    /// and is asked once more with the user's zone written there, which agents of every release understand.
-    func ask<Reply>(
-        about loaded: WireDocument? = nil,
-        outcome: String,
-        accepting accepted: [Difference],
-        enclosing extent: FileAttacher.Extent,
-        options: ClusterOptions,
-        in context: CommandContext,
-        _ plainQuestion: (WireDocument) async throws -> Reply
-    ) async throws -> Reply {
-        let encloser = FileAttacher(extent, options: options, in: context)
-        func question(_ document: WireDocument) async throws -> Reply {
-            try await plainQuestion(encloser.enclose(document))
-        }
-        let source = try loaded ?? load(in: context)
-        let given = [
-            ("--image is", image != nil), ("--volume is", !volumes.isEmpty), ("--sbatch is", !sbatch.isEmpty),
-            ("--qsub is", !qsub.isEmpty), ("further arguments are", !arguments.isEmpty),
-        ]
-        let foreign = given.first(where: \.1)?.0
-        if let job = try await translate(
-            source,
-            isExpected: foreign != nil,
-            outcome: outcome,
-            asking: options,
-            in: context
-        ) {
-            let submission = ForeignSubmission(
-                job: job,
-                source: source,
-                outcome: outcome,
-                options: options,
-                context: context
-            )
-            try submission.announce(accepting: accepted)
-            return try await submission.ask(question)
-        }
-        if let what = foreign {
-            throw CommandFailure(
-                .usage,
-                "\(what) for files of other systems, and \(source.name) is none; write it there"
-            )
-        }
-        var document = source
-        let written = Array(document.content)
-        do {
-            do {
-                return try await question(document)
-            } catch let failure as CommandFailure {
-                guard let zoned = withTimeZone(written, failure.problems, context.calendar) else { throw failure }
-                if !zoned.remark.isEmpty { context.diagnostics.write("godwit: \(zoned.remark)\n") }
-                document.content = Data(zoned.content)
-                return try await question(document)
-            }
-        } catch let failure as CommandFailure {
-            throw failure.located(in: source, outcome: outcome, options: options.outputOptions, in: context)
-        }
-    }
-
     /// The document as it is sent.
     func load(in context: CommandContext) throws -> WireDocument {
         var document = WireDocument()
@@ -129,82 +66,8 @@ struct DocumentArgument: ParsableArguments {
             document.name = file
             document.workingDirectory = try File.folder(of: file)
         }
-        // Agents of every release understand plain text; what is no text is for the agent to refuse. A script is bytes.
-        let text = ForeignJob.text(ofScript: bytes) == nil ? try? SavedText.read(bytes) : nil
-        document.content = Data(text.map { Array($0.utf8) } ?? bytes)
-        return document
-    }
-}
-
-extension CommandContext {
-    /// Prints an agent's warning, if there is one.
-    fileprivate func warn(_ warning: String) {
-        if !warning.isEmpty { diagnostics.write("godwit: warning: \(oneLine(warning))\n") }
-    }
-}
-
-extension CommandFailure {
-    /// The same with its problems shown in their places in the document; `outcome` says what became of that.
-    func located(
-        in document: WireDocument,
-        outcome: String,
-        options: OutputOptions,
-        in context: CommandContext
-    ) -> CommandFailure {
-        guard !problems.isEmpty else { return self }
-        var located = self
-        let style = options.presentation(on: context.diagnostics, in: context)
-        let content =
-            ForeignJob.text(ofScript: Array(document.content)).map { Array($0.utf8) } ?? Array(document.content)
-        located.excerpt = documentExcerpt(problems, name: document.name, content: content, style: style)
-        located.message = "\(document.name) has \(style.count(problems.count, "problem")); \(outcome)"
-        return located
-    }
-}
-
-/// The document with the calendar's zone behind its deadline, and what is odd about that moment, if anything is; nil
-/// when that is not what the agent complains about.
-func withTimeZone(
-    _ content: [UInt8],
-    _ problems: [WireDocumentProblem],
-    _ calendar: LocalCalendar
-) -> (content: [UInt8], remark: String)? {
-    guard let problem = problems.first(where: { $0.path == "objective.deadline" }) else { return nil }
-    var lines = String(decoding: content, as: UTF8.self).split(separator: "\n", omittingEmptySubsequences: false)
-    let (line, column) = (Int(problem.line) - 1, Int(problem.column) - 1)
-    guard lines.indices.contains(line), column >= 0 else { return nil }
-    let start = lines[line].prefix(column)
-    let quote = lines[line].dropFirst(column).prefix { "\"'".contains($0) }
-    let rest = lines[line].dropFirst(column + quote.count)
-    // All that is written there: half of a moment is another one.
-    var text = rest.prefix { character in quote.isEmpty ? !"#,]}".contains(character) : character != quote.first }
-    while text.last == " " { text.removeLast() }
-    guard let written = WrittenMoment(text: String(text)) else { return nil }
-    let (minutes, remark) =
-        written.offset.map { (Int($0 / 60), "") }
-        ?? offset(of: written, calendar.reading(ofClock: written.clock.seconds))
-    let moment = written.text + LocalCalendar.offsetText(minutes)
-    guard moment != text else { return nil }
-    lines[line] = start + quote + moment + rest.dropFirst(text.count)
-    return (Array(lines.joined(separator: "\n").utf8), remark)
-}
-
-/// Minutes east of Greenwich for a moment without a zone, and what its author should know of it.
-func offset(of written: WrittenMoment, _ reading: LocalCalendar.ClockReading) -> (minutes: Int, remark: String) {
-    let text = written.text.replacing("T", with: " ")
-    switch reading {
-    case .once(let minutes): return (minutes, "")
-    case .never(let before, let after):
-        // As long after the change as it was meant to be.
-        let shown = String((written.clock + .seconds((after - before) * 60)).description.prefix(19))
-        let taken = shown.replacing("T", with: " ")
-        return (before, "the clocks go forward and skip \(text); using \(taken) instead")
-    case .twice(let first, let second):
-        let other = LocalCalendar.offsetText(second)
-        return (
-            first,
-            "\(text) occurs twice because the clocks go back; using the first; write \(other) after it for the second"
-        )
+        document.content = Data(bytes)
+        return document.normalized
     }
 }
 
@@ -247,7 +110,7 @@ struct JobSubmit: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let submission = Submission(options: options, accepted: accepted.all, allowInfeasible: allowInfeasible)
+        let submission = SubmitOptions(options: options, accepted: accepted.all, allowInfeasible: allowInfeasible)
         let files = try document.files(in: context)
         guard files.count == 1, let (file, source) = files.first else {
             let jobs = try await context.keepingConnection { try await submission.submitAll(files, in: $0) }
@@ -258,95 +121,6 @@ struct JobSubmit: GodwitCommand {
         guard wait else { return .success }
         let note = "godwit: job \(reply.name) goes on; follow it again with 'godwit job watch \(reply.id)'\n"
         return try await JobFollower(options: options, interruptNote: note).follow(reply.id, in: context)
-    }
-}
-
-/// Makes jobs of documents: for `job submit` and `run`.
-struct Submission {
-    var options: ClusterOptions
-    var accepted: [Difference] = []
-    var allowInfeasible = false
-    /// Called when all files are sent, and the job itself is next.
-    var willSubmit: () -> Void = {}
-
-    /// Submits one document; `outcome` says what became of it when it has problems.
-    func submit(
-        _ source: WireDocument,
-        as document: DocumentArgument,
-        outcome: String,
-        in context: CommandContext
-    ) async throws -> WireJobSubmitReply {
-        var request = WireJobSubmitRequest()
-        request.allowInfeasible = allowInfeasible
-        request.refuseMissing = true
-        // A submission that is sent again, to this agent or the next, must not make a second job.
-        var generator = SystemRandomNumberGenerator()
-        request.idempotencyKey = (0..<2).map { _ in
-            String(UInt64.random(in: .min ... .max, using: &generator), radix: 16)
-        }
-        .joined(separator: "-")
-        let submission = request
-        let reply = try await document.ask(
-            about: source,
-            outcome: outcome,
-            accepting: accepted,
-            enclosing: .content,
-            options: options,
-            in: context
-        ) { document in
-            var request = submission
-            request.document = document
-            willSubmit()
-            return try await submit(request, in: context)
-        }
-        if reply.id.isEmpty { throw refusal(reply) }
-        context.warn(reply.sizeWarning)
-        return reply
-    }
-
-    /// Sends the request, once more when the agent went away meanwhile: the key makes that harmless.
-    private func submit(
-        _ request: WireJobSubmitRequest,
-        in context: CommandContext
-    ) async throws -> WireJobSubmitReply {
-        var wasConnected = false
-        func attempt() async throws -> WireJobSubmitReply {
-            try await options.withConnection(in: context) {
-                wasConnected = true
-                return try await $0.call(.jobSubmit, request)
-            }
-        }
-        do {
-            do {
-                return try await attempt()
-            } catch let failure as CommandFailure where failure.status == .unreachable && wasConnected {
-                return try await attempt()
-            }
-        } catch let failure as CommandFailure {
-            if failure.problems.isEmpty, failure.status == .failure, !allowInfeasible,
-                await isInfeasible(request, in: context)
-            {
-                throw CommandFailure(.refused, failure.message)
-            }
-            throw failure
-        }
-    }
-
-    /// Whether the agent said no because the job is not possible: its failure has no code for that, its plan has.
-    private func isInfeasible(_ request: WireJobSubmitRequest, in context: CommandContext) async -> Bool {
-        var question = WireJobPlanRequest()
-        question.document = request.document
-        let plan = question
-        let reply = try? await options.withConnection(in: context) { try await $0.call(.jobPlan, plan) }
-        return reply?.admission.verdict == .infeasible
-    }
-
-    private func refusal(_ reply: WireJobSubmitReply) -> CommandFailure {
-        let sentence = withoutStop(oneLine(reply.admission.reason))
-        return CommandFailure(
-            .refused,
-            "job \(reply.name) was refused: \(sentence); relax the deadline, or submit it with --allow-infeasible"
-        )
     }
 }
 
@@ -369,7 +143,7 @@ struct JobPlan: GodwitCommand {
         let reply = try await document.ask(
             outcome: "there is nothing to plan",
             accepting: accepted.all,
-            enclosing: .digests,
+            attaching: .digests,
             options: options,
             in: context
         ) { document in

@@ -1,3 +1,4 @@
+import JobClient
 import ArgumentParser
 import ControlMessages
 import Methods

@@ -1,3 +1,5 @@
+import Reports
+import JobClient
 import ArgumentParser
 import JobModel
 import ControlMessages
@@ -68,7 +70,7 @@ struct RunCommand: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         // A --raw among the container's words is not ours.
-        try await Terminal.$isRaw.withValue(options.outputOptions.raw) {
+        try await RawText.$isEnabled.withValue(options.outputOptions.raw) {
             let (interruptions, receiver) = AsyncStream<ExitStatus>.makeStream()
             // Before the submission: a job that Ctrl-C overtakes is cancelled too.
             let reply = try await submit(in: context) { if !detach { context.divertInterrupt(receiver) } }
@@ -105,7 +107,7 @@ struct RunCommand: GodwitCommand {
             in: context
         )
         do {
-            return try await Submission(options: options, willSubmit: prepare).submit(
+            return try await SubmitOptions(options: options, willSubmit: prepare).submit(
                 source,
                 as: .only(source.name),
                 outcome: "",

@@ -1,3 +1,4 @@
+import JobClient
 import ArgumentParser
 import JobModel
 import ControlMessages
@@ -100,10 +101,13 @@ struct RunOptions: ParsableArguments {
         var job = Job(name: name ?? "run-\(Int.random(in: 100_000...999_999))", workingDirectory: workdir, user: user)
         job.arguments = command.isEmpty ? nil : command
         let isPath = image == "." || ["/", "./", "../"].contains(where: image.hasPrefix)
-        let isRoot = isPath && File.exists(image + "/") && !File.exists(image + "/oci-layout")
+        let isRoot = isPath && LocalFiles().isRootFolder(image)
         job.image = isRoot ? .rootFolder(image) : .named(image)
         job.mounts = try volume.map(Job.Mount.init)
-        for text in try envFile.flatMap({ try File.variables(in: $0, calledBy: "--env-file") }) + env {
+        let filed = try CommandFailure.translating {
+            try envFile.flatMap { try LocalFiles().variables(in: $0, namedBy: "--env-file") }
+        }
+        for text in filed + env {
             let key = String(text.prefix { $0 != "=" })
             job.env[key] = key == text ? context.environment(key) : String(text.dropFirst(key.count + 1))
         }

@@ -1,11 +1,10 @@
+import Reports
+import JobClient
 import ArgumentParser
 import JobModel
 import ControlMessages
-import ForeignJobs
-import FoundationEssentials
 import LinuxSystem
 import SwiftProtobuf
-import YAML
 
 // Several files and folders in one `job submit`.
 extension DocumentArgument {
@@ -34,16 +33,7 @@ extension DocumentArgument {
         if file == "-" || !File.exists(file + "/") {
             let source = try load(in: context)
             if arguments.isEmpty || Program.hasTerminator { return [(self, source)] }
-            let job = try translate(
-                source,
-                isExpected: false,
-                outcome: "nothing was submitted",
-                options: .parse([]),
-                // Only its kind is wanted.
-                supply: ClusterSupply(image: .rootFolder("/")),
-                in: context
-            )
-            if job?.isScript == true {
+            if try isScript(source, in: context) {
                 if let other = arguments.first(where: { Self.scriptEndings.contains(where: $0.hasSuffix) }) {
                     let note = "\(other) is an argument of \(file), not a job; submit several scripts by their folder"
                     context.diagnostics.write("godwit: \(oneLine(note))\n")
@@ -63,23 +53,10 @@ extension DocumentArgument {
             )
         }
         let others = paths.map { Self.only($0, like: self) }
-        return Self.joiningChronosJobs(try loaded + others.map { ($0, try $0.load(in: context)) })
-    }
-
-    /// Puts one JSON list in the place of Chronos jobs that are tied by `parents`; it becomes a workflow.
-    private static func joiningChronosJobs(_ files: [Loaded]) -> [Loaded] {
-        let texts = files.map { try? SavedText.read(Array($0.source.content)) }
-        let documents = texts.map { text in
-            text.flatMap { $0.first { !$0.isWhitespace } == "{" ? try? YAMLDocument.read(Array($0.utf8)) : nil }
+        loaded += try others.map { ($0, try $0.load(in: context)) }
+        return zip(loaded, WireDocument.joiningChronosJobs(loaded.map(\.source))).compactMap { original, joined in
+            joined.map { (original.file, $0) }
         }
-        var joined: [Loaded?] = files
-        for group in ForeignJob.chronosWorkflows(among: documents) {
-            var first = files[group[0]]
-            first.source.name = group.map { files[$0].source.name }.joined(separator: "+")
-            first.source.content = Data("[\(group.compactMap { texts[$0] }.joined(separator: ","))]".utf8)
-            for position in group { joined[position] = position == group[0] ? first : nil }
-        }
-        return joined.compactMap { $0 }
     }
 
     /// The job files of a folder by name, without those of its folders; any other path as it is.
@@ -101,7 +78,7 @@ extension DocumentArgument {
     }
 }
 
-extension Submission {
+extension SubmitOptions {
     /// Submits files in order and stops at the first that fails, since later ones may come `after` it.
     func submitAll(_ files: [DocumentArgument.Loaded], in context: CommandContext) async throws -> [WireJobSummary] {
         var jobs: [WireJobSummary] = []

@@ -1,3 +1,5 @@
+import Reports
+import JobClient
 import ArgumentParser
 import ControlMessages
 import Methods

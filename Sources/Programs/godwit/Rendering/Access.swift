@@ -1,3 +1,4 @@
+import Reports
 import ControlMessages
 
 extension Presentation {

@@ -1,3 +1,4 @@
+import Reports
 import ControlMessages
 
 // Checkpoints as `godwit checkpoint` shows them.

@@ -1,3 +1,4 @@
+import Reports
 import ControlMessages
 
 /// A document's problems, each with the offending line and a mark below the place.

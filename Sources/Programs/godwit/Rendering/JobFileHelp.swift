@@ -1,3 +1,4 @@
+import Reports
 import JobFile
 import JobModel
 

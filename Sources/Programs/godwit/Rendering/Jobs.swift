@@ -1,54 +1,6 @@
+import Reports
 import JobModel
 import ControlMessages
-
-extension WireJobSummary {
-    /// Whether the job has ended for ever.
-    var hasEnded: Bool { JobState(rawValue: state)?.isFinal ?? (endedUnixSeconds > 0) }
-    var hasDeadline: Bool { deadlineUnixSeconds > 0 }
-    /// Seconds between predicted end and deadline; nil unless both are known.
-    var slack: Double? { hasDeadline && predictedEndUnixSeconds > 0 ? slackSeconds : nil }
-    /// How many CPU seconds the job is ahead of its plan, negative when behind; nil without a plan.
-    var lead: Double? { hasDeadline && desiredCpuSeconds > 0 ? consumedCpuSeconds - desiredCpuSeconds : nil }
-
-    /// What the state means to a reader.
-    var stateTone: Presentation.Tone {
-        switch JobState(rawValue: state) {
-        case .running, .completed: halt.isEmpty ? .good : .warning
-        case .failed: .bad
-        case .checkpointing, .migrating, .restoring, .starting, .stopping: .notice
-        case .suspended, .queued: .warning
-        case .cancelled, nil: .faint
-        }
-    }
-
-    /// The condition in words.
-    var conditionText: String {
-        switch condition.lowercased() {
-        case "ontime": "on time"
-        case "atrisk": "at risk"
-        case "overprogress": "ahead"
-        case "underprogress": "behind"
-        default: condition
-        }
-    }
-
-    /// What the condition means to a reader.
-    var conditionTone: Presentation.Tone {
-        switch condition.lowercased() {
-        case "ontime", "met": .good
-        case "overprogress": .notice
-        case "underprogress": .warning
-        case "atrisk", "missed": .bad
-        default: .plain
-        }
-    }
-
-    /// Whether what the job uses is known: a container that runs has some memory.
-    var isMeasured: Bool { memoryBytes > 0 }
-
-    /// `3 of 10`, or nothing for a job that is not iterative.
-    var iterationText: String { totalIterations > 0 ? "\(completedIterations) of \(totalIterations)" : "" }
-}
 
 extension Presentation {
     /// Jobs as a table.
@@ -184,20 +136,6 @@ extension Presentation {
         return parts.joined(separator: dot)
     }
 
-    /// For example `31.0 s consumed, 29.1 s desired: 1.9 s ahead`.
-    func cpuTimeText(_ job: WireJobSummary) -> String {
-        let consumed = "\(length(job.consumedCpuSeconds)) consumed"
-        guard let lead = job.lead else { return consumed }
-        let standing =
-            abs(lead) < 0.05 ? "exactly on plan" : lead > 0 ? "\(length(lead)) ahead" : "\(length(-lead)) behind"
-        return "\(consumed), \(length(job.desiredCpuSeconds)) desired: \(standing)"
-    }
-
-    /// What a job is promised, and what it uses where that is known.
-    func allocationText(_ job: WireJobSummary) -> String {
-        "\(vcpus(job.allocationVcpus)) vCPUs" + (job.isMeasured ? ", \(vcpus(job.usageVcpus)) used" : "")
-    }
-
     private func resourceFields(_ reply: WireJobShowReply) -> FieldList {
         let job = reply.job
         var fields = FieldList()
@@ -265,17 +203,6 @@ extension Presentation {
                 let start = index == 0 ? paint(time, .faint) : String(repeating: " ", count: time.count)
                 return "  \(start)  \(part)"
             }
-        }
-    }
-
-    /// The verdict in one or two words.
-    func admissionWord(_ verdict: WireAdmission.Verdict) -> String {
-        switch verdict {
-        case .feasible: "on time"
-        case .feasibleAfterScaling: "on time after scaling out"
-        case .infeasible: "not possible"
-        case .bestEffort: "no deadline"
-        case .unspecified, .UNRECOGNIZED: "unknown"
         }
     }
 

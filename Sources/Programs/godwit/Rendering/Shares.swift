@@ -1,10 +1,6 @@
+import Reports
 import JobModel
 import ControlMessages
-
-extension WireJobSummary {
-    /// The state, or `held` or `paused`.
-    var stateText: String { halt.isEmpty || state == "unknown" ? state : halt }
-}
 
 extension Presentation {
     /// Accounts as a table.

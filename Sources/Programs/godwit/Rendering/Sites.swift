@@ -1,3 +1,4 @@
+import Reports
 import JobModel
 import ControlMessages
 import SwiftProtobuf

@@ -1,3 +1,5 @@
+import Reports
+
 /// Rows of aligned columns that fit the reader's width.
 struct Table {
     /// One column and what becomes of it on a narrow terminal.
@@ -23,7 +25,7 @@ struct Table {
             var text = text
             let isPlain = text.withUTF8 { unsafe $0.allSatisfy { $0 &- 0x20 < 0x5F } }
             self.text = isPlain ? text : printable(text)
-            width = isPlain ? text.utf8.count : godwit.columns(of: self.text)
+            width = isPlain ? text.utf8.count : Reports.columns(of: self.text)
             self.tone = tone
         }
 
@@ -55,7 +57,7 @@ struct Table {
             ?? columns.indices.filter { column in
                 !columns[column].isOptional || keepsEmpty || rows.contains { !$0[column].text.isEmpty }
             }
-        var natural = layout.widths ?? columns.map { godwit.columns(of: $0.title) }
+        var natural = layout.widths ?? columns.map { Reports.columns(of: $0.title) }
         for row in rows {
             for column in shown { natural[column] = max(natural[column], row[column].width) }
         }

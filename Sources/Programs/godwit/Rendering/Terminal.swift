@@ -1,15 +1,15 @@
+import Reports
 import JobModel
 
 /// What may reach a terminal.
 enum Terminal {
-    /// Whether the user said `--raw`.
-    @TaskLocal static var isRaw = false
-
     /// What the program puts into its own text; none of it can hide, move or ask anything.
     private static let ownSequences = Presentation.Tone.allCases.map(\.sequence) + [LiveScreen.restoration]
 
     /// The text with all other control characters escaped.
-    static func harmless(_ text: String) -> String { isRaw ? text : escapingControls(text, keeping: ownSequences) }
+    static func harmless(_ text: String) -> String {
+        RawText.isEnabled ? text : escapingControls(text, keeping: ownSequences)
+    }
 }
 
 /// Text that moves the cursor: its control sequences are literals of the source, all else is made harmless.
@@ -26,5 +26,50 @@ struct Drawing {
     /// Adds text between two control sequences.
     mutating func add(_ before: StaticString, _ text: String = "", _ after: StaticString = "") {
         self.text += "\(before)\(Terminal.harmless(text))\(after)"
+    }
+}
+
+extension Presentation.Tone {
+    /// Tells a terminal to write so from here on.
+    var sequence: String {
+        let code =
+            switch self {
+            case .plain: "0"
+            case .strong: "1"
+            case .faint: "2"
+            case .good: "32"
+            case .notice: "36"
+            case .warning: "33"
+            case .bad: "31"
+            }
+        return "\u{1B}[\(code)m"
+    }
+}
+
+extension Presentation {
+    /// The text with the colour of its tone.
+    func paint(_ text: String, _ tone: Tone) -> String {
+        guard usesColor, tone != .plain, !text.isEmpty else { return text }
+        return tone.sequence + text + Tone.plain.sequence
+    }
+
+    /// A bar of `width` columns whose `fraction` is filled.
+    func bar(_ fraction: Double, width: Int) -> String {
+        let part = fraction.isFinite ? min(max(fraction, 0), 1) : 0
+        guard usesUnicode else {
+            let full = Int((part * Double(width)).rounded())
+            return "[" + String(repeating: "#", count: full) + String(repeating: ".", count: width - full) + "]"
+        }
+        let eighths = Int((part * Double(width) * 8).rounded())
+        let partial = ["", "▏", "▎", "▍", "▌", "▋", "▊", "▉"][eighths % 8]
+        let used = eighths / 8 + (partial.isEmpty ? 0 : 1)
+        return String(repeating: "█", count: eighths / 8) + partial + String(repeating: "░", count: width - used)
+    }
+
+    /// A line of small columns, one for each value, scaled to `highest`; empty without Unicode.
+    func sparkline(_ values: some Sequence<Double>, highest: Double) -> String {
+        guard usesUnicode, highest > 0 else { return "" }
+        let steps = Array("▁▂▃▄▅▆▇█")
+        return String(values.map { steps[min(7, max(0, Int(($0 / highest * 7.999).rounded(.down))))] })
     }
 }

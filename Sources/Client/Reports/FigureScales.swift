@@ -135,19 +135,19 @@ struct MarkLayout {
 }
 
 /// The numbered sentences below the figure.
-struct StoryLegend {
+struct HistoryLegend {
     private let rows: [(number: Int, time: String, lines: [String], tone: Presentation.Tone)]
     private let top: Double
     private let timeWidth: Double
     private static let lineHeight = 17.0
 
-    init(steps: [StoryStep], top: Double, style: Presentation, origin: Double) {
+    init(steps: [HistoryStep], top: Double, style: Presentation, origin: Double) {
         self.top = top
         let times = steps.map { style.elapsed($0.time - origin) }
         timeWidth = times.reduce(0) { max($0, Double($1.count)) } * 12 * 0.62 + 14
         let room = Int((960 - 52 - timeWidth - 28) / (12 * 0.58))
         rows = zip(steps, times).enumerated().map { index, step in
-            (index + 1, step.1, wrapped(oneLine(step.0.sentence), to: room), StoryStep.tone(step.0.kind))
+            (index + 1, step.1, wrapped(oneLine(step.0.sentence), to: room), HistoryStep.tone(step.0.kind))
         }
     }
 

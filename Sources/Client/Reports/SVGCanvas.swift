@@ -135,7 +135,7 @@ struct SVGCanvas {
     private func escaped(_ text: String) -> String {
         var result = ""
         // XML has no way to write most control characters, whatever the user wants for the terminal.
-        for character in Terminal.$isRaw.withValue(false, operation: { printable(text) }) {
+        for character in RawText.$isEnabled.withValue(false, operation: { printable(text) }) {
             switch character {
             case "&": result += "&amp;"
             case "<": result += "&lt;"

@@ -5,12 +5,12 @@ import Methods
 import Transport
 
 /// Somebody with a connection to an agent, who submits jobs and asks about them.
-protocol JobClient: Sendable {
+protocol JobDriver: Sendable {
     var context: BenchmarkContext { get }
     var client: ControlClient { get }
 }
 
-extension JobClient {
+extension JobDriver {
     /// Submits a job that runs the benchmark's program and returns its identity.
     func submit(_ name: String, _ words: [String], root: String, more: String = "") async throws -> String {
         let command = ["/bench"] + words

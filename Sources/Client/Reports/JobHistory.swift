@@ -1,28 +1,57 @@
 import JobModel
-import ControlMessages
+package import ControlMessages
 import Methods
 
-/// One step of a job's story: a decision, or several of one kind told as one.
-struct StoryStep: Equatable {
+/// A job's history in sentences: what was asked, what happened, and how the job stands.
+package struct JobHistory {
+    /// Who submitted the job, when, and with which deadline.
+    package let opening: String
+    /// Oldest first.
+    package let steps: [HistoryStep]
+    /// Paragraphs on what the job consumed, and on its state or its end.
+    package private(set) var closing: [String]
+
+    /// With `includesAll`, no decision is left out or merged with others.
+    package init(_ reply: WireJobExplainReply, includesAll: Bool = false, style: Presentation) {
+        var job = reply.job
+        opening = style.opening(job)
+        steps =
+            includesAll
+            ? reply.decisions.map { HistoryStep(decisions: [$0], sentence: $0.sentence) }
+            : HistoryStep.steps(reply.decisions.filter { $0.matters(to: reply.job) }, style: style)
+        closing = [style.balance(reply)]
+        if includesAll, !reply.checkpointRule.isEmpty { closing.append(oneLine(reply.checkpointRule)) }
+        // The last step usually says why the job ended.
+        if steps.last.map({ oneLine($0.sentence) }) == oneLine(job.message) { job.message = "" }
+        closing.append(style.ending(job))
+        if !reply.cutOff.isEmpty, reply.cutOff != steps.last?.sentence { closing.append(oneLine(reply.cutOff)) }
+    }
+}
+
+/// One step of a job's history: a decision, or several of one kind told as one.
+package struct HistoryStep: Equatable {
     /// In the order in which they were taken; never empty.
     var decisions: [WireDecision]
-    var sentence: String
+    /// The message of the decision, or a summary of several.
+    package var sentence: String
 
     /// Seconds since 1970 of the first decision.
-    var time: Double { decisions.first?.timeUnixSeconds ?? 0 }
+    package var time: Double { decisions.first?.timeUnixSeconds ?? 0 }
     var endTime: Double { decisions.last?.timeUnixSeconds ?? 0 }
     var kind: String { decisions.first?.kind ?? "" }
+    /// What the step means to a reader.
+    package var tone: Presentation.Tone { Self.tone(kind) }
 
     /// Tells runs of more than three iterations or checkpoints as one step.
-    static func steps(_ decisions: [WireDecision], style: Presentation) -> [StoryStep] {
+    static func steps(_ decisions: [WireDecision], style: Presentation) -> [HistoryStep] {
         let joined = [Decision.Kind.iterationCompleted.rawValue, Decision.Kind.checkpointed.rawValue]
-        var steps: [StoryStep] = []
+        var steps: [HistoryStep] = []
         var run: [WireDecision] = []
         func endRun() {
             if run.count > 3 {
-                steps.append(StoryStep(decisions: run, sentence: summary(run, style)))
+                steps.append(HistoryStep(decisions: run, sentence: summary(run, style)))
             } else {
-                steps += run.map { StoryStep(decisions: [$0], sentence: $0.sentence) }
+                steps += run.map { HistoryStep(decisions: [$0], sentence: $0.sentence) }
             }
             run = []
         }
@@ -68,7 +97,7 @@ struct StoryStep: Equatable {
 
 extension WireDecision {
     /// Whether the policy changed an allocation, as opposed to a user.
-    var isPolicyResize: Bool { kind == Decision.Kind.resized.rawValue && numbers["previousVCPUs"] != nil }
+    package var isPolicyResize: Bool { kind == Decision.Kind.resized.rawValue && numbers["previousVCPUs"] != nil }
 
     /// Whether a user, or the node for it, changed the memory limit and nothing else.
     fileprivate var isOnlyMemoryLimit: Bool {
@@ -76,12 +105,12 @@ extension WireDecision {
             && numbers["heldVCPUs"] == nil
     }
 
-    /// Whether a reader of this job's story wants to know.
+    /// Whether a reader of this job's history wants to know.
     ///
-    /// How much CPU a job gets changes all the time, and the story ends with what it came to. How its memory came after
+    /// How much CPU a job gets changes all the time, and the history ends with what it came to. How its memory came after
     /// a restore is told by decisions without a generation. A job without a deadline was promised nothing at its
     /// admission.
-    func matters(to job: WireJobSummary) -> Bool {
+    package func matters(to job: WireJobSummary) -> Bool {
         switch Decision.Kind(rawValue: kind) {
         case .resized: !isPolicyResize
         case .restored: numbers["generation"] != nil
@@ -93,55 +122,8 @@ extension WireDecision {
 }
 
 extension Presentation {
-    /// A job's story in plain sentences: what was asked, what happened, how it stands.
-    ///
-    /// With `tellsAll` every decision stands by itself.
-    func story(_ reply: WireJobExplainReply, tellsAll: Bool = false) -> [String] {
-        let job = reply.job
-        // A story is read, so its lines are not endless even where nothing limits them.
-        let width = width ?? 100
-        var lines = [jobTitle(job), ""]
-        lines += wrapped(opening(job), to: width)
-        let steps =
-            tellsAll
-            ? reply.decisions.map { StoryStep(decisions: [$0], sentence: $0.sentence) }
-            : StoryStep.steps(reply.decisions.filter { $0.matters(to: job) }, style: self)
-        if !steps.isEmpty {
-            lines.append("")
-            let origin = job.submittedUnixSeconds
-            let relative = steps.map { elapsed($0.time - origin) }
-            let clocks = steps.map { clock($0.time) }
-            let relativeWidth = relative.reduce(0) { max($0, $1.count) }
-            let clockWidth = clocks.reduce(0) { max($0, $1.count) }
-            let margin = clockWidth + relativeWidth + 6
-            for (index, step) in steps.enumerated() {
-                let padding = String(repeating: " ", count: relativeWidth - relative[index].count)
-                let time = clocks[index] + String(repeating: " ", count: clockWidth - clocks[index].count)
-                let room = max(24, width - margin)
-                for (row, part) in wrapped(oneLine(step.sentence), to: room).enumerated() {
-                    let start =
-                        row == 0
-                        ? "  \(paint(time, .faint))  \(padding)\(paint(relative[index], .faint))  "
-                        : String(repeating: " ", count: margin)
-                    lines.append(start + paint(part, StoryStep.tone(step.kind)))
-                }
-            }
-        }
-        lines.append("")
-        lines += wrapped(balance(reply), to: width)
-        if tellsAll, !reply.checkpointRule.isEmpty { lines += wrapped(oneLine(reply.checkpointRule), to: width) }
-        // Why it ended is the last step most of the time.
-        var end = job
-        if steps.last.map({ oneLine($0.sentence) }) == oneLine(job.message) { end.message = "" }
-        lines += wrapped(ending(end), to: width)
-        if !reply.cutOff.isEmpty, reply.cutOff != steps.last?.sentence {
-            lines += wrapped(oneLine(reply.cutOff), to: width)
-        }
-        return lines
-    }
-
     /// Why a figure is not whole, and when it can be; empty when it is.
-    func missingSamples(_ reply: WireJobExplainReply) -> String {
+    package func missingSamples(_ reply: WireJobExplainReply) -> String {
         guard let last = reply.silentNodes.last else { return "" }
         let names = (reply.silentNodes.dropLast().map(printable).joined(separator: ", "), printable(last))
         let who = names.0.isEmpty ? names.1 : "\(names.0) and \(names.1)"
@@ -152,14 +134,14 @@ extension Presentation {
     }
 
     /// How long after the submission: `+41.2 s`, `+3 min 20 s`.
-    func elapsed(_ seconds: Double) -> String {
+    package func elapsed(_ seconds: Double) -> String {
         let size = abs(seconds)
         // In the first minutes decisions follow each other within a second.
         let text = size < 99.95 ? "\(size.text(decimals: 1)) s" : length(size)
         return size < 0.05 ? "+0 s" : "\(seconds < 0 ? "-" : "+")\(text)"
     }
 
-    private func opening(_ job: WireJobSummary) -> String {
+    fileprivate func opening(_ job: WireJobSummary) -> String {
         let who = job.user.isEmpty ? "" : " by \(printable(job.user))"
         let what = job.kind.isEmpty ? "Job" : "\(job.kind == "iterative" ? "Iterative" : "Batch") job"
         var text = "\(what) \(printable(job.name)) (\(printable(job.id))) was submitted\(who) at "
@@ -174,8 +156,9 @@ extension Presentation {
     }
 
     /// What the samples add up to.
-    private func balance(_ reply: WireJobExplainReply) -> String {
+    fileprivate func balance(_ reply: WireJobExplainReply) -> String {
         let job = reply.job
+        /// The message of the decision, or a summary of several.
         var sentences = ["It has consumed \(length(job.consumedCpuSeconds)) of CPU time"]
         if let lead = job.lead, !job.hasEnded {
             sentences[0] +=
@@ -215,7 +198,7 @@ extension Presentation {
     }
 
     /// How it stands now, or how it ended.
-    func ending(_ job: WireJobSummary) -> String {
+    package func ending(_ job: WireJobSummary) -> String {
         if job.hasEnded {
             let end = job.endedUnixSeconds
             var text = "It \(job.state == "cancelled" ? "was cancelled" : job.state) at \(moment(end))"
@@ -243,9 +226,9 @@ extension Presentation {
     }
 }
 
-extension StoryStep {
+extension HistoryStep {
     /// What a kind of decision means to a reader.
-    static func tone(_ kind: String) -> Presentation.Tone {
+    package static func tone(_ kind: String) -> Presentation.Tone {
         switch Decision.Kind(rawValue: kind) {
         case .failed, .refused, .deadlineMissed, .deadlineAtRisk: .bad
         case .warned, .retried, .restarted: .warning

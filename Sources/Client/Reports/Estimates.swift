@@ -1,14 +1,14 @@
-import ControlMessages
+package import ControlMessages
 
 extension Presentation {
     /// For a table: `in 5 min`, `~ in 2 h`; empty for a job that does not stand in line.
-    func startCell(_ estimate: WireEstimate) -> String {
+    package func startCell(_ estimate: WireEstimate) -> String {
         guard estimate.startUnixSeconds > 0 else { return estimate.position > 0 ? unknown : "" }
         return (estimate.isRough ? "~ " : "") + distance(to: max(now, estimate.startUnixSeconds))
     }
 
     /// For example `position 3, expected to start at 12:00:05 (in 5 min)`; empty without a position.
-    func estimateText(_ estimate: WireEstimate) -> String {
+    package func estimateText(_ estimate: WireEstimate) -> String {
         guard estimate.position > 0 else { return "" }
         // Run times of ten years add up to more than a calendar holds.
         let start = min(max(now, estimate.startUnixSeconds), 9e9)
@@ -16,15 +16,5 @@ extension Presentation {
         let by = estimate.overtakenBy.map(printable).joined(separator: ", ")
         return "position \(estimate.position), \(estimate.startUnixSeconds > 0 ? when : "with no start in sight")"
             + (by.isEmpty ? "" : "; overtaken by \(by)")
-    }
-}
-
-extension WireJobSummary {
-    /// What a list says at the end of its row.
-    var note: String {
-        // First, because a narrow table cuts the note.
-        if state == "completed", !outputWarning.isEmpty { return "Warning: \(outputWarning)" }
-        return estimate.overtakenBy.isEmpty
-            ? message : "Overtaken by \(estimate.overtakenBy.joined(separator: ", ")). \(message)"
     }
 }

@@ -1,14 +1,14 @@
-import ControlMessages
+package import ControlMessages
 
 /// Whether the cluster can decide and act, and what to do when it cannot: drawn from the numbers that an agent tells.
-struct ClusterVerdict {
+package struct ClusterVerdict {
     /// How it is, in a few words.
-    var summary: String
-    var tone: Presentation.Tone
+    package var summary: String
+    package var tone: Presentation.Tone
     /// What is wrong, worst first; each with the remedy.
-    var problems: [String]
+    package var problems: [String]
 
-    init(_ reply: WireStatusReply, _ style: Presentation) {
+    package init(_ reply: WireStatusReply, _ style: Presentation) {
         let health = reply.health
         problems = []
         let majority = health.voterCount / 2 + 1
@@ -110,7 +110,7 @@ struct ClusterVerdict {
     }
 
     /// `2 of 3 answer, none may fail`.
-    static func voters(_ health: WireClusterHealth) -> String {
+    package static func voters(_ health: WireClusterHealth) -> String {
         let majority = health.voterCount / 2 + 1
         let answering =
             "\(health.votersAnswering) of \(health.voterCount) \(health.votersAnswering == 1 ? "answers" : "answer")"
@@ -125,7 +125,7 @@ struct ClusterVerdict {
     }
 
     /// `5: 3 alive, 1 draining, 1 lost`.
-    static func nodes(_ count: UInt32, _ health: WireClusterHealth) -> String {
+    package static func nodes(_ count: UInt32, _ health: WireClusterHealth) -> String {
         let parts: [(Int, String)] = [
             (Int(health.nodesAlive), "alive"), (health.joiningNodes.count, "joining"),
             (health.cordonedNodes.count, "cordoned"), (health.drainingNodes.count, "draining"),

@@ -1,14 +1,16 @@
 import JobModel
-import ControlMessages
+package import ControlMessages
 
-/// A job's story as a drawing: CPU time against the plan above, allocation and usage below, decisions between them.
+/// A job's history as a drawing: CPU time against the plan above, allocation and usage below, decisions between them.
 ///
 /// The result is one SVG 1.1 document without references to anything else. It has its own background, so that it can be
 /// read on any page, and turns dark where the reader prefers that.
-struct Figure {
+package struct Figure {
     /// The job, its samples and its decisions.
     var reply: WireJobExplainReply
     var style: Presentation
+
+    package init(reply: WireJobExplainReply, style: Presentation) { (self.reply, self.style) = (reply, style) }
 
     // All lengths are in pixels of the drawing.
     private static let width = 960.0
@@ -24,14 +26,14 @@ struct Figure {
     private static let characterWidth = 0.62
 
     /// The document.
-    func svg() -> String {
+    package func svg() -> String {
         let scale = TimeScale(reply: reply, now: style.now, left: Self.left, right: Self.right)
         let steps = visibleSteps()
         let marks = MarkLayout(times: steps.map(\.time), scale: scale, spacing: Self.markRadius * 2 + 2)
         let laneTop = Self.upperTop + Self.upperHeight + 10
         let lowerTop = laneTop + Double(max(1, marks.laneCount)) * Self.laneHeight + 8
         let lowerBottom = lowerTop + Self.lowerHeight
-        let legend = StoryLegend(steps: steps, top: lowerBottom + 72, style: style, origin: scale.origin)
+        let legend = HistoryLegend(steps: steps, top: lowerBottom + 72, style: style, origin: scale.origin)
 
         var canvas = SVGCanvas(
             width: Self.width,
@@ -71,8 +73,8 @@ struct Figure {
     }
 
     /// At most 40 steps: a legend longer than that is not read.
-    private func visibleSteps() -> [StoryStep] {
-        let steps = StoryStep.steps(reply.decisions.filter { $0.matters(to: reply.job) }, style: style.plain)
+    private func visibleSteps() -> [HistoryStep] {
+        let steps = HistoryStep.steps(reply.decisions.filter { $0.matters(to: reply.job) }, style: style.plain)
         guard steps.count > 40 else { return steps }
         let quiet: Set = [Decision.Kind.resized.rawValue, Decision.Kind.iterationCompleted.rawValue]
         let telling = steps.filter { !quiet.contains($0.kind) }
@@ -259,7 +261,7 @@ struct Figure {
 
     private func drawMarks(
         _ canvas: inout SVGCanvas,
-        steps: [StoryStep],
+        steps: [HistoryStep],
         marks: MarkLayout,
         laneTop: Double,
         lowerTop: Double,
@@ -290,24 +292,12 @@ private enum FigureTone: String {
 
     init(_ kind: String) {
         self =
-            switch StoryStep.tone(kind) {
+            switch HistoryStep.tone(kind) {
             case .good: .good
             case .notice: .notice
             case .warning: .warning
             case .bad: .bad
             case .plain, .strong, .faint: .plain
             }
-    }
-}
-
-extension Presentation {
-    /// The same reader, without colours, widths and distances from now: for texts that are looked at later.
-    var plain: Presentation {
-        var copy = self
-        copy.usesColor = false
-        copy.usesUnicode = true
-        copy.width = nil
-        copy.tellsDistances = false
-        return copy
     }
 }

@@ -1,0 +1,86 @@
+import ClusterModel
+package import Methods
+import SwiftProtobuf
+package import Transport
+
+/// A connection to an agent, as a front end provides it.
+///
+/// Refusals and failures of the connection are thrown as an ``AgentFailure``.
+package protocol AgentConnection: Sendable {
+    /// Whom the agent takes the caller for; nil with the certificate of a node.
+    var user: String? { get }
+
+    /// Calls a method that answers once.
+    func call<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) async throws -> Reply
+
+    /// Hands over each reply until there are no more or `receive` returns false.
+    func follow<Request, Reply>(
+        _ method: Method<Request, Reply>,
+        _ request: Request,
+        while receive: (Reply) throws -> Bool
+    ) async throws
+
+    /// Begins a call that streams both ways; what it gives throws `RPCFailure`.
+    func exchange<Request, Reply>(
+        _ method: Method<Request, Reply>,
+        _ request: Request
+    ) throws -> RPCExchange<Request, Reply>
+
+    /// Ends the connection; nothing may be asked after it.
+    func close() async
+}
+
+extension AgentConnection {
+    /// Hands the connection over, and closes it whatever happens.
+    package func closing<Value>(after body: (any AgentConnection) async throws -> Value) async throws -> Value {
+        do {
+            let value = try await body(self)
+            await close()
+            return value
+        } catch {
+            await close()
+            throw error
+        }
+    }
+
+    /// Calls a method with an empty request.
+    package func call<Request, Reply>(_ method: Method<Request, Reply>) async throws -> Reply {
+        try await call(method, Request())
+    }
+
+    /// Hands over each reply until there are no more.
+    package func stream<Request, Reply>(
+        _ method: Method<Request, Reply>,
+        _ request: Request,
+        receive: (Reply) throws -> Void
+    ) async throws {
+        try await follow(method, request) { reply in
+            try receive(reply)
+            return true
+        }
+    }
+}
+
+/// The error type of a front end's connections; a submission inspects it and passes it on.
+package protocol AgentFailure: Error {
+    /// One line for people.
+    var message: String { get set }
+    /// Its code and details.
+    var rpcFailure: RPCFailure { get }
+}
+
+extension RPCFailure: AgentFailure {
+    package var rpcFailure: RPCFailure { self }
+}
+
+extension AgentFailure {
+    /// Whether the agent answered and refused: it is too old for the call, or the user lacks the role.
+    var isRefusal: Bool { ![.notFound, .unavailable, .deadlineExceeded].contains(rpcFailure.code) }
+}
+
+extension RPCFailure {
+    /// A mistake that was found before anything was sent.
+    static func local(_ message: String, problems: [DocumentProblem] = []) -> Self {
+        Self(.invalid, message, problems: problems, wasNotBegun: true)
+    }
+}

@@ -1,0 +1,159 @@
+package import ControlMessages
+package import ForeignJobs
+import FoundationEssentials
+import JobModel
+import Transport
+import YAML
+
+/// What a submitter adds to a file of another system.
+package struct Conversion: Sendable {
+    /// The file's path; nil when it came as a text or on standard input.
+    package var file: String?
+    /// Replaces the file's image: a reference, or a path that starts with `/` or `.`.
+    package var image: String?
+    /// The folders that stand for volumes, by the volumes' names; absolute, or from the submitter's folder.
+    package var volumes: [String: String] = [:]
+    /// Options of `sbatch`; each text is split as a shell would.
+    package var sbatchOptions: [String] = []
+    /// The same for `qsub`.
+    package var qsubOptions: [String] = []
+    /// For a script.
+    package var arguments: [String] = []
+    /// The ways in which the job may differ from the original.
+    package var accepted: [Difference] = []
+
+    package init() {}
+
+    /// The first option that is given, as the subject of a message.
+    var givenOption: String? {
+        [
+            ("--image is", image != nil), ("--volume is", !volumes.isEmpty), ("--sbatch is", !sbatchOptions.isEmpty),
+            ("--qsub is", !qsubOptions.isEmpty), ("further arguments are", !arguments.isEmpty),
+        ].first(where: \.1)?.0
+    }
+
+    /// Converts a file for printing, without asking a cluster; nil when it is of no other system.
+    package func printableJob(_ source: WireDocument, by submitter: SubmitterContext) throws -> ForeignJob? {
+        try job(source, by: submitter, supply: ClusterSupply(), isExpected: true, isPrinted: true)
+    }
+
+    /// Whether the file is a script of Slurm or PBS, which takes arguments.
+    package func isScript(_ source: WireDocument, by submitter: SubmitterContext) throws -> Bool {
+        try job(source, by: submitter, supply: ClusterSupply(image: .rootFolder("/")), isExpected: false)?.isScript
+            == true
+    }
+
+    /// The file as a job of Godwit; nil when it is of no other system.
+    ///
+    /// What cannot be parsed at all is left to the agent, unless another system's file `isExpected`.
+    func job(
+        _ source: WireDocument,
+        by context: SubmitterContext,
+        supply: ClusterSupply,
+        isExpected: Bool,
+        isPrinted: Bool = false
+    ) throws -> ForeignJob? {
+        let bytes = Array(source.content)
+        do throws(DocumentProblems) {
+            if let text = ForeignJob.text(ofScript: bytes) ?? (try? SavedText.read(bytes)) {
+                var submitter = submitter(of: source, context)
+                (submitter.defaultImage, submitter.openFolders) = (supply.image, supply.openFolders)
+                (submitter.secretNames, submitter.allowedFolders) = (supply.secretNames, supply.allowedFolders)
+                (submitter.bytes, submitter.isPrinted) = (bytes, isPrinted)
+                if let job = try ForeignJob(text: text, by: submitter, reader: Self.readYAML) { return job }
+            }
+            if isExpected { _ = try YAMLDocument.read(bytes) }
+            return nil
+        } catch {
+            throw SubmissionFailure.invalidDocument(source, .local(error.description, problems: error.problems))
+        }
+    }
+
+    private static func readYAML(_ text: String) throws(DocumentProblems) -> DocumentNode {
+        try YAMLDocument.read(Array(text.utf8))
+    }
+
+    private func submitter(of source: WireDocument, _ context: SubmitterContext) -> Submitter {
+        let (files, folder) = (context.files, context.folder ?? source.workingDirectory)
+        func absolute(_ path: String) -> String { path.hasPrefix("/") ? path : folder + "/" + path }
+        var submitter = Submitter()
+        submitter.fileName = file.map { String($0.split(separator: "/").last ?? "") } ?? "script"
+        (submitter.fileFolder, submitter.isStandardInput) = (source.workingDirectory, file == nil)
+        (submitter.folder, submitter.arguments, submitter.umask) = (folder, arguments, context.umask)
+        (submitter.sbatchOptions, submitter.qsubOptions) = (sbatchOptions, qsubOptions)
+        (submitter.environment, submitter.environmentNames) = (context.environment, context.environmentNames)
+        (submitter.user, submitter.userName, submitter.host) = (context.user, context.userName, context.host)
+        // Scripts compute with it, some in 32 bits.
+        submitter.number = .random(in: 100_000_000..<1_000_000_000)
+        submitter.hasEnvironmentFile = files.exists(source.workingDirectory + "/.env")
+        submitter.file = { try? files.read($0) }
+        submitter.files.names = { files.names(in: $0) }
+        submitter.files.isFolder = { files.isFolder($0 + "/") }
+        submitter.files.link = { files.link(at: $0) }
+        submitter.files.stamp = { files.status($0)?.stamp }
+        submitter.volumes = volumes.mapValues(absolute)
+        submitter.image = image.map { text in
+            guard text == "." || ["/", "./", "../"].contains(where: { text.hasPrefix($0) }) else { return .named(text) }
+            let path = absolute(text)
+            return files.isRootFolder(path) ? .rootFolder(path) : .named(path)
+        }
+        return submitter
+    }
+}
+
+/// What a cluster adds to a file of another system.
+struct ClusterSupply {
+    /// For a file that names none.
+    var image: Submitter.Image?
+    /// What the user's jobs see among the node's own programs.
+    var openFolders: [String] = []
+    /// What the user may mount; nil when anything.
+    var allowedFolders: [(path: String, isWritable: Bool)]?
+    /// Those of the user.
+    var secretNames: [String] = []
+}
+
+extension ClusterSupply {
+    init(_ access: WireAccessReply, user: String?) {
+        let paths = access.paths.filter { $0.user.isEmpty || $0.user == user }
+        openFolders = paths.map(\.path).filter { $0 != "/" }
+        // Without a Unix user, only administrators can mount folders at all, and they may mount any.
+        if access.closedGates.contains("paths"), access.accounts.contains(where: { $0.user == user }) {
+            allowedFolders = paths.map { ($0.path, $0.isWritable) }
+        }
+        if access.runsOnNodes { image = .rootFolder("/") }
+        guard case let text = access.defaultImage, !text.isEmpty else { return }
+        image = text.hasSuffix("/") ? .rootFolder(text) : .named(text)
+    }
+}
+
+extension WireDocument {
+    /// The same with its content as plain UTF-8, which agents of every release read.
+    ///
+    /// A script keeps its bytes, and what is no text is left for the agent to refuse.
+    package var normalized: Self {
+        let bytes = Array(content)
+        guard ForeignJob.text(ofScript: bytes) == nil, let text = try? SavedText.read(bytes) else { return self }
+        var document = self
+        document.content = Data(text.utf8)
+        return document
+    }
+
+    /// Joins Chronos jobs that are tied by `parents` into a JSON list, which becomes a workflow.
+    ///
+    /// The list takes the position of the first of them; the positions of the others are nil.
+    package static func joiningChronosJobs(_ sources: [Self]) -> [Self?] {
+        let texts = sources.map { try? SavedText.read(Array($0.content)) }
+        let documents = texts.map { text in
+            text.flatMap { $0.first { !$0.isWhitespace } == "{" ? try? YAMLDocument.read(Array($0.utf8)) : nil }
+        }
+        var joined: [Self?] = sources
+        for group in ForeignJob.chronosWorkflows(among: documents) {
+            var first = sources[group[0]]
+            first.name = group.map { sources[$0].name }.joined(separator: "+")
+            first.content = Data("[\(group.compactMap { texts[$0] }.joined(separator: ","))]".utf8)
+            for position in group { joined[position] = position == group[0] ? first : nil }
+        }
+        return joined
+    }
+}

@@ -1,0 +1,48 @@
+import JobModel
+import Reports
+
+/// The document with the calendar's zone behind its deadline, and what is odd about that moment, if anything is; nil
+/// when that is not what the agent complains about.
+func withTimeZone(
+    _ content: [UInt8],
+    _ problems: [DocumentProblem],
+    _ calendar: LocalCalendar
+) -> (content: [UInt8], remark: String)? {
+    guard let problem = problems.first(where: { $0.path == "objective.deadline" }) else { return nil }
+    var lines = String(decoding: content, as: UTF8.self).split(separator: "\n", omittingEmptySubsequences: false)
+    let (line, column) = (problem.place.line - 1, problem.place.column - 1)
+    guard lines.indices.contains(line), column >= 0 else { return nil }
+    let start = lines[line].prefix(column)
+    let quote = lines[line].dropFirst(column).prefix { "\"'".contains($0) }
+    let rest = lines[line].dropFirst(column + quote.count)
+    // All that is written there: half of a moment is another one.
+    var text = rest.prefix { character in quote.isEmpty ? !"#,]}".contains(character) : character != quote.first }
+    while text.last == " " { text.removeLast() }
+    guard let written = WrittenMoment(text: String(text)) else { return nil }
+    let (minutes, remark) =
+        written.offset.map { (Int($0 / 60), "") }
+        ?? offset(of: written, calendar.reading(ofClock: written.clock.seconds))
+    let moment = written.text + LocalCalendar.offsetText(minutes)
+    guard moment != text else { return nil }
+    lines[line] = start + quote + moment + rest.dropFirst(text.count)
+    return (Array(lines.joined(separator: "\n").utf8), remark)
+}
+
+/// Minutes east of Greenwich for a moment without a zone, and what its author should know of it.
+func offset(of written: WrittenMoment, _ reading: LocalCalendar.ClockReading) -> (minutes: Int, remark: String) {
+    let text = written.text.replacing("T", with: " ")
+    switch reading {
+    case .once(let minutes): return (minutes, "")
+    case .never(let before, let after):
+        // As long after the change as it was meant to be.
+        let shown = String((written.clock + .seconds((after - before) * 60)).description.prefix(19))
+        let taken = shown.replacing("T", with: " ")
+        return (before, "the clocks go forward and skip \(text); using \(taken) instead")
+    case .twice(let first, let second):
+        let other = LocalCalendar.offsetText(second)
+        return (
+            first,
+            "\(text) occurs twice because the clocks go back; using the first; write \(other) after it for the second"
+        )
+    }
+}

@@ -1,0 +1,101 @@
+import JobFile
+import JobModel
+import ControlMessages
+import FoundationEssentials
+import Methods
+import SwiftProtobuf
+import Transport
+import YAML
+
+/// How much of a job's files an agent needs.
+package enum Attachments {
+    /// Only environment files.
+    case variables
+    /// Also the digests of the others.
+    case digests
+    /// And their content.
+    case content
+}
+
+/// Adds to a document the submitter's files that its jobs name.
+final class FileAttacher {
+    private let extent: Attachments
+    private let submission: Submission
+    /// A document may be sent several times.
+    private var known: [String: WireEnclosure?] = [:]
+
+    private var files: any SubmitterFiles { submission.submitter.files }
+
+    init(_ extent: Attachments, for submission: Submission) { (self.extent, self.submission) = (extent, submission) }
+
+    /// What is wrong with the document itself is left to the agent.
+    func attach(to document: WireDocument) async throws -> WireDocument {
+        var (document, seen) = (document, Set<String>())
+        for job in jobs(of: document) {
+            for (need, path) in job.needs where extent != .variables || need == .variables {
+                let digests = (job.files.inputs ?? []).filter { $0.source == .upload(path: path) }.map(\.digest)
+                // What was sent before needs no file here.
+                if need == .image
+                    ? job.files.imageDigest != nil : need == .input && !digests.contains(nil) && !files.exists(path)
+                {
+                    continue
+                }
+                let key = "\(need) \(path)"
+                if known[key] == nil { known[key] = .some(try await attachment(need, path)) }
+                guard case let attachment?? = known[key] else { continue }
+                if need == .input, digests.contains(where: { $0 ?? attachment.sha256 != attachment.sha256 }) {
+                    throw RPCFailure.local(
+                        "the SHA-256 of \(path) is \(attachment.sha256); correct or remove its `sha256`"
+                    )
+                }
+                if seen.insert(key).inserted { document.enclosures.append(attachment) }
+            }
+        }
+        return document
+    }
+
+    private func jobs(of document: WireDocument) -> [JobSpecification] {
+        let (folder, now) = (document.workingDirectory, Timestamp(seconds: submission.now()))
+        guard let root = try? YAMLDocument.read(Array(document.content)) else { return [] }
+        if let workflow = try? Workflow(root, folder: folder, now: now) { return workflow.jobs }
+        return (try? JobSpecificationParser.parse(root, folder: folder, now: now)).map { [$0] } ?? []
+    }
+
+    private func attachment(_ need: JobSpecification.Need, _ path: String) async throws -> WireEnclosure? {
+        var attachment = WireEnclosure()
+        attachment.path = path
+        switch need {
+        case .variables:
+            attachment.need = .variables
+            for line in try files.variables(in: path, namedBy: "envFile") {
+                let name = String(line.prefix { $0 != "=" })
+                attachment.variables[name] =
+                    name == line ? submission.submitter.environment(name) : String(line.dropFirst(name.count + 1))
+            }
+            return attachment
+        case .image:
+            guard try await isLacking(image: path) else { return nil }
+            attachment.need = .image
+        case .input: attachment.need = .input
+        }
+        guard let status = files.status(path), status.kind != .other else {
+            throw RPCFailure.local(
+                "there is no file or folder \(path) on this machine; correct `from`, or mount one of the node"
+            )
+        }
+        (attachment.isFolder, attachment.isExecutable) = (status.kind == .folder, status.isExecutable)
+        var upload = Upload(path: path, isFolder: status.kind == .folder, files: files)
+        try await submission.whileReading(path) { try await upload.measure() }
+        attachment.sha256 = upload.digest
+        if extent == .content { try await upload.send(for: submission) }
+        return attachment
+    }
+
+    /// Whether the submitter has an image that the leader lacks; an older leader takes none.
+    private func isLacking(image path: String) async throws -> Bool {
+        guard files.exists(path), !files.isRootFolder(path) else { return false }
+        return try await submission.unlessRefused {
+            try await !$0.call(.imageFind, .with { $0.path = path }).isOnNode
+        } ?? false
+    }
+}

@@ -1,0 +1,96 @@
+import ClusterModel
+import Transport
+import ControlMessages
+import ForeignJobs
+import FoundationEssentials
+import Methods
+
+// Files of other systems.
+extension Submission {
+    /// How often another submission may be quicker to take the next name.
+    private static let attemptLimit = 100
+
+    /// The converted file, for which the cluster is asked only when necessary; nil when it is of no other system.
+    func foreignJob() async throws -> ForeignJob? {
+        var supply = ClusterSupply()
+        func converted() throws -> ForeignJob? {
+            try conversion.job(source, by: submitter, supply: supply, isExpected: conversion.givenOption != nil)
+        }
+        var job: ForeignJob?
+        var needsAccess = conversion.image == "/"
+        do { if !needsAccess { job = try converted() } } catch SubmissionFailure.invalidDocument(_, let failure)
+            where conversion.image == nil
+            && failure.problems.map({ $0.path == "image" && $0.place.line == 0 }) == [true]
+        {
+            needsAccess = true
+        }
+        // An older agent has neither a default image nor secrets, and a user who may only plan has no secrets.
+        if needsAccess || job?.needsAllowedFolders == true {
+            supply = try await unlessRefused { ClusterSupply(try await $0.call(.accessShow), user: $0.user) } ?? supply
+            job = try converted()
+        }
+        guard job?.needsSecretNames == true else { return job }
+        supply.secretNames = try await unlessRefused { try await $0.call(.secretList).secrets.map(\.name) } ?? []
+        return try converted()
+    }
+
+    /// Reports the remarks and, if all differences are accepted, asks about the job under the first free name.
+    func ask<Reply>(about job: ForeignJob, _ question: (WireDocument) async throws -> Reply) async throws -> Reply {
+        report(.remarks(job.remarks))
+        let differences = job.differences(beyond: conversion.accepted)
+        guard differences.isEmpty else {
+            throw SubmissionFailure.differs(job.kind, accept: conversion.accepted + differences)
+        }
+        var taken = job.isScheduled ? [] : try await takenNames()
+        var (leftOut, attemptCount) = (Set<String>(), 0)
+        while true {
+            let name = job.name(beside: taken)
+            var document = source
+            document.name += " (converted)"
+            document.content = Data(job.text(named: name, without: leftOut).utf8)
+            do { return try await question(document) } catch let error as any AgentFailure {
+                let failure = error.rpcFailure
+                attemptCount += 1
+                if failure.reason.code == .nameTaken, !job.isScheduled, attemptCount < Self.attemptLimit {
+                    taken.insert(name)
+                } else if failure.reason.code == .notifyForbidden,
+                    leftOut.insert("notify").inserted
+                {
+                    report(.remarks([Remark(note: "no mail is sent: administrators do not allow its address here")]))
+                } else if Self.needsUpgrade(failure), leftOut.isDisjoint(with: ForeignJob.newerKeys) {
+                    leftOut.formUnion(ForeignJob.newerKeys)
+                    let note =
+                        "until all nodes are upgraded, the time limit kills a job without a grace, a cancellation "
+                        + "signals only its first process, and it may get fewer CPUs than it asks for"
+                    report(.remarks([Remark(note: note)]))
+                } else if failure.code == .forbidden, job.isScript, job.has("user"), leftOut.insert("user").inserted {
+                    // Where administrators gave the user an account, the script runs as that, whatever its number.
+                    continue
+                } else {
+                    throw error.located(in: document)
+                }
+            }
+        }
+    }
+
+    /// Whether the agent, or another node of its cluster, is too old for a key.
+    private static func needsUpgrade(_ failure: RPCFailure) -> Bool {
+        failure.problems.contains { ForeignJob.newerKeys.contains($0.path) }
+            || failure.reason.code == .upgradeNeeded
+    }
+
+    /// The names of the jobs that have not ended; none for a user who may not list them.
+    private func takenNames() async throws -> Set<String> {
+        try await withConnection { connection in
+            var names: Set<String> = []
+            do {
+                try await WireJobListRequest().forEachPage {
+                    try await connection.call(.jobList, $0)
+                } _: { page in
+                    names.formUnion(page.jobs.map(\.name))
+                }
+            } catch let failure as any AgentFailure where failure.rpcFailure.code == .forbidden {}
+            return names
+        }
+    }
+}

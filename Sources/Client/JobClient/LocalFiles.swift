@@ -1,0 +1,98 @@
+import Glibc
+package import LinuxSystem
+import Transport
+
+/// The files of this machine, read with the permissions of the process.
+package struct LocalFiles: SubmitterFiles {
+    /// The largest job document, as proto/control.proto promises.
+    package static let documentLimitBytes = 1 << 20
+
+    package init() {}
+
+    package func read(_ path: String) throws -> [UInt8] { try Self.read(path, limit: Self.documentLimitBytes) }
+
+    package func names(in folder: String) -> [String] { (try? FileSystem.list(folder)) ?? [] }
+
+    package func status(_ path: String) -> FileStatus? {
+        var status = stat()
+        guard unsafe stat(path, &status) == 0 else { return nil }
+        let type = status.st_mode & S_IFMT
+        return FileStatus(
+            kind: type == S_IFREG ? .file : type == S_IFDIR ? .folder : .other,
+            isExecutable: status.st_mode & 0o100 != 0,
+            stamp: "\(status.st_mtim.tv_sec).\(status.st_size)"
+        )
+    }
+
+    package func link(at path: String) -> (text: String, destination: String)? {
+        guard let text = FileSystem.linkTarget(path), let resolved = unsafe realpath(path, nil) else { return nil }
+        defer { unsafe free(resolved) }
+        return (text, unsafe String(cString: resolved))
+    }
+
+    package func stream(
+        _ path: String,
+        isFolder: Bool,
+        from offset: UInt64,
+        _ take: ([UInt8]) async throws -> Void
+    ) async throws {
+        do {
+            guard isFolder else {
+                let file = try OwnedDescriptor(opening: path, O_RDONLY)
+                try file.seek(to: Int64(clamping: offset))
+                while case let bytes = try file.read(upTo: 256 << 10), !bytes.isEmpty { try await take(bytes) }
+                return
+            }
+            // The same folder must give the same bytes.
+            let words = ["--create", "--format=gnu", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"]
+            let tar = try AttachedProgram(ProgramCommand("tar", words + ["--file", "-", "--directory", path, "."]))
+            defer { tar.kill() }
+            let complaint = Task(name: "upload.errors") { await tar.errors?.lastWords() ?? "" }
+            var skipped = Int(clamping: offset)
+            while let bytes = await tar.output.read() {
+                if bytes.count > skipped { try await take(Array(bytes.dropFirst(skipped))) }
+                skipped = max(0, skipped - bytes.count)
+            }
+            guard await tar.status() == 0 else {
+                throw RPCFailure.local("cannot read all of \(path): \(await complaint.value)")
+            }
+        } catch let error as SystemError { throw RPCFailure.local("\(error)") }
+    }
+
+    /// Reads a file of at most `limit` bytes.
+    package static func read(_ path: String, limit: Int) throws -> [UInt8] {
+        let descriptor = unsafe open(path, O_RDONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw RPCFailure.local("cannot open \(path): \(reason())") }
+        defer { close(descriptor) }
+        return try read(descriptor: descriptor, name: path, limit: limit)
+    }
+
+    /// Reads to the end, at most `limit` bytes; errors call the source `name`.
+    package static func read(descriptor: Int32, name: String, limit: Int = documentLimitBytes) throws -> [UInt8] {
+        var bytes: [UInt8] = []
+        var chunk = [UInt8](repeating: 0, count: 64 << 10)
+        while true {
+            let count = unsafe chunk.withUnsafeMutableBytes { unsafe Glibc.read(descriptor, $0.baseAddress, $0.count) }
+            if count < 0 {
+                if errno == EINTR { continue }
+                throw RPCFailure.local("cannot read \(name): \(reason())")
+            }
+            if count == 0 { return bytes }
+            bytes += chunk[..<count]
+            guard bytes.count <= limit else {
+                throw RPCFailure.local("\(name) is larger than \(limit >> 10) KiB; is it the right file?")
+            }
+        }
+    }
+
+    private static func reason() -> String { unsafe String(cString: strerror(errno)) }
+}
+
+extension BlockingStream {
+    /// The end of what a program complains of.
+    package func lastWords() async -> String {
+        var all: [UInt8] = []
+        while let bytes = await read() { all = (all + bytes).suffix(2000) }
+        return String(decoding: all, as: UTF8.self)
+    }
+}

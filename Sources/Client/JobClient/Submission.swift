@@ -1,0 +1,173 @@
+package import ControlMessages
+package import ForeignJobs
+import FoundationEssentials
+import Methods
+import Reports
+import SwiftProtobuf
+package import Transport
+
+/// One document on its way to a cluster: it is converted, its files are attached, and an agent is asked.
+package struct Submission {
+    /// What a front end may show meanwhile.
+    package enum Event {
+        /// What the conversion does not carry over as it is.
+        case remarks([Remark])
+        /// The clocks skip or repeat the time of the deadline; the text says which moment is used.
+        case ambiguousDeadline(String)
+        case uploading(path: String, sentBytes: UInt64, totalBytes: UInt64)
+        /// An upload is complete or has failed.
+        case uploadEnded
+    }
+
+    package var conversion = Conversion()
+    /// Receives the events in order.
+    package var report: (Event) -> Void = { _ in }
+    /// Runs the reading of a path for its digest, which can take long.
+    package var whileReading: (String, () async throws -> Void) async throws -> Void = { try await $1() }
+
+    let source: WireDocument
+    let submitter: SubmitterContext
+    let now: () -> Double
+    let sleep: (Duration) async throws -> Void
+    private let connect: () async throws -> any AgentConnection
+
+    /// `now` gives seconds since 1970; `connect` is called for each step, and its connection is closed afterwards.
+    package init(
+        _ source: WireDocument,
+        by submitter: SubmitterContext,
+        now: @escaping () -> Double,
+        sleep: @escaping (Duration) async throws -> Void,
+        connect: @escaping () async throws -> any AgentConnection
+    ) {
+        (self.source, self.submitter) = (source, submitter)
+        self.now = now
+        self.sleep = sleep
+        self.connect = connect
+    }
+
+    /// Uploads the files and submits the job; `willSubmit` is called between the two.
+    ///
+    /// Without an `idempotencyKey` a random one is used, so that a request that is sent again makes no second job.
+    package func submit(
+        allowInfeasible: Bool = false,
+        idempotencyKey: String? = nil,
+        willSubmit: () -> Void = {}
+    ) async throws -> WireJobSubmitReply {
+        var request = WireJobSubmitRequest()
+        request.allowInfeasible = allowInfeasible
+        request.refuseMissing = true
+        request.idempotencyKey =
+            idempotencyKey
+            ?? (0..<2).map { _ in String(UInt64.random(in: .min ... .max), radix: 16) }.joined(separator: "-")
+        let reply = try await ask(attaching: .content) { document in
+            request.document = document
+            willSubmit()
+            return try await send(request)
+        }
+        guard reply.id.isEmpty else { return reply }
+        let sentence = withoutStop(oneLine(reply.admission.reason))
+        let message =
+            "job \(reply.name) was refused: \(sentence); relax the deadline, or submit it with --allow-infeasible"
+        throw SubmissionFailure.infeasible(RPCFailure(.conflict, message))
+    }
+
+    /// Calls `question` with the converted document and its attachments, again for refusals that a change can avoid.
+    ///
+    /// The agent cannot know the time zone of a deadline that does not name one. It says where that deadline stands,
+    /// and is asked once more with the user's zone written there, which agents of every release understand.
+    package func ask<Reply>(
+        attaching extent: Attachments,
+        _ question: (WireDocument) async throws -> Reply
+    ) async throws -> Reply {
+        let attacher = FileAttacher(extent, for: self)
+        func attempt(_ document: WireDocument) async throws -> Reply {
+            try await question(attacher.attach(to: document))
+        }
+        if let job = try await foreignJob() { return try await ask(about: job, attempt) }
+        if let option = conversion.givenOption {
+            throw SubmissionFailure.usage(
+                "\(option) for files of other systems, and \(source.name) is none; write it there"
+            )
+        }
+        do {
+            do { return try await attempt(source) } catch let failure as any AgentFailure {
+                let problems = failure.rpcFailure.problems
+                guard let zoned = withTimeZone(Array(source.content), problems, submitter.calendar) else {
+                    throw failure
+                }
+                if !zoned.remark.isEmpty { report(.ambiguousDeadline(zoned.remark)) }
+                var document = source
+                document.content = Data(zoned.content)
+                return try await attempt(document)
+            }
+        } catch let failure as any AgentFailure { throw failure.located(in: source) }
+    }
+
+    /// Sends the request, once more when the agent went away meanwhile: the key makes that harmless.
+    private func send(_ request: WireJobSubmitRequest) async throws -> WireJobSubmitReply {
+        var wasConnected = false
+        func attempt() async throws -> WireJobSubmitReply {
+            try await withConnection {
+                wasConnected = true
+                return try await $0.call(.jobSubmit, request)
+            }
+        }
+        do {
+            do { return try await attempt() } catch let first as any AgentFailure
+                where first.rpcFailure.code == .unavailable && wasConnected
+            {
+                do { return try await attempt() } catch var second as RPCFailure {
+                    // The first request may have arrived.
+                    second.wasNotBegun = second.wasNotBegun && first.rpcFailure.wasNotBegun
+                    throw second
+                }
+            }
+        } catch let error as any AgentFailure {
+            let failure = error.rpcFailure
+            if failure.problems.isEmpty, error.isRefusal, failure.code != .forbidden, !request.allowInfeasible,
+                await isInfeasible(request.document)
+            {
+                throw SubmissionFailure.infeasible(failure)
+            }
+            throw error
+        }
+    }
+
+    /// Whether the agent said no because the job is not possible: its failure has no code for that, its plan has.
+    private func isInfeasible(_ document: WireDocument) async -> Bool {
+        let reply = try? await withConnection { try await $0.call(.jobPlan, .with { $0.document = document }) }
+        return reply?.admission.verdict == .infeasible
+    }
+
+    func withConnection<Value>(_ body: (any AgentConnection) async throws -> Value) async throws -> Value {
+        try await connect().closing(after: body)
+    }
+
+    /// Nil when the agent refuses.
+    func unlessRefused<Value>(_ body: (any AgentConnection) async throws -> Value) async throws -> Value? {
+        try await withConnection {
+            do { return try await body($0) } catch let failure as any AgentFailure where failure.isRefusal {
+                return nil
+            }
+        }
+    }
+}
+
+/// Why a document was not submitted, beside the failures of connections and files, which pass as they are.
+package enum SubmissionFailure: Error {
+    /// The failure's problems have places in this document, which may be the converted one.
+    case invalidDocument(WireDocument, RPCFailure)
+    /// The converted job would do something else; it would be taken with all of these differences accepted.
+    case differs(ForeignJob.Kind, accept: [Difference])
+    /// An option does not fit the document, or an environment file is malformed.
+    case usage(String)
+    /// The deadline cannot be met, or something that the job needs is missing.
+    case infeasible(RPCFailure)
+}
+
+extension AgentFailure {
+    /// Ties the problems, if there are any, to the document in which they are.
+    func located(in document: WireDocument) -> any Error {
+        rpcFailure.problems.isEmpty ? self : SubmissionFailure.invalidDocument(document, rpcFailure)
+    }
+}

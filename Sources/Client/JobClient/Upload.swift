@@ -1,0 +1,76 @@
+import ControlMessages
+import Digests
+import FoundationEssentials
+import Methods
+import SwiftProtobuf
+import Transport
+
+/// A submitter's file on its way to the leader; a folder goes as a tar.
+///
+/// It is read twice and kept nowhere: once for its digest, and once more for what the leader lacks of it.
+struct Upload: Sendable {
+    /// Tries in a row that bring it no further.
+    private static let tryLimit = 5
+
+    private let path: String
+    private let isFolder: Bool
+    private let files: any SubmitterFiles
+    private(set) var digest = ""
+    private var size: UInt64 = 0
+
+    init(path: String, isFolder: Bool, files: any SubmitterFiles) {
+        (self.path, self.isFolder, self.files) = (path, isFolder, files)
+    }
+
+    /// Reads the content for its digest and size.
+    mutating func measure() async throws {
+        let running = try RunningDigest()
+        var count: UInt64 = 0
+        try await files.stream(path, isFolder: isFolder, from: 0) {
+            running.update($0)
+            count += UInt64($0.count)
+        }
+        (digest, size) = (running.text(), count)
+    }
+
+    /// Resumes at the offset that the leader has, also after an earlier submission broke off.
+    func send(for submission: Submission) async throws {
+        defer { submission.report(.uploadEnded) }
+        var (furthest, tries) = (UInt64(0), 0)
+        while true {
+            do {
+                return try await submission.withConnection {
+                    try await send(through: $0) { held, sent in
+                        if held > furthest { (furthest, tries) = (held, 0) }
+                        submission.report(.uploading(path: path, sentBytes: sent, totalBytes: size))
+                    }
+                }
+            } catch var failure as any AgentFailure {
+                tries += 1
+                guard failure.rpcFailure.code == .unavailable, tries < Self.tryLimit else {
+                    failure.message = "\(path) was not sent: \(failure.message)"
+                    throw failure
+                }
+                try await submission.sleep(.seconds(tries))
+            }
+        }
+    }
+
+    /// `progress` hears what the leader had, and how far the sending is.
+    private func send(through agent: any AgentConnection, progress: (UInt64, UInt64) -> Void) async throws {
+        let call = try agent.exchange(.fileUpload, .with { ($0.sha256, $0.sizeBytes) = (digest, size) })
+        defer { call.cancel() }
+        for try await reply in call.replies {
+            if reply.isComplete { return }
+            var sent = reply.offsetBytes
+            progress(reply.offsetBytes, sent)
+            try await files.stream(path, isFolder: isFolder, from: sent) { bytes in
+                try await call.send(.with { $0.data = Data(bytes) })
+                sent += UInt64(bytes.count)
+                progress(reply.offsetBytes, sent)
+            }
+            call.finish()
+        }
+        throw RPCFailure(.unavailable, "the agent has not said that it has it")
+    }
+}

@@ -1,0 +1,88 @@
+import ClusterModel
+
+/// How text looks to this reader: colours, characters, width, and the moment from which times are told.
+package struct Presentation: Sendable {
+    /// Whether tones are shown as colours.
+    package var usesColor: Bool
+    /// Whether the reader's locale shows more than ASCII.
+    package var usesUnicode: Bool
+    /// Columns; nil when nothing is shortened.
+    package var width: Int?
+    /// Seconds since 1970.
+    package var now: Double
+    package var calendar: LocalCalendar
+    /// Whether moments are also told as distances from now.
+    package var tellsDistances = true
+
+    package init(usesColor: Bool, usesUnicode: Bool, width: Int?, now: Double, calendar: LocalCalendar) {
+        (self.usesColor, self.usesUnicode, self.width) = (usesColor, usesUnicode, width)
+        (self.now, self.calendar) = (now, calendar)
+    }
+
+    /// What a word means to the reader, apart from its letters.
+    package enum Tone: Sendable, CaseIterable {
+        case plain, strong, faint, good, notice, warning, bad
+    }
+
+    /// A mark that separates parts of one line.
+    package var dot: String { usesUnicode ? " · " : ", " }
+    /// Stands for what is not known.
+    package var unknown: String { usesUnicode ? "–" : "-" }
+
+    /// A length of time: `9.0 s`, `3 min 20 s`.
+    package func length(_ seconds: Double) -> String {
+        guard seconds.isFinite, abs(seconds) < 9e9 else { return unknown }
+        return Duration.nanoseconds(Int64((seconds * 1e6).rounded()) * 1000).text
+    }
+
+    /// How far a moment is away: `in 48 s`, `2 min 3 s ago`.
+    package func distance(to moment: Double) -> String {
+        let seconds = moment - now
+        if abs(seconds) < 0.5 { return "now" }
+        // Beyond a few seconds tenths only flicker.
+        let shown = abs(seconds) < 1 ? abs(seconds) : abs(seconds).rounded()
+        let text = abs(seconds) < 10 ? "\(shown.text(decimals: shown < 1 ? 1 : 0)) s" : length(shown)
+        return seconds > 0 ? "in \(text)" : "\(text) ago"
+    }
+
+    /// The time of day, with the day when it is not today: `12:01:22`, `21 Nov 12:01:22`.
+    package func clock(_ moment: Double) -> String {
+        let (date, today) = (calendar.date(moment), calendar.date(now))
+        let isToday = date.year == today.year && date.month == today.month && date.day == today.day
+        if isToday { return date.time }
+        return date.year == today.year ? "\(date.day) \(date.monthName) \(date.time)" : "\(date.isoDay) \(date.time)"
+    }
+
+    /// Both: `12:01:22 (in 48 s)`.
+    package func moment(_ moment: Double) -> String {
+        tellsDistances ? "\(clock(moment)) (\(distance(to: moment)))" : clock(moment)
+    }
+
+    /// vCPUs with two decimals.
+    package func vcpus(_ count: Double) -> String { count.isFinite ? count.text(decimals: 2) : unknown }
+
+    /// A share as whole percents.
+    package func percent(_ fraction: Double) -> String {
+        fraction.isFinite ? "\((fraction * 100).text(decimals: 0)) %" : unknown
+    }
+
+    /// An amount of memory or storage.
+    package func bytes(_ count: UInt64) -> String { ByteCount.bytes(Int64(clamping: count)).description }
+
+    /// A noun with its number: `1 job`, `3 jobs`.
+    package func count(_ number: some BinaryInteger, _ noun: String) -> String {
+        number == 1 ? "1 \(noun)" : "\(number) \(noun)s"
+    }
+}
+
+extension Presentation {
+    /// The same reader, without colours, widths and distances from now: for texts that are looked at later.
+    package var plain: Presentation {
+        var copy = self
+        copy.usesColor = false
+        copy.usesUnicode = true
+        copy.width = nil
+        copy.tellsDistances = false
+        return copy
+    }
+}

@@ -1,0 +1,177 @@
+import ArgumentParser
+import ControlAPI
+import ControlMessages
+import ForeignJobs
+import FoundationEssentials
+import JobClient
+import JobModel
+import Reports
+import Transport
+
+/// Submits documents for `job submit`, `job edit` and `run`.
+struct SubmitOptions {
+    var options: ClusterOptions
+    var accepted: [Difference] = []
+    var allowInfeasible = false
+    /// Called when all files are sent, and the job itself is next.
+    var willSubmit: () -> Void = {}
+
+    /// Submits one document; `outcome` says what became of it when it has problems.
+    func submit(
+        _ source: WireDocument,
+        as document: DocumentArgument,
+        outcome: String,
+        in context: CommandContext
+    ) async throws -> WireJobSubmitReply {
+        let submission = document.submission(of: source, accepting: accepted, options: options, in: context)
+        do {
+            let reply = try await submission.submit(allowInfeasible: allowInfeasible, willSubmit: willSubmit)
+            context.warn(reply.sizeWarning)
+            return reply
+        } catch { throw CommandFailure.rendering(error, outcome: outcome, options: options.outputOptions, in: context) }
+    }
+}
+
+// The command line as the arguments of JobClient, and its events and failures as text.
+extension DocumentArgument {
+    /// Asks an agent about the document and shows its problems in their places; `outcome` says what became of it then.
+    func ask<Reply>(
+        about loaded: WireDocument? = nil,
+        outcome: String,
+        accepting accepted: [Difference],
+        attaching extent: Attachments,
+        options: ClusterOptions,
+        in context: CommandContext,
+        _ question: (WireDocument) async throws -> Reply
+    ) async throws -> Reply {
+        let submission = submission(
+            of: try loaded ?? load(in: context),
+            accepting: accepted,
+            options: options,
+            in: context
+        )
+        do { return try await submission.ask(attaching: extent, question) } catch {
+            throw CommandFailure.rendering(error, outcome: outcome, options: options.outputOptions, in: context)
+        }
+    }
+
+    /// The file as a job to print; nil when it is of no other system.
+    func printableJob(_ source: WireDocument, in context: CommandContext) throws -> ForeignJob? {
+        do { return try conversion.printableJob(source, by: context.submitter) } catch {
+            throw CommandFailure.rendering(
+                error,
+                outcome: "nothing was converted",
+                options: try .parse([]),
+                in: context
+            )
+        }
+    }
+
+    /// Whether the file is a script, so that the words after it are its arguments.
+    func isScript(_ source: WireDocument, in context: CommandContext) throws -> Bool {
+        do { return try conversion.isScript(source, by: context.submitter) } catch {
+            throw CommandFailure.rendering(
+                error,
+                outcome: "nothing was submitted",
+                options: try .parse([]),
+                in: context
+            )
+        }
+    }
+
+    private var conversion: Conversion {
+        var conversion = Conversion()
+        (conversion.file, conversion.image, conversion.arguments) = (file == "-" ? nil : file, image, arguments)
+        (conversion.sbatchOptions, conversion.qsubOptions) = (sbatch, qsub)
+        for volume in volumes { conversion.volumes[volume.name] = volume.folder }
+        return conversion
+    }
+
+    fileprivate func submission(
+        of source: WireDocument,
+        accepting accepted: [Difference],
+        options: ClusterOptions,
+        in context: CommandContext
+    ) -> Submission {
+        let request = ConnectionRequest(agents: options.agents, identity: options.identity, timeout: options.timeout)
+        var submission = Submission(source, by: context.submitter, now: context.now, sleep: context.sleep) {
+            try await context.connect(request)
+        }
+        submission.conversion = conversion
+        submission.conversion.accepted = accepted
+        submission.whileReading = { try await options.withProgress("reading \(printable($0))", in: context, $1) }
+        let showsProgress = context.diagnostics.isTerminal && options.outputOptions.output == .table
+        var shown: Double?
+        submission.report = { event in
+            switch event {
+            case .remarks(let remarks):
+                let lines = remarks.map {
+                    printable("\(source.name):\($0.line > 0 ? "\($0.line):" : "") \($0.text)") + "\n"
+                }
+                context.diagnostics.write(lines.joined())
+            case .ambiguousDeadline(let note): context.diagnostics.write("godwit: \(note)\n")
+            case .uploading(let path, let sent, let total):
+                let now = context.now()
+                shown = shown ?? now
+                guard showsProgress, now - (shown ?? now) > 0.2 else { return }
+                shown = now
+                let amounts = [sent, total].map { "\(ByteCount.bytes(Int64($0)))" }.joined(separator: " of ")
+                context.diagnostics.write(.line("sending \(printable(path)) ... \(amounts)"))
+            case .uploadEnded:
+                shown = nil
+                if showsProgress { context.diagnostics.write(.line("")) }
+            }
+        }
+        return submission
+    }
+}
+
+extension CommandContext {
+    /// Prints an agent's warning, if there is one.
+    func warn(_ warning: String) {
+        if !warning.isEmpty { diagnostics.write("godwit: warning: \(oneLine(warning))\n") }
+    }
+
+    fileprivate var submitter: SubmitterContext {
+        var submitter = SubmitterContext.ofThisProcess(environment: environment, names: environmentNames)
+        submitter.calendar = calendar
+        return submitter
+    }
+}
+
+extension CommandFailure {
+    /// Runs code of JobClient that only reads files.
+    static func translating<Value>(_ body: () throws -> Value) throws -> Value {
+        do { return try body() } catch let failure as RPCFailure {
+            throw CommandFailure(failure.wire)
+        } catch SubmissionFailure.usage(let message) { throw CommandFailure(.usage, message) }
+    }
+
+    /// An error of JobClient as a command's; `outcome` says what became of the document.
+    fileprivate static func rendering(
+        _ error: any Error,
+        outcome: String,
+        options: OutputOptions,
+        in context: CommandContext
+    ) -> any Error {
+        switch error as? SubmissionFailure {
+        case nil: return (error as? RPCFailure).map { CommandFailure($0.wire) } ?? error
+        case .usage(let message): return CommandFailure(.usage, message)
+        case .infeasible(let failure): return CommandFailure(.refused, failure.message)
+        case .differs(let kind, let differences):
+            let all = differences.map(\.rawValue).joined(separator: ",")
+            return CommandFailure(
+                .refused,
+                "the \(kind.rawValue) would do something else here, so \(outcome); change it, or add --accept \(all)"
+            )
+        case .invalidDocument(let document, let cause):
+            var failure = CommandFailure(cause.wire)
+            let style = options.presentation(on: context.diagnostics, in: context)
+            let content =
+                ForeignJob.text(ofScript: Array(document.content)).map { Array($0.utf8) } ?? Array(document.content)
+            failure.excerpt = documentExcerpt(failure.problems, name: document.name, content: content, style: style)
+            failure.message = "\(document.name) has \(style.count(failure.problems.count, "problem")); \(outcome)"
+            return failure
+        }
+    }
+}

@@ -1,0 +1,35 @@
+import Reports
+import ControlMessages
+
+extension Presentation {
+    /// A job's history, wrapped, with the steps in a column beside their times.
+    func story(_ reply: WireJobExplainReply, tellsAll: Bool = false) -> [String] {
+        let (job, history) = (reply.job, JobHistory(reply, includesAll: tellsAll, style: self))
+        let steps = history.steps
+        // Prose needs a line length even where the output has none.
+        let width = width ?? 100
+        var lines = [jobTitle(job), ""] + wrapped(history.opening, to: width)
+        if !steps.isEmpty {
+            lines.append("")
+            let origin = job.submittedUnixSeconds
+            let relative = steps.map { elapsed($0.time - origin) }
+            let clocks = steps.map { clock($0.time) }
+            let relativeWidth = relative.reduce(0) { max($0, $1.count) }
+            let clockWidth = clocks.reduce(0) { max($0, $1.count) }
+            let margin = clockWidth + relativeWidth + 6
+            for (index, step) in steps.enumerated() {
+                let padding = String(repeating: " ", count: relativeWidth - relative[index].count)
+                let time = clocks[index] + String(repeating: " ", count: clockWidth - clocks[index].count)
+                let room = max(24, width - margin)
+                for (row, part) in wrapped(oneLine(step.sentence), to: room).enumerated() {
+                    let start =
+                        row == 0
+                        ? "  \(paint(time, .faint))  \(padding)\(paint(relative[index], .faint))  "
+                        : String(repeating: " ", count: margin)
+                    lines.append(start + paint(part, step.tone))
+                }
+            }
+        }
+        return lines + [""] + history.closing.flatMap { wrapped($0, to: width) }
+    }
+}
