@@ -23,7 +23,7 @@ struct ContainerSetupTests {
         #expect(setup.capability(refusedBy: LinuxCapability.labels(allowing: ["BPF", "IPC_LOCK"])) == nil)
         #expect(try parse(job.document) == job)
         let empty: Sketch = ["name": "a", "image": "/i", "capabilities": ["add": .list([]), "drop": .list([])]]
-        #expect(try !parse(empty.node).hasContainerSetup)
+        #expect(try parse(empty.node).requiredVersion == 1)
     }
 
     @Test func mistakesAreTold() {

@@ -2,28 +2,28 @@ import JobFile
 import JobModel
 import Testing
 
-/// The list of keys is the parser's own: each is read, and each that is read is there.
+/// Holds every declared key to its declaration, so that nothing that was forgotten drops it silently.
 struct JobKeyTests {
-    /// Between them these have every key.
+    /// Between them these have every key, with a value that is not its default; private values have `hunter2`.
     static let documents: [Sketch] = [
         [
             "name": "a", "kind": "iterative", "image": ["ociLayout": "/i", "reference": "v2"], "command": ["work"],
             "arguments": ["--fast"],
-            "env": ["THREADS": "4"], "workingDirectory": "/work", "user": "1000",
+            "env": ["TOKEN": "hunter2"], "workingDirectory": "/work", "user": "1000",
             "mounts": [["source": "/data", "target": "/data", "readOnly": true]], "labels": ["project": "climate"],
             "resources": ["cpus": 2, "cpuLimit": 2, "memory": "1GiB", "gpus": 1, "processes": 64],
             "network": ["address": "automatic"],
             "objective": ["iterations": 3, "iterationTime": "10s", "startOverhead": "1s", "deadline": "1h"],
-            "policy": "deadline", "maxOverprogress": 0.1, "weight": 2,
+            "policy": "paper", "maxOverprogress": 0.1, "weight": 2,
             "constraints": ["site": "north", "role": "worker", "node": "node1", "labels": ["disk": "ssd"]],
             "spread": "pack",
             "retries": ["limit": 1, "backoff": "2s", "maximumBackoff": "1m"],
             "checkpoint": [
-                "interval": "1m", "generations": 2, "recovery": "restore", "tcpEstablished": true, "replicas": 2,
+                "interval": "1m", "generations": 3, "recovery": "restart", "tcpEstablished": true, "replicas": 2,
                 "otherSite": true, "spaceLimit": "1GiB",
             ],
             "onPartition": "continue",
-            "notify": ["url": "https://example.org/hook", "mail": "ada@example.org", "on": "failure"],
+            "notify": ["url": "https://example.org/hunter2", "mail": "ada@example.org", "on": "failure"],
         ],
         ["name": "a", "image": ["ociArchive": "/i.tar"], "objective": ["cpuTime": "10s", "frame": "1m"]],
         ["name": "a", "image": ["rootfs": "/i"]], ["name": "a", "image": ["rootfsArchive": "/i.tar"]],
@@ -38,15 +38,72 @@ struct JobKeyTests {
             "name": "a", "image": "/i", "expandCommand": true, "logFile": "/work/out",
             "resources": ["requireCpus": true], "stop": ["allProcesses": true, "atTimeLimit": true],
         ],
+        ["name": "a", "image": "/i", "files": [["text": "hunter2", "to": "/a"]]],
+        ["name": "a", "image": "/i", "files": [["from": "https://example.org/a?hunter2", "to": "/a"]]],
     ]
 
-    @Test func everyKeyOfTheListIsRead() throws {
+    @Test func everyDocumentSurvivesWritingAndReading() throws {
         for document in Self.documents {
             // A key that the parser reads and the list lacks ends the test here: see `DocumentMapping`.
-            _ = try JobSpecificationParser.parse(document.node, folder: "/", now: .epoch)
+            let job = try JobSpecificationParser.parse(document.node, folder: "/", now: .epoch)
+            #expect(try JobSpecificationParser.parse(job.document, folder: "/", now: .epoch) == job)
         }
-        let read = Self.documents.reduce(into: Set<String>()) { $0.formUnion(paths($1, below: "")) }
-        #expect(Set(JobKey.all.map(\.path)).subtracting(read) == [], "a document of this test must have them")
+    }
+
+    /// With the test above: a key that changes the job is written, or the job would not come back.
+    @Test func everyKeyChangesTheJob() {
+        // The objective implies the only kind that is allowed.
+        for key in JobKey.all where key.path != "kind" {
+            let changes = documents(with: key).contains { parse($0) != parse($0.filter { $0 != key.path }) }
+            #expect(changes, "\(key.path) is not read, or no document of this test has it")
+        }
+    }
+
+    @Test func everyKeyRaisesTheVersionThatAJobNeeds() throws {
+        for key in JobKey.all where key.version > 1 {
+            let top = key.path.prefix { !".[".contains($0) }
+            // As few other keys as possible, because they could raise the version in its place.
+            let selections: [(String) -> Bool] = [
+                { key.path.hasPrefix($0) || $0.hasPrefix(key.path) }, { $0.hasPrefix(top) }, { _ in true },
+            ]
+            let candidates = selections.lazy.flatMap { isKept in
+                documents(with: key).map { $0.filter { isKept($0) || $0 == "name" || $0.hasPrefix("image") } }
+            }
+            let changing = candidates.first { parse($0) != nil && parse($0) != parse($0.filter { $0 != key.path }) }
+            let job = try #require(changing.flatMap(parse), "\(key.path)")
+            #expect(job.safeVersion >= key.version, "\(key.path)")
+        }
+    }
+
+    @Test func everyPrivateKeyIsAmongThePrivateValues() throws {
+        func count(in document: Sketch) -> Int {
+            parse(document).map { job in
+                (job.environment.map(\.value) + job.privateParts).count { $0.contains("hunter2") }
+            } ?? 0
+        }
+        for key in JobKey.all where key.isPrivate {
+            let isHidden = documents(with: key).contains { count(in: $0) > count(in: $0.filter { $0 != key.path }) }
+            #expect(isHidden, "\(key.path)")
+        }
+    }
+
+    @Test func privateExtraKeysCanBeTakenOutAndPutBack() {
+        var job = JobSpecification(name: "a", kind: .batch, image: .rootFolder(path: "/i"))
+        job.notify = .init(url: "https://example.org/token")
+        job.extraKeys["hidden"] = ExtraKey("hunter2", version: 11, isPrivate: true)
+        job.extraKeys["shown"] = ExtraKey("plain", version: 10, isPrivate: false)
+        #expect(job.privateParts == ["token", "hunter2"] && job.requiredVersion == 11)
+        var copy = job
+        copy.privateParts = ["", ""]
+        #expect(copy.extraKeys.mapValues(\.text) == ["hidden": "", "shown": "plain"])
+        copy.privateParts = job.privateParts
+        #expect(copy == job)
+    }
+
+    @Test func anOrderDropsNoKey() {
+        let names = JobKey.topLevelNames(startingWith: "weight name")
+        #expect(names.starts(with: ["weight", "name", "kind"]))
+        #expect(Set(names) == Set(JobKey.all.map { String($0.path.prefix { !".[".contains($0) }) }))
     }
 
     @Test func everyKeySaysWhatItDoes() {
@@ -62,6 +119,14 @@ struct JobKeyTests {
         }
     }
 
+    private func parse(_ document: Sketch) -> JobSpecification? {
+        try? JobSpecificationParser.parse(document.node, folder: "/", now: .epoch)
+    }
+
+    private func documents(with key: JobKey) -> [Sketch] {
+        Self.documents.filter { paths($0, below: "").contains(key.path) }
+    }
+
     /// The dotted paths of all keys, with `[]` for the entries of lists.
     private func paths(_ sketch: Sketch, below path: String) -> Set<String> {
         switch sketch {
@@ -69,6 +134,23 @@ struct JobKeyTests {
         case .list(let elements): return elements.reduce([path]) { $0.union(paths($1, below: "\(path)[]")) }
         case .mapping(let pairs):
             return pairs.reduce([path]) { $0.union(paths($1.1, below: path.isEmpty ? $1.0 : "\(path).\($1.0)")) }
+        }
+    }
+}
+
+extension Sketch {
+    /// The same with only the keys whose dotted paths are kept.
+    fileprivate func filter(below path: String = "", _ isKept: (String) -> Bool) -> Sketch {
+        switch self {
+        case .scalar: return self
+        case .list(let elements): return .list(elements.map { $0.filter(below: "\(path)[]", isKept) })
+        case .mapping(let pairs):
+            return .mapping(
+                pairs.compactMap { key, value in
+                    let path = path.isEmpty ? key : "\(path).\(key)"
+                    return isKept(path) ? (key, value.filter(below: path, isKept)) : nil
+                }
+            )
         }
     }
 }

@@ -83,7 +83,7 @@ struct BatchScriptTests {
         )
         let (run, sent) = try await Self.submit([], to: ScriptedAgent().fail(nil, old))
         #expect(run.status == .success && run.diagnostics.contains("until all nodes are upgraded"))
-        #expect(sent.map(\.hasBatchKeys) == [true, false])
+        #expect(sent.map(\.requiredVersion) == [10, 9])
     }
 
     @Test func bytesThatAreNoTextAreEscaped() throws {

@@ -46,7 +46,7 @@ struct JobFileTests {
         var tables = ["How values are written": ["| kind | written as |", "|---|---|"]]
         tables["How values are written"]? += JobKey.values.map { "| \($0) | \($1) |" }
         for topic in JobKey.Topic.allCases {
-            let keys = JobKey.all.filter { $0.topic == topic }
+            let keys = topic.keys
             tables[topic.rawValue] =
                 ["| key | value | default | effect |", "|---|---|---|---|"]
                 + keys.map {
@@ -85,7 +85,7 @@ struct JobFileTests {
             page.append(".Sh \(topic.rawValue.uppercased())")
             if !topic.summary.isEmpty { page.append(roff(topic.summary)) }
             page.append(".Bl -tag -width Ds")
-            for key in JobKey.all where key.topic == topic {
+            for key in topic.keys {
                 page += [
                     ".It Cm \(key.path)",
                     roff(key.value) + (key.standard.isEmpty ? "." : "; default: \(roff(key.standard))."),

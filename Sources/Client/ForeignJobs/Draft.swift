@@ -39,11 +39,14 @@ final class Draft {
     private var expansionBytes = 0
     private var variablePositions: [String: Int] = [:]
 
-    private static let order = """
-        name image pull registryLogin user workingDirectory hostname capabilities mounts files secrets resources \
-        ulimits longestRun stop logFile retries checkpoint array schedule notify constraints labels env \
-        expandCommand command arguments
-        """.fields
+    /// What people look for first stands at the top, and the script, which is long, at the end.
+    private static let order = JobKey.topLevelNames(
+        startingWith: """
+            name image pull registryLogin user workingDirectory hostname capabilities mounts files secrets resources \
+            ulimits longestRun stop logFile retries checkpoint array schedule notify constraints labels env \
+            expandCommand command arguments
+            """
+    )
 
     init(_ submitter: Submitter) { self.submitter = submitter }
 

@@ -1,19 +1,7 @@
 import JobModel
 
-extension JobFiles {
-    var documentPairs: [(String, DocumentNode?)] {
-        [
-            ("files", inputs.map { .list($0.map(\.document)) }),
-            ("envFile", environmentFiles.map { .list($0.map(DocumentNode.text)) }),
-            ("expandCommand", expandsCommand.map(DocumentNode.flag)),
-            ("secrets", secrets.map { .list($0.map(\.document)) }), ("output", output?.document),
-            ("pull", pull.map { .text($0.rawValue) }), ("registryLogin", registryLogin.map(DocumentNode.text)),
-        ]
-    }
-}
-
 extension InputFile {
-    fileprivate var document: DocumentNode {
+    var document: DocumentNode {
         let origin: (String, DocumentNode?) =
             switch source {
             case .upload(let text), .url(let text): ("from", .text(text))
@@ -33,7 +21,7 @@ extension InputFile {
 }
 
 extension SecretUse {
-    fileprivate var document: DocumentNode {
+    var document: DocumentNode {
         .mapping([
             ("name", .text(name)), ("env", variable.map(DocumentNode.text)), ("to", target.map(DocumentNode.text)),
         ])
@@ -41,7 +29,7 @@ extension SecretUse {
 }
 
 extension JobOutput {
-    fileprivate var document: DocumentNode {
+    var document: DocumentNode {
         let entries = paths.map { path -> DocumentNode in
             requiredPaths?.contains(path) == true
                 ? .mapping([("path", .text(path)), ("required", .flag(true))]) : .text(path)

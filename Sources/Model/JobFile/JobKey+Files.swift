@@ -1,113 +1,67 @@
+import JobModel
+
 extension JobKey {
     static let files: [JobKey] = [
-        JobKey(
-            .files,
-            "files",
-            "a list of at most 64",
-            "none",
-            "files and folders that are in the container before it starts"
-        ),
-        JobKey(
-            .files,
-            "files[].from",
-            "a path, an http or https URL, or `s3://BUCKET/KEY`",
-            "",
-            "a path is a file or folder of the submitting machine; a relative one starts at the folder of the job file"
-        ),
-        JobKey(.files, "files[].text", "a text of at most 64 KiB", "", "the content, in place of `from`"),
-        JobKey(.files, "files[].folder", "`true`", "", "an empty folder, in place of `from`"),
-        JobKey(.files, "files[].to", "absolute path in the container, not in a mount", "", "where it is put"),
-        JobKey(
-            .files,
-            "files[].sha256",
-            "64 hexadecimal digits",
-            "none",
-            "other content fails the job; with it a node fetches once, and checkpoints leave the file out"
-        ),
-        JobKey(.files, "files[].login", "a secret", "none", "`USER:PASSWORD` for a URL; the key for storage"),
-        JobKey(.files, "files[].unpack", "`true` or `false`", "`false`", "unpacks a tar or zip into the folder `to`"),
-        JobKey(.files, "files[].executable", "`true` or `false`", "as the file that is sent", "whether it can be run"),
-        JobKey(
-            .files,
-            "files[].template",
-            "`true` or `false`",
-            "`false`",
-            "replaces `${NAME}` by the job's variable, and `$${` by `${`, in at most 64 KiB"
-        ),
-        JobKey(
-            .files,
-            "envFile",
-            "a path of the submitting machine, or a list",
-            "none",
-            "a `NAME=text` on each line, as Docker reads it; `env` wins over it"
-        ),
-        JobKey(
-            .files,
-            "expandCommand",
-            "`true` or `false`",
-            "`false`",
-            "replaces `${NAME}` in `command` and `arguments` by the variable of `env` at the start, so that other users do not see it"
-        ),
-        JobKey(
-            .files,
-            "secrets",
-            "a list of names, or of the keys below",
-            "none",
-            "what you stored with `godwit secret set`"
-        ),
-        JobKey(.files, "secrets[].name", "a secret", "", "which one"),
-        JobKey(.files, "secrets[].env", "a name", "none", "the variable that holds it"),
-        JobKey(
-            .files,
-            "secrets[].to",
-            "absolute path in the container",
-            "`/run/secrets/NAME` without `env`",
-            "the file that holds it"
-        ),
-        JobKey(
-            .files,
-            "output",
-            "a folder, or the keys below",
-            "none",
-            "stores what the job printed as `stdout` and `stderr` when it ends; a task or turn in a folder of its number"
-        ),
-        JobKey(
-            .files,
-            "output.to",
-            "a folder of the node, or `s3://BUCKET/PREFIX`",
-            "",
-            "where; files there are replaced"
-        ),
-        JobKey(
-            .files,
-            "output.paths",
-            "a list of paths, or of the keys below",
-            "none",
-            "files and folders that the job has written, stored too, each under its last name; a missing one gives a warning"
-        ),
-        JobKey(
-            .files,
-            "output.paths[].path",
-            "absolute path in the container",
-            "",
-            "may have the wildcards `*`, `?`, `[a-z]` and `**`; a match is stored under its path from the first wildcard on"
-        ),
-        JobKey(.files, "output.paths[].required", "`true` or `false`", "`false`", "the job fails if it is missing"),
-        JobKey(.files, "output.login", "a secret", "", "the key for storage"),
-        JobKey(
-            .files,
-            "pull",
-            "`newer`, `always` or `missing`",
-            "`newer`",
-            "`newer` asks the registry at the first start, and takes a node's copy when it does not answer; `always` fails "
-                + "then; `missing` asks only when the node has no copy"
-        ),
-        JobKey(
-            .files,
-            "registryLogin",
-            "a secret",
-            "the node's login",
-            "`USER:PASSWORD` for the registry of the image"
-        ),
+        JobKey("files", "a list of at most 64", default: "none").since(9)
+            .help("files and folders that are in the container before it starts")
+            .field(\.files.inputs, read: { $0.inputs($1) }, write: { $0.map { .list($0.map(\.document)) } }),
+        JobKey("files[].from", "a path, an http or https URL, or `s3://BUCKET/KEY`").private()
+            .help(
+                "a path is a file or folder of the submitting machine; a relative one starts at the folder of the job file"
+            ),
+        JobKey("files[].text", "a text of at most 64 KiB").private().help("the content, in place of `from`"),
+        JobKey("files[].folder", "`true`").help("an empty folder, in place of `from`"),
+        JobKey("files[].to", "absolute path in the container, not in a mount").help("where it is put"),
+        JobKey("files[].sha256", "64 hexadecimal digits", default: "none")
+            .help("other content fails the job; with it a node fetches once, and checkpoints leave the file out"),
+        JobKey("files[].login", "a secret", default: "none").help("`USER:PASSWORD` for a URL; the key for storage"),
+        JobKey("files[].unpack", "`true` or `false`", default: "`false`")
+            .help("unpacks a tar or zip into the folder `to`"),
+        JobKey("files[].executable", "`true` or `false`", default: "as the file that is sent")
+            .help("whether it can be run"),
+        JobKey("files[].template", "`true` or `false`", default: "`false`")
+            .help("replaces `${NAME}` by the job's variable, and `$${` by `${`, in at most 64 KiB"),
+        JobKey("envFile", "a path of the submitting machine, or a list", default: "none").since(9)
+            .help("a `NAME=text` on each line, as Docker reads it; `env` wins over it")
+            .field(\.files.environmentFiles, read: { $0.environmentFiles($1) }, write: { $0.map(DocumentNode.texts) }),
+        JobKey("expandCommand", "`true` or `false`", default: "`false`").since(10)
+            .help(
+                "replaces `${NAME}` in `command` and `arguments` by the variable of `env` at the start, so that other users do not see it"
+            )
+            .optionalField(\.files.expandsCommand, .trueOrNil),
+        JobKey("secrets", "a list of names, or of the keys below", default: "none").since(9)
+            .help("what you stored with `godwit secret set`")
+            .field(\.files.secrets, read: { $0.secrets($1) }, write: { $0.map { .list($0.map(\.document)) } }),
+        JobKey("secrets[].name", "a secret").help("which one"),
+        JobKey("secrets[].env", "a name", default: "none").help("the variable that holds it"),
+        JobKey("secrets[].to", "absolute path in the container", default: "`/run/secrets/NAME` without `env`")
+            .help("the file that holds it"),
+        JobKey("output", "a folder, or the keys below", default: "none").since(9)
+            .help(
+                "stores what the job printed as `stdout` and `stderr` when it ends; a task or turn in a folder of its number"
+            )
+            .field(\.files.output, read: { $0.output($1) }, write: { $0?.document }),
+        JobKey("output.to", "a folder of the node, or `s3://BUCKET/PREFIX`").help("where; files there are replaced"),
+        JobKey("output.paths", "a list of paths, or of the keys below", default: "none")
+            .help(
+                "files and folders that the job has written, stored too, each under its last name; a missing one gives a warning"
+            ),
+        JobKey("output.paths[].path", "absolute path in the container")
+            .help(
+                "may have the wildcards `*`, `?`, `[a-z]` and `**`; a match is stored under its path from the first wildcard on"
+            ),
+        JobKey("output.paths[].required", "`true` or `false`", default: "`false`").since(10)
+            .help("the job fails if it is missing"),
+        JobKey("output.login", "a secret").help("the key for storage"),
+        JobKey("pull", "`newer`, `always` or `missing`", default: "`newer`").since(9)
+            .help(
+                "`newer` asks the registry at the first start, and takes a node's copy when it does not answer; "
+                    + "`always` fails then; `missing` asks only when the node has no copy"
+            )
+            .field(\.files.pull, read: { $0.pull($1) }, write: { $0.map { .text($0.rawValue) } }),
+        JobKey("registryLogin", "a secret", default: "the node's login").since(9)
+            .help("`USER:PASSWORD` for the registry of the image")
+            .optionalField(\.files.registryLogin, .text { $0.secretName($1, $2) }),
+        JobKey.check("checkFiles") { $0.checkFiles($1) },
     ]
 }

@@ -5,30 +5,13 @@ extension JobSpecificationParser {
     /// Names that one constraint may list.
     private static let nameLimit = 64
 
-    mutating func constraints(_ node: DocumentNode) -> JobSpecification.Constraints {
-        var result = JobSpecification.Constraints()
-        guard let mapping = reader.mapping(node, path: "constraints") else { return result }
-        if let node = mapping["site"] {
-            result.sites = names(node, "constraints.site", "north").map(SiteID.init(rawValue:))
-        }
-        if let node = mapping["node"] {
-            result.nodes = names(node, "constraints.node", "node1").map(NodeID.init(rawValue:))
-        }
-        if let node = mapping["role"] {
-            var roles: Set<NodeRole> = []
-            for (element, path) in elements(node, "constraints.role") {
-                if let role: NodeRole = reader.choice(element, path: path) { roles.insert(role) }
-            }
-            result.roles = roles.sorted { $0.rawValue < $1.rawValue }
-        }
-        if let node = mapping["labels"] {
-            result.labels = labels(node, "constraints.labels", example: "constraints: {labels: {disk: ssd}}")
-        }
-        return result
+    mutating func roles(_ node: DocumentNode) -> [NodeRole] {
+        let roles = elements(node, "constraints.role").compactMap { reader.choice($0, path: $1, of: NodeRole.self) }
+        return Set(roles).sorted { $0.rawValue < $1.rawValue }
     }
 
     /// Reads one name or a list of names, each of which may be a node's or site's.
-    private mutating func names(_ node: DocumentNode, _ path: String, _ example: String) -> [String] {
+    mutating func names(_ node: DocumentNode, _ path: String, _ example: String) -> [String] {
         var names: Set<String> = []
         for (element, path) in elements(node, path) {
             guard let text = reader.text(element, path: path, expected: "a name such as \(example)") else { continue }

@@ -2,45 +2,31 @@ import JobModel
 
 // What a job changes of its container.
 extension JobSpecificationParser {
-    mutating func container(_ root: DocumentMapping) -> ContainerSetup {
-        var setup = ContainerSetup()
-        if let node = root["hostname"], let text = reader.text(node, path: "hostname") {
-            setup.hostname = text
-            if !ContainerSetup.isHostname(text) {
-                let remedy = "use 1 to 63 letters and digits, with -, _ or . between them"
-                reader.report(node.place, "hostname", "'\(text.prefix(80))' cannot be a host name: \(remedy)")
-            }
+    mutating func hostname(_ node: DocumentNode, _ path: String) -> String? {
+        guard let text = reader.text(node, path: path) else { return nil }
+        if !ContainerSetup.isHostname(text) {
+            let remedy = "use 1 to 63 letters and digits, with -, _ or . between them"
+            reader.report(node.place, path, "'\(text.prefix(80))' cannot be a host name: \(remedy)")
         }
-        if root["attended"].flatMap({ reader.flag($0, path: "attended") }) == true { setup.isAttended = true }
-        if let node = root["capabilities"], let mapping = reader.mapping(node, path: "capabilities") {
-            let added = mapping["add"].map { reader.capabilities($0, path: "capabilities.add") } ?? []
-            let dropped = mapping["drop"].map { reader.capabilities($0, path: "capabilities.drop", takesAll: true) }
-            setup.addedCapabilities = added.isEmpty ? nil : added
-            setup.droppedCapabilities = dropped == [] ? nil : dropped
-        }
-        if let node = root["stop"], let mapping = reader.mapping(node, path: "stop") {
-            setup.stopSignal = mapping["signal"].flatMap { signal($0, "stop.signal") }
-            setup.stopGrace = mapping["grace"].flatMap {
-                reader.duration($0, path: "stop.grace", in: ContainerSetup.graces)
-            }
-            setup.stopsAllProcesses = trueOrNil(mapping["allProcesses"], "stop.allProcesses")
-            setup.stopsAtTimeLimit = trueOrNil(mapping["atTimeLimit"], "stop.atTimeLimit")
-        }
-        if let node = root["logFile"], let text = reader.text(node, path: "logFile") {
-            setup.logFile = text
-            if !text.hasPrefix("/") || text.utf8.count > 4096 || text.unicodeScalars.contains(where: \.isControl) {
-                reader.report(node.place, "logFile", "write an absolute path without control characters")
-            }
-        }
-        if let node = root["ulimits"] {
-            let limits = pairs(node, "ulimits", example: "ulimits: {nofile: 4096}").compactMap { ulimit($0, $1) }
-            setup.ulimits = limits.isEmpty ? nil : limits.sorted { $0.name.rawValue < $1.name.rawValue }
-        }
-        return setup
+        return text
     }
 
-    mutating func trueOrNil(_ node: DocumentNode?, _ path: String) -> Bool? {
-        node.flatMap { reader.flag($0, path: path) } == true ? true : nil
+    mutating func capabilities(_ node: DocumentNode, _ path: String, takesAll: Bool) -> [String]? {
+        let names = reader.capabilities(node, path: path, takesAll: takesAll)
+        return names.isEmpty ? nil : names
+    }
+
+    mutating func logFile(_ node: DocumentNode, _ path: String) -> String? {
+        guard let text = reader.text(node, path: path) else { return nil }
+        if !text.hasPrefix("/") || text.utf8.count > 4096 || text.unicodeScalars.contains(where: \.isControl) {
+            reader.report(node.place, path, "write an absolute path without control characters")
+        }
+        return text
+    }
+
+    mutating func ulimits(_ node: DocumentNode) -> [Ulimit]? {
+        let limits = pairs(node, "ulimits", example: "ulimits: {nofile: 4096}").compactMap { ulimit($0, $1) }
+        return limits.isEmpty ? nil : limits.sorted { $0.name.rawValue < $1.name.rawValue }
     }
 
     private mutating func ulimit(_ key: DocumentKey, _ node: DocumentNode) -> Ulimit? {

@@ -2,22 +2,24 @@ import JobModel
 
 // Files in and out, secrets, and how the image is fetched.
 extension JobSpecificationParser {
-    /// `job` has its image and its mounts already.
-    mutating func files(_ root: DocumentMapping, of job: JobSpecification) -> JobFiles {
-        var files = JobFiles()
-        let mounts = job.mounts.map(\.target)
-        files.inputs = entries(root["files"], "files") { $0.input($1, $2, mounts) }
-        files.secrets = entries(root["secrets"], "secrets") { $0.secret($1, $2, mounts) }
-        files.environmentFiles = entries(root["envFile"], "envFile") { $0.nodePath($1, $2) }
-        if let node = root["expandCommand"], reader.flag(node, path: "expandCommand") == true {
-            files.expandsCommand = true
-        }
-        files.output = root["output"].flatMap { output($0, mounts) }
-        files.pull = root["pull"].flatMap { reader.choice($0, path: "pull") }.flatMap { $0 == .newer ? nil : $0 }
-        files.registryLogin = root["registryLogin"].flatMap { secretName($0, "registryLogin") }
+    mutating func inputs(_ node: DocumentNode) -> [InputFile]? { entries(node, "files") { $0.input($1, $2) } }
+
+    mutating func secrets(_ node: DocumentNode) -> [SecretUse]? { entries(node, "secrets") { $0.secret($1, $2) } }
+
+    mutating func environmentFiles(_ node: DocumentNode) -> [String]? {
+        entries(node, "envFile") { $0.nodePath($1, $2) }
+    }
+
+    mutating func pull(_ node: DocumentNode) -> JobFiles.Pull? {
+        reader.choice(node, path: "pull").flatMap { $0 == .newer ? nil : $0 }
+    }
+
+    /// Reads `image.sha256`, and refuses paths that collide.
+    mutating func checkFiles(_ root: DocumentMapping) {
+        let files = job.files
         if case .mapping(let pairs) = root["image"]?.content, let node = pairs.first(where: { $0.key.text == "sha256" })
         {
-            files.imageDigest = digest(node.value, "image.sha256")
+            job.files.imageDigest = digest(node.value, "image.sha256")
             switch job.image {
             case .ociArchive, .rootArchive: break
             default: reader.report(node.key.place, "image.sha256", "only an archive has it; remove it")
@@ -44,7 +46,6 @@ extension JobSpecificationParser {
                 ? "leave it out" : "a secret would be stored in the open; put it elsewhere"
             reader.report(root["output"]?.place ?? root.place, "output.paths", "\(path) is part of \(outer); \(remedy)")
         }
-        return files
     }
 
     /// A list, or one entry that stands for a list of itself; nil when it is empty.
@@ -67,7 +68,7 @@ extension JobSpecificationParser {
         return all.isEmpty ? nil : all
     }
 
-    private mutating func input(_ node: DocumentNode, _ path: String, _ mounts: [String]) -> InputFile? {
+    private mutating func input(_ node: DocumentNode, _ path: String) -> InputFile? {
         guard let mapping = reader.mapping(node, path: path) else { return nil }
         func flag(_ key: String, _ reader: inout DocumentReader) -> Bool {
             mapping[key].flatMap { reader.flag($0, path: "\(path).\(key)") } ?? false
@@ -92,7 +93,7 @@ extension JobSpecificationParser {
             }
             source = .text(text)
         }
-        guard let target = ownPath(place, "\(path).to", mounts), let source else { return nil }
+        guard let target = ownPath(place, "\(path).to"), let source else { return nil }
         var input = InputFile(source, target: target)
         input.digest = mapping["sha256"].flatMap { digest($0, "\(path).sha256") }
         input.login = mapping["login"].flatMap { secretName($0, "\(path).login") }
@@ -116,7 +117,7 @@ extension JobSpecificationParser {
 
     private static let storageNeedsLogin = "storage needs `login`, the name of a secret; see `godwit secret set --help`"
 
-    private mutating func source(_ node: DocumentNode, _ path: String) -> InputFile.Source? {
+    mutating func source(_ node: DocumentNode, _ path: String) -> InputFile.Source? {
         guard let text = reader.text(node, path: path, expected: "a path or a URL") else { return nil }
         guard text.contains("://") else { return nodePath(node, path).map { .upload(path: $0) } }
         if let place = StoragePlace(text: text), !place.key.isEmpty, !text.hasSuffix("/") { return .storage(place) }
@@ -135,7 +136,7 @@ extension JobSpecificationParser {
         return nil
     }
 
-    private mutating func secret(_ node: DocumentNode, _ path: String, _ mounts: [String]) -> SecretUse? {
+    private mutating func secret(_ node: DocumentNode, _ path: String) -> SecretUse? {
         var (name, variable, place): (DocumentNode?, String?, DocumentNode?) = (node, nil, nil)
         if case .mapping = node.content, let mapping = reader.mapping(node, path: path) {
             (name, place) = (mapping["name"], mapping["to"])
@@ -147,11 +148,11 @@ extension JobSpecificationParser {
         }
         guard let text = name.flatMap({ secretName($0, path) }) else { return nil }
         let usual = DocumentNode(content: .scalar(text: "/run/secrets/\(text)", isQuoted: true), place: node.place)
-        let target = (place ?? (variable == nil ? usual : nil)).flatMap { ownPath($0, "\(path).to", mounts) }
+        let target = (place ?? (variable == nil ? usual : nil)).flatMap { ownPath($0, "\(path).to") }
         return SecretUse(text, variable: variable, target: target)
     }
 
-    private mutating func output(_ node: DocumentNode, _ mounts: [String]) -> JobOutput? {
+    mutating func output(_ node: DocumentNode) -> JobOutput? {
         var (place, paths, login): (DocumentNode?, DocumentNode?, DocumentNode?) = (node, nil, nil)
         if case .mapping = node.content, let mapping = reader.mapping(node, path: "output") {
             (place, paths, login) = (mapping["to"], mapping["paths"], mapping["login"])
@@ -171,7 +172,7 @@ extension JobSpecificationParser {
             if let login { reader.report(login.place, "output.login", "a folder needs none; remove it") }
         }
         output.login = login.flatMap { secretName($0, "output.login") }
-        let listed = entries(paths, "output.paths") { $0.outputPath($1, $2, mounts) } ?? []
+        let listed = entries(paths, "output.paths") { $0.outputPath($1, $2) } ?? []
         output.paths = listed.map(\.path)
         if listed.contains(where: \.isRequired) { output.requiredPaths = listed.filter(\.isRequired).map(\.path) }
         var names: Set = [JobOutput.streamNames.output[...], JobOutput.streamNames.errors[...]]
@@ -186,25 +187,22 @@ extension JobSpecificationParser {
         return output
     }
 
-    private mutating func outputPath(
-        _ node: DocumentNode,
-        _ path: String,
-        _ mounts: [String]
-    ) -> (path: String, isRequired: Bool)? {
-        guard case .mapping = node.content else { return ownPath(node, path, mounts).map { ($0, false) } }
+    private mutating func outputPath(_ node: DocumentNode, _ path: String) -> (path: String, isRequired: Bool)? {
+        guard case .mapping = node.content else { return ownPath(node, path).map { ($0, false) } }
         guard let mapping = reader.mapping(node, path: path) else { return nil }
         let isRequired = mapping["required"].flatMap { reader.flag($0, path: "\(path).required") } ?? false
         guard let place = mapping["path"] else {
             reader.report(node.place, "\(path).path", "name the path, as in {path: /results/model.pt, required: true}")
             return nil
         }
-        return ownPath(place, "\(path).path", mounts).map { ($0, isRequired) }
+        return ownPath(place, "\(path).path").map { ($0, isRequired) }
     }
 
     /// A path among the container's own files: nothing is mounted over it.
-    private mutating func ownPath(_ node: DocumentNode, _ path: String, _ mounts: [String]) -> String? {
+    private mutating func ownPath(_ node: DocumentNode, _ path: String) -> String? {
         guard let text = containerPath(node, path) else { return nil }
-        let covered = mounts + ["/proc", "/sys", "/dev", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf"]
+        let covered =
+            job.mounts.map(\.target) + ["/proc", "/sys", "/dev", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf"]
         if let mount = covered.first(where: { text == $0 || text.hasPrefix($0 + "/") }) {
             reader.report(
                 node.place,
@@ -217,7 +215,7 @@ extension JobSpecificationParser {
         return text
     }
 
-    private mutating func secretName(_ node: DocumentNode, _ path: String) -> String? {
+    mutating func secretName(_ node: DocumentNode, _ path: String) -> String? {
         guard let text = reader.text(node, path: path, expected: "the name of a secret") else { return nil }
         if SecretUse.isName(text) { return text }
         // Not quoted: it may be the secret itself.

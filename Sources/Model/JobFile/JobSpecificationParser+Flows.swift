@@ -4,15 +4,13 @@ import JobModel
 extension JobSpecificationParser {
     private static let dependencyLimit = 1000
 
-    mutating func flow(_ root: DocumentMapping, into result: inout JobSpecification) {
-        if let node = root["array"] { result.array = array(node) }
-        if let node = root["schedule"] { result.schedule = schedule(node) }
-        if let node = root["after"] { result.after = dependencies(node, of: result.name) }
-        if let node = root["ifNever"] {
-            let choice = reader.choice(node, path: "ifNever", of: JobSpecification.IfNever.self)
-            result.ifNever = result.after == nil ? nil : choice
-        }
-        if let node = root["network"], result.network?.address != nil, result.array != nil || result.schedule != nil {
+    mutating func ifNever(_ node: DocumentNode) -> JobSpecification.IfNever? {
+        let choice = reader.choice(node, path: "ifNever", of: JobSpecification.IfNever.self)
+        return job.after == nil ? nil : choice
+    }
+
+    mutating func checkAddress(_ root: DocumentMapping) {
+        if let node = root["network"], job.network?.address != nil, job.array != nil || job.schedule != nil {
             reader.report(node.place, "network.address", "tasks and turns cannot share an address; write automatic")
         }
     }
@@ -32,7 +30,7 @@ extension JobSpecificationParser {
         return reader.text(value, path: "\(path).\(key)").map { ($0, value.place, mapping) }
     }
 
-    private mutating func array(_ node: DocumentNode) -> JobSpecification.TaskArray? {
+    mutating func array(_ node: DocumentNode) -> JobSpecification.TaskArray? {
         guard let (text, place, rest) = main("indices", of: node, "array") else { return nil }
         let counts = 1...TaskIndices.countLimit
         let groups = text.split { ",.".contains($0) }
@@ -69,7 +67,8 @@ extension JobSpecificationParser {
         return result
     }
 
-    private mutating func dependencies(_ node: DocumentNode, of name: String) -> [JobSpecification.Dependency]? {
+    mutating func dependencies(_ node: DocumentNode) -> [JobSpecification.Dependency]? {
+        let name = job.name
         var result: [JobSpecification.Dependency] = []
         for (position, element) in node.oneOrSeveral.enumerated() {
             let path = "after[\(position)]"

@@ -24,17 +24,3 @@ extension JobSpecificationParser {
         return notify
     }
 }
-
-extension JobKey {
-    static let notify: [JobKey] = [
-        JobKey(.notify, "notify.url", "an http or https URL", "none", "gets a POST with JSON about the job"),
-        JobKey(.notify, "notify.mail", "one address", "none", "gets a mail"),
-        JobKey(
-            .notify,
-            "notify.on",
-            "`end`, `success` or `failure`",
-            "`end`",
-            "which ends are told; a job that was cancelled did not succeed"
-        ),
-    ]
-}

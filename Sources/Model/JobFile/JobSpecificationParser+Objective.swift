@@ -2,10 +2,8 @@ import JobModel
 
 // What a job must reach, and by when.
 extension JobSpecificationParser {
-    mutating func objective(
-        _ node: DocumentNode,
-        _ resources: JobSpecification.Resources?
-    ) -> JobSpecification.Objective? {
+    mutating func objective(_ node: DocumentNode) -> JobSpecification.Objective? {
+        let resources = faultyKeys.contains("resources") ? nil : job.resources
         guard let mapping = reader.mapping(node, path: "objective") else { return nil }
         switch (mapping["cpuTime"], mapping["iterations"]) {
         case (let cpuTime?, nil):

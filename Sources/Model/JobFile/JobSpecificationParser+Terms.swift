@@ -2,23 +2,18 @@ import JobModel
 
 // A job's place in the queue, its longest run, and its GPUs.
 extension JobSpecificationParser {
-    mutating func terms(_ root: DocumentMapping) -> SchedulingOptions {
-        var terms = SchedulingOptions()
-        terms.account = identifier(root, "account")
-        terms.queue = identifier(root, "queue")
-        terms.reservation = identifier(root, "reservation")
-        terms.priority =
-            root["priority"].flatMap { reader.integer($0, path: "priority", in: SchedulingOptions.priorities) } ?? 0
-        if let node = root["longestRun"] { longestRun(node, into: &terms) }
-        return terms
-    }
-
-    private mutating func identifier<Name: Identifier>(_ root: DocumentMapping, _ key: String) -> Name? {
-        guard let node = root[key], let text = reader.text(node, path: key, expected: "a name") else { return nil }
+    mutating func identifier<Name: Identifier>(_ node: DocumentNode, _ path: String) -> Name? {
+        guard let text = reader.text(node, path: path, expected: "a name") else { return nil }
         if !isLabel(text) {
-            reader.report(node.place, key, "'\(text)' cannot be a name: use 1 to 63 of a-z, 0-9 and -")
+            reader.report(node.place, path, "'\(text)' cannot be a name: use 1 to 63 of a-z, 0-9 and -")
         }
         return Name(rawValue: text)
+    }
+
+    mutating func termsWithLongestRun(_ node: DocumentNode) -> SchedulingOptions {
+        var terms = job.terms
+        longestRun(node, into: &terms)
+        return terms
     }
 
     private mutating func longestRun(_ node: DocumentNode, into terms: inout SchedulingOptions) {
@@ -60,12 +55,14 @@ extension JobSpecificationParser {
         return nil
     }
 
-    mutating func gpus(_ node: DocumentNode) -> (count: Int, kind: GPUKind?) {
+    mutating func resourcesWithGPUs(_ node: DocumentNode) -> JobSpecification.Resources {
         let path = "resources.gpus"
+        var resources = job.resources
         guard case .mapping = node.content, let mapping = reader.mapping(node, path: path) else {
-            return (reader.integer(node, path: path, in: 0...64) ?? 0, nil)
+            resources.gpus = reader.integer(node, path: path, in: 0...64) ?? 0
+            return resources
         }
-        let count = mapping["count"].flatMap { reader.integer($0, path: "\(path).count", in: 1...64) } ?? 1
+        resources.gpus = mapping["count"].flatMap { reader.integer($0, path: "\(path).count", in: 1...64) } ?? 1
         var kind = GPUKind()
         if let node = mapping["model"], let model = reader.text(node, path: "\(path).model") {
             kind.model = model
@@ -75,6 +72,7 @@ extension JobSpecificationParser {
         }
         let sizes = ByteCount.mebibytes(1)...ByteCount.bytes(1 << 50)
         kind.memory = mapping["memory"].flatMap { reader.bytes($0, path: "\(path).memory", in: sizes) }
-        return (count, kind == GPUKind() ? nil : kind)
+        resources.gpuKind = kind == GPUKind() ? nil : kind
+        return resources
     }
 }

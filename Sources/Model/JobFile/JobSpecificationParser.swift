@@ -11,6 +11,13 @@ package struct JobSpecificationParser {
     )
     private let folder: String
     let now: Timestamp
+    /// What was read so far.
+    var job = defaults
+    /// The top-level keys that had a problem.
+    private(set) var faultyKeys: Set<String> = []
+
+    /// A job that sets no key.
+    static let defaults = JobSpecification(name: "", kind: .batch, image: .rootFolder(path: "/"))
 
     init(folder: String, now: Timestamp) {
         self.folder = folder
@@ -27,63 +34,32 @@ package struct JobSpecificationParser {
         now: Timestamp
     ) throws(DocumentProblems) -> JobSpecification {
         var parser = JobSpecificationParser(folder: folder, now: now)
-        let specification = parser.specification(document)
-        guard parser.reader.problems.isEmpty, let specification else { throw DocumentProblems(parser.reader.problems) }
-        return specification
+        parser.read(document)
+        guard parser.reader.problems.isEmpty else { throw DocumentProblems(parser.reader.problems) }
+        return parser.job
     }
 
-    private mutating func specification(_ document: DocumentNode) -> JobSpecification? {
-        guard let root = reader.mapping(document, path: "") else { return nil }
-        let name = name(root)
-        let image = image(root).flatMap { readable($0, at: root["image"]?.place ?? root.place) }
-        var result = JobSpecification(name: name ?? "", kind: .batch, image: image ?? .rootFolder(path: "/"))
-        if let node = root["command"] { result.command = command(node) ?? [] }
-        if let node = root["arguments"] {
-            result.arguments = words(node, "arguments", after: result.command.last, expected: "[--size, 4000]") ?? []
+    private mutating func read(_ document: DocumentNode) {
+        guard let root = reader.mapping(document, path: "") else { return }
+        for section in JobKey.readOrder {
+            let problemCount = reader.problems.count
+            let mapping =
+                section.isMapping ? root[section.name].flatMap { reader.mapping($0, path: section.name) } : root
+            if let mapping { for (_, binding) in section.bindings { binding.read(&self, mapping) } }
+            if reader.problems.count > problemCount { faultyKeys.insert(section.name) }
         }
-        if let node = root["env"] { result.environment = environment(node) }
-        if let node = root["workingDirectory"] { result.workingDirectory = containerPath(node, "workingDirectory") }
-        if let node = root["user"] { result.user = user(node) }
-        if let node = root["mounts"] { result.mounts = mounts(node) }
-        result.files = files(root, of: result)
-        var container = container(root)
-        let problemsBefore = reader.problems.count
-        if let node = root["resources"] { result.resources = resources(node, &container) }
-        result.container = container
-        let resourcesAreRight = reader.problems.count == problemsBefore
-        if let node = root["network"] { result.network = network(node) }
-        if let node = root["objective"] {
-            result.objective = objective(node, resourcesAreRight ? result.resources : nil)
-        }
-        result.kind = kind(root, objective: result.objective)
-        if let node = root["policy"] { result.policy = reader.choice(node, path: "policy") ?? .deadline }
-        if let node = root["maxOverprogress"] {
-            result.maxOverprogress = reader.number(node, path: "maxOverprogress", in: 0...10) ?? 0
-        }
-        if let node = root["weight"] { result.weight = reader.number(node, path: "weight", in: 0.01...100) ?? 1 }
-        result.terms = terms(root)
-        if let node = root["retries"] { result.retries = retries(node) }
-        flow(root, into: &result)
-        if let node = root["notify"] { result.notify = notify(node) }
-        if let node = root["checkpoint"] { result.checkpoint = checkpoint(node) }
-        if let node = root["labels"] { result.labels = labels(node, "labels", example: "labels: {project: climate}") }
-        if let node = root["constraints"] { result.constraints = constraints(node) }
-        if let node = root["spread"] { result.spread = reader.choice(node, path: "spread") ?? .nodes }
-        if let node = root["onPartition"] { result.onPartition = reader.choice(node, path: "onPartition") ?? .stop }
-        return name == nil || image == nil ? nil : result
     }
 }
 
 // MARK: What runs
 
 extension JobSpecificationParser {
-    private mutating func name(_ root: DocumentMapping) -> String? {
+    mutating func name(_ root: DocumentMapping) {
         guard let node = root["name"] else {
-            reader.report(root.place, "name", "the job has no name; add name: my-job")
-            return nil
+            return reader.report(root.place, "name", "the job has no name; add name: my-job")
         }
-        guard let text = reader.text(node, path: "name") else { return nil }
-        guard !isLabel(text) else { return text }
+        guard let text = reader.text(node, path: "name") else { return }
+        guard !isLabel(text) else { return job.name = text }
         let repaired = String(text.lowercased().map { isLabel(String($0)) ? $0 : "-" }.prefix(63))
         let trimmed = String(repaired.drop { $0 == "-" }.reversed().drop { $0 == "-" }.reversed())
         let remedy = isLabel(trimmed) ? "; for example \(trimmed)" : ""
@@ -92,17 +68,15 @@ extension JobSpecificationParser {
             "name",
             "'\(text)' cannot be a name: use 1 to 63 of a-z, 0-9 and -, not - at either end\(remedy)"
         )
-        return nil
     }
 
-    private mutating func kind(_ root: DocumentMapping, objective: JobSpecification.Objective?) -> JobSpecification.Kind
-    {
+    mutating func kind(_ root: DocumentMapping) -> JobSpecification.Kind {
         var implied = JobSpecification.Kind.batch
-        if case .iterations = objective { implied = .iterative }
+        if case .iterations = job.objective { implied = .iterative }
         guard let node = root["kind"] else { return implied }
         guard let kind: JobSpecification.Kind = reader.choice(node, path: "kind") else { return implied }
         switch (kind, implied) {
-        case (.iterative, .batch) where objective != nil || root["objective"] == nil:
+        case (.iterative, .batch) where job.objective != nil || root["objective"] == nil:
             reader.report(
                 node.place,
                 "kind",
@@ -121,7 +95,13 @@ extension JobSpecificationParser {
 
     private static let imageKinds = ["ociLayout", "ociArchive", "rootfs", "rootfsArchive", "registry"]
 
-    private mutating func image(_ root: DocumentMapping) -> JobSpecification.ImageSource? {
+    mutating func image(_ root: DocumentMapping) {
+        if let image = imageSource(root).flatMap({ readable($0, at: root["image"]?.place ?? root.place) }) {
+            job.image = image
+        }
+    }
+
+    private mutating func imageSource(_ root: DocumentMapping) -> JobSpecification.ImageSource? {
         guard let node = root["image"] else {
             reader.report(
                 root.place,
@@ -219,7 +199,7 @@ extension JobSpecificationParser {
         return nil
     }
 
-    private mutating func command(_ node: DocumentNode) -> [String]? {
+    mutating func command(_ node: DocumentNode) -> [String]? {
         if case .scalar(let text, _) = node.content {
             let escaped =
                 "\"\(text.flatMap { $0 == "\"" || $0 == "\\" ? ["\\", $0] : [$0] }.map(String.init).joined())\""
@@ -233,6 +213,10 @@ extension JobSpecificationParser {
         guard let words = words(node, "command", expected: "[echo, hello]") else { return nil }
         if words.first?.isEmpty == true { reader.report(node.place, "command", "the program's name is empty") }
         return words
+    }
+
+    mutating func arguments(_ node: DocumentNode) -> [String] {
+        words(node, "arguments", after: job.command.last, expected: "[--size, 4000]") ?? []
     }
 
     /// `before` is the word that the program gets before these.
@@ -262,7 +246,7 @@ extension JobSpecificationParser {
         word.hasPrefix("-") && word.contains("c") && word.dropFirst().allSatisfy { "abcefhilmnuvx".contains($0) }
     }
 
-    private mutating func environment(_ node: DocumentNode) -> [JobSpecification.EnvironmentVariable] {
+    mutating func environment(_ node: DocumentNode) -> [JobSpecification.EnvironmentVariable] {
         var result: [JobSpecification.EnvironmentVariable] = []
         for (key, value) in pairs(node, "env", example: "env: {THREADS: 4}") {
             let path = "env.\(key.text)"
@@ -312,20 +296,20 @@ extension JobSpecificationParser {
         }
     }
 
-    private mutating func user(_ node: DocumentNode) -> String? {
-        guard let text = reader.text(node, path: "user", expected: "a user such as 1000:1000") else { return nil }
+    mutating func user(_ node: DocumentNode, _ path: String) -> String? {
+        guard let text = reader.text(node, path: path, expected: "a user such as 1000:1000") else { return nil }
         let parts = text.split(separator: ":", omittingEmptySubsequences: false)
         let allowed = text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "._-:".contains($0)) }
         guard allowed, (1...2).contains(parts.count), parts.allSatisfy({ !$0.isEmpty && $0.utf8.count <= 32 }) else {
             reader.report(
                 node.place,
-                "user",
+                path,
                 "'\(text)' is not a user; write a uid, uid:gid, or a name that the image knows"
             )
             return nil
         }
         for part in parts where part.allSatisfy(\.isNumber) && UInt32(part) == nil {
-            reader.report(node.place, "user", "\(part) is too large for a uid or gid; the largest is \(UInt32.max - 1)")
+            reader.report(node.place, path, "\(part) is too large for a uid or gid; the largest is \(UInt32.max - 1)")
             return nil
         }
         return text
@@ -335,7 +319,7 @@ extension JobSpecificationParser {
 // MARK: Paths
 
 extension JobSpecificationParser {
-    private mutating func mounts(_ node: DocumentNode) -> [JobSpecification.Mount] {
+    mutating func mounts(_ node: DocumentNode) -> [JobSpecification.Mount] {
         let example = "a list such as [{source: ./data, target: /data, readOnly: true}]"
         guard let elements = reader.list(node, path: "mounts", expected: example) else { return [] }
         var result: [JobSpecification.Mount] = []
@@ -417,29 +401,7 @@ extension JobSpecificationParser {
 // MARK: What it may use, and what is kept
 
 extension JobSpecificationParser {
-    private mutating func resources(
-        _ node: DocumentNode,
-        _ container: inout ContainerSetup
-    ) -> JobSpecification.Resources {
-        var result = JobSpecification.Resources()
-        guard let mapping = reader.mapping(node, path: "resources") else { return result }
-        let vcpus = VCPUCount(0.01)...VCPUCount(4096)
-        if let node = mapping["cpus"] { result.cpus = reader.vcpus(node, path: "resources.cpus", in: vcpus) ?? 1 }
-        container.requiresCPUs = trueOrNil(mapping["requireCpus"], "resources.requireCpus")
-        if let node = mapping["cpuLimit"] {
-            result.cpuLimit = reader.vcpus(node, path: "resources.cpuLimit", in: vcpus)
-        }
-        if let node = mapping["memory"] { result.memory = memory(node, "resources.memory") }
-        if let node = mapping["sharedMemory"] { container.sharedMemory = memory(node, "resources.sharedMemory") }
-        if let node = mapping["disk"] { container.disk = memory(node, "resources.disk") }
-        if let node = mapping["gpus"] { (result.gpus, result.gpuKind) = gpus(node) }
-        if let node = mapping["processes"] {
-            result.processLimit = reader.integer(node, path: "resources.processes", in: 1...4_194_304) ?? 1
-        }
-        return result
-    }
-
-    private mutating func memory(_ node: DocumentNode, _ path: String) -> ByteCount? {
+    mutating func memory(_ node: DocumentNode, _ path: String) -> ByteCount? {
         if case .scalar(let text, _) = node.content, let number = decimalNumber(text), (1..<1_048_576).contains(number)
         {
             reader.report(
@@ -449,10 +411,10 @@ extension JobSpecificationParser {
             )
             return nil
         }
-        return reader.bytes(node, path: path, in: .mebibytes(1)...ByteCount.bytes(1 << 60))
+        return ValueFormat.storage.read(&self, node, path)
     }
 
-    private mutating func retries(_ node: DocumentNode) -> JobSpecification.Retries {
+    mutating func retries(_ node: DocumentNode) -> JobSpecification.Retries {
         var result = JobSpecification.Retries()
         guard let mapping = reader.mapping(node, path: "retries") else { return result }
         if let node = mapping["limit"] { result.limit = reader.integer(node, path: "retries.limit", in: 0...100) ?? 0 }
@@ -476,43 +438,12 @@ extension JobSpecificationParser {
         return result
     }
 
-    private mutating func checkpoint(_ node: DocumentNode) -> JobSpecification.CheckpointRules {
-        var result = JobSpecification.CheckpointRules()
-        guard let mapping = reader.mapping(node, path: "checkpoint") else { return result }
-        if let node = mapping["interval"] {
-            result.interval = reader.duration(
-                node,
-                path: "checkpoint.interval",
-                in: .seconds(1) ... .seconds(365 * 86400)
-            )
+    mutating func otherSite(_ node: DocumentNode) -> Bool? {
+        let otherSite = reader.flag(node, path: "checkpoint.otherSite")
+        if otherSite == true, job.checkpoint.replicas == 0 {
+            let message = "a copy at another site needs `checkpoint.replicas` of at least 1; raise it"
+            reader.report(node.place, "checkpoint.otherSite", message)
         }
-        if let node = mapping["generations"] {
-            result.generations = reader.integer(node, path: "checkpoint.generations", in: 1...16) ?? 1
-        }
-        if let node = mapping["recovery"] {
-            result.recovery = reader.choice(node, path: "checkpoint.recovery") ?? .restore
-        }
-        if let node = mapping["tcpEstablished"] {
-            result.tcpEstablished = reader.flag(node, path: "checkpoint.tcpEstablished") ?? false
-        }
-        if let node = mapping["replicas"] {
-            let range = 0...JobSpecification.CheckpointRules.replicaLimit
-            result.replicas = reader.integer(node, path: "checkpoint.replicas", in: range) ?? 1
-        }
-        if let node = mapping["spaceLimit"] {
-            let range = ByteCount.mebibytes(1)...ByteCount.bytes(1 << 60)
-            result.spaceLimit = reader.bytes(node, path: "checkpoint.spaceLimit", in: range)
-        }
-        if let node = mapping["otherSite"] {
-            result.otherSite = reader.flag(node, path: "checkpoint.otherSite")
-            if result.otherSite == true, result.replicas == 0 {
-                reader.report(
-                    node.place,
-                    "checkpoint.otherSite",
-                    "a copy at another site needs `checkpoint.replicas` of at least 1; raise it"
-                )
-            }
-        }
-        return result
+        return otherSite
     }
 }

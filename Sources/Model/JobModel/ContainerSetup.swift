@@ -105,15 +105,6 @@ extension JobSpecification {
         set { givenContainer = newValue == ContainerSetup() ? nil : newValue }
     }
 
-    /// Whether it changes anything there, which agents before version 9 would overlook.
-    package var hasContainerSetup: Bool { givenContainer != nil }
-
-    /// Whether it has a key of the container that agents before version 10 would overlook.
-    package var hasBatchKeys: Bool {
-        guard let setup = givenContainer else { return false }
-        return (setup.stopsAllProcesses ?? setup.stopsAtTimeLimit ?? setup.requiresCPUs) != nil || setup.logFile != nil
-    }
-
     /// The vCPUs that its node must have; nil when any node will do.
     package var requiredCPUs: VCPUCount? { givenContainer?.requiresCPUs == true ? resources.cpus : nil }
 

@@ -1,22 +1,26 @@
 // What only a job's owner, administrators and the node that runs it may read.
 extension JobSpecification {
-    /// What is as private as the values of the environment: inline file texts, the queries of files' URLs, and what
-    /// follows the host in the webhook's URL.
+    /// What is as private as the values of the environment: inline file texts, the queries of files' URLs, what
+    /// follows the host in the webhook's URL, and private extra keys.
     ///
     /// Setting them keeps their number and order, so they can be taken out and put back.
     package var privateParts: [String] {
         get {
             (files.inputs ?? []).compactMap(\.privatePart)
                 + [notify?.url.flatMap(Self.webhookParts)?.hidden].compactMap(\.self)
+                + privateExtraPaths.compactMap { extraKeys[$0]?.text }
         }
         set {
             var rest = newValue[...]
             for (index, input) in (files.inputs ?? []).enumerated() where input.privatePart != nil {
                 files.inputs?[index].privatePart = rest.popFirst()
             }
-            if let url = notify?.url.flatMap(Self.webhookParts) { notify?.url = url.visible + (rest.first ?? "") }
+            if let url = notify?.url.flatMap(Self.webhookParts) { notify?.url = url.visible + (rest.popFirst() ?? "") }
+            for path in privateExtraPaths { extraKeys[path]?.text = rest.popFirst() ?? "" }
         }
     }
+
+    private var privateExtraPaths: [String] { extraKeys.filter(\.value.isPrivate).keys.sorted() }
 
     /// Chat services put their tokens into the path.
     private static func webhookParts(_ url: String) -> (visible: String, hidden: String)? {
@@ -26,7 +30,7 @@ extension JobSpecification {
     /// Takes the private parts of a job file that has the same files; false, and no change, when it has others.
     package mutating func takePrivateParts(of other: JobSpecification) -> Bool {
         func targets(_ job: JobSpecification) -> [String] {
-            (job.files.inputs ?? []).filter { $0.privatePart != nil }.map(\.target)
+            (job.files.inputs ?? []).filter { $0.privatePart != nil }.map(\.target) + job.privateExtraPaths
         }
         guard targets(self) == targets(other), privateParts.count == other.privateParts.count else { return false }
         privateParts = other.privateParts

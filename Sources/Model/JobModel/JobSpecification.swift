@@ -51,6 +51,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     var givenArguments: [String]?
     @Rare var givenContainer: ContainerSetup?
     @Rare var givenFiles: JobFiles?
+    var givenExtraKeys: [String: ExtraKey]?
     /// Nil tells nobody of its end.
     @Rare package var notify: Notify?
     /// The address of the container's own; nil means that it uses the node's network, as any process of the node does.
@@ -68,6 +69,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
         case givenArguments = "arguments"
         case givenContainer = "container"
         case givenFiles = "files"
+        case givenExtraKeys = "extraKeys"
     }
 
     /// What follows ``command``, or else the image's entry point, instead of the image's command; default none.

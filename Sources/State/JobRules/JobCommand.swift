@@ -56,41 +56,21 @@ package enum JobCommand: SubsystemCommand {
     package var requiredVersion: Int {
         switch self {
         case .exited(_, _, .shutdown, _, _, _): 10
-        case .submit(let submission) where submission.specification.hasBatchKeys: 10
-        case .submit(let submission) where submission.needsPrivacy: 10
-        case .submit(let submission) where submission.needsFlows: 9
-        case .submit(let submission) where submission.specification.hasTerms: 9
-        case .submit(let submission) where submission.specification.hasContainerSetup: 9
-        case .submit(let submission) where submission.specification.hasFiles: 9
-        case .submit(let submission) where submission.specification.notify != nil: 9
+        case .submit(let submission): max(submission.requiredVersion, submission.account == nil ? 0 : 8)
         case .requestCancel(_, nil, _, _): 9
-        case .submit(let submission) where submission.account != nil: 8
-        case .submit(let submission) where submission.sealedEnvironment != nil: 8
-        case .submit(let submission) where !submission.specification.arguments.isEmpty: 7
-        // In this order, as version 6 has it: a submission with both may stand in a log as accepted at version 5.
-        case .submit(let submission) where submission.specification.network != nil: 5
-        case .submit(let submission) where submission.specification.checkpoint.spaceLimit != nil: 6
         case .requestResize(let resize) where resize.memory == .zero: 7
         case .begin(_, _, _, .some): 5
         case .configure(let limits) where limits.liveJobs > 100_000: 9
         case .archive: 9
-        case .configure, .submit, .requestResize, .requestCancel, .waiting, .assign, .unassign, .begin, .started,
+        case .configure, .requestResize, .requestCancel, .waiting, .assign, .unassign, .begin, .started,
             .adopted, .exited, .ledger, .allocate, .note, .prune:
             StateVersion.oldest
         }
     }
 
     package var safeVersion: Int {
-        // Version 9 accepted a pattern as a plain path, and stored nothing for it.
-        if case .submit(let submission) = self, let output = submission.specification.files.output,
-            output.requiredPaths != nil || output.paths.contains(where: JobOutput.isPattern)
-        {
-            return max(10, requiredVersion)
-        }
-        guard case .submit(let submission) = self, submission.specification.checkpoint.spaceLimit != nil else {
-            return requiredVersion
-        }
-        return max(6, requiredVersion)
+        guard case .submit(let submission) = self else { return requiredVersion }
+        return max(requiredVersion, submission.specification.safeVersion)
     }
 
     package var time: Timestamp? {

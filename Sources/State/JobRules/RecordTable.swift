@@ -138,6 +138,7 @@ extension JobRecord {
     fileprivate var listByteCount: Int {
         // A dependency is stored twice, with an ID, an owner and two names.
         var count = 200 * (specification.after?.count ?? 0)
+        for key in specification.extraKeys.values { count += key.text.utf8.count }
         for mount in specification.mounts { count += mount.source.utf8.count + mount.target.utf8.count }
         for input in specification.files.inputs ?? [] {
             count += input.target.utf8.count

@@ -31,11 +31,6 @@ extension JobSpecification {
     }
 }
 
-extension Submission {
-    /// Whether it encrypts private parts or expands its command, which agents before version 10 would overlook.
-    var needsPrivacy: Bool { sealedEnvironment?.hasParts == true || specification.files.expandsCommand == true }
-}
-
 extension JobRecord {
     /// Whether its specification lacks the private parts, which are encrypted with the environment.
     package var hasSealedParts: Bool { sealedEnvironment?.hasParts == true }

@@ -23,7 +23,7 @@ extension Presentation {
         for topic in JobKey.Topic.allCases {
             lines += ["", paint(topic.rawValue.uppercased(), .strong)]
             if !topic.summary.isEmpty { lines += indented(topic.summary, 2) }
-            for key in JobKey.all where key.topic == topic {
+            for key in topic.keys {
                 let standard = key.standard.isEmpty ? "" : "; default: \(key.standard)"
                 let (name, rest) = ("  \(key.path)  ", indented("\(key.value)\(standard)", key.path.count + 4))
                 lines.append(paint(name, .strong) + (rest.first ?? "").drop { $0 == " " })

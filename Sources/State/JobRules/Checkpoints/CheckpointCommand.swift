@@ -39,15 +39,12 @@ package enum CheckpointCommand: SubsystemCommand {
     }
 
     package var requiredVersion: Int {
-        switch self {
-        case .importCheckpoint(let imported) where imported.submission?.specification.hasBatchKeys == true: 10
-        case .importCheckpoint(let imported) where imported.submission?.needsPrivacy == true: 10
-        case .importCheckpoint(let imported) where imported.submission?.needsFlows == true: 9
-        case .importCheckpoint(let imported) where imported.submission?.specification.hasTerms == true: 9
-        case .importCheckpoint(let imported) where imported.submission?.specification.hasContainerSetup == true: 9
-        case .importCheckpoint(let imported) where imported.submission?.specification.hasFiles == true: 9
-        case .importCheckpoint(let imported) where imported.submission?.sealedEnvironment != nil: 8
-        case .importCheckpoint(let imported) where imported.submission?.specification.arguments.isEmpty == false: 7
+        if case .importCheckpoint(let imported) = self, var submission = imported.submission {
+            // Version 9 accepts an import with `notify` at any version, and replicas must agree.
+            submission.specification.notify = nil
+            return max(6, submission.requiredVersion)
+        }
+        return switch self {
         case .requestRestore(_, .some(.beginning), _, _): 7
         case .restoreFailed(let failure) where failure.isOutside == true: 7
         case .importCheckpoint, .removeCheckpoint, .releaseCheckpoint, .passOver: 6
@@ -55,6 +52,11 @@ package enum CheckpointCommand: SubsystemCommand {
             .checkpointFailed, .checkpointDamaged, .checkpointRetired:
             StateVersion.oldest
         }
+    }
+
+    package var safeVersion: Int {
+        guard case .importCheckpoint(let imported) = self else { return requiredVersion }
+        return max(requiredVersion, imported.submission?.specification.safeVersion ?? 0)
     }
 
     package var time: Timestamp? {

@@ -33,7 +33,7 @@ package enum FlowCommand: SubsystemCommand {
         switch self {
         case .warnOfOutput, .cancelRange, .trigger, .raiseVersion, .restartTasks(_, _, _, _, _, .some): 10
         case .submitTogether(let first, _) where first.flow?.templates != nil: 10
-        case .submitTogether(let first, let others) where ([first] + others).contains(where: \.needsPrivacy): 10
+        case .submitTogether(let first, let others): ([first] + others).reduce(9) { max($0, $1.requiredVersion) }
         default: 9
         }
     }
@@ -57,7 +57,11 @@ package enum FlowCommand: SubsystemCommand {
 }
 
 extension Submission {
-    var needsFlows: Bool { flow != nil || specification.hasFlow || specification.retries.finalExitCodes != nil }
+    /// The state version that its job, its place in a workflow and its encrypted values need.
+    var requiredVersion: Int {
+        let sealing = sealedEnvironment.map { $0.hasParts ? 10 : 8 } ?? StateVersion.oldest
+        return max(specification.requiredVersion, sealing, flow == nil ? 0 : 9)
+    }
 }
 
 extension JobTable {

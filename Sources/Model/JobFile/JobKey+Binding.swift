@@ -1,0 +1,132 @@
+import JobModel
+
+// How a key gets from a document into a specification, and back.
+extension JobKey {
+    typealias Parser = JobSpecificationParser
+
+    struct Binding: Sendable {
+        /// Gets the mapping that holds the key, also when the key is missing there.
+        let read: @Sendable (inout Parser, DocumentMapping) -> Void
+        /// Nil leaves the key out.
+        let write: @Sendable (JobSpecification) -> DocumentNode?
+    }
+
+    /// For a key that is required, or whose absence means something.
+    func custom(
+        read: @escaping @Sendable (inout Parser, DocumentMapping) -> Void,
+        write: @escaping @Sendable (JobSpecification) -> DocumentNode?
+    ) -> JobKey {
+        with { $0.binding = Binding(read: read, write: write) }
+    }
+
+    /// A check across top-level keys; its name places it in ``readOrder``.
+    static func check(_ name: String, _ body: @escaping @Sendable (inout Parser, DocumentMapping) -> Void) -> JobKey {
+        JobKey(name, "").custom(read: body) { _ in nil }
+    }
+
+    /// Stores the key in a field, and writes it when that differs from the default or `writtenIf` holds.
+    func field<Value: Equatable & Sendable>(
+        _ field: any WritableKeyPath<JobSpecification, Value> & Sendable,
+        writtenIf isWritten: @escaping @Sendable (JobSpecification) -> Bool = { _ in false },
+        read: @escaping @Sendable (inout Parser, DocumentNode) -> Value,
+        write: @escaping @Sendable (Value) -> DocumentNode?
+    ) -> JobKey {
+        custom { [name] parser, mapping in
+            guard let node = mapping[name] else { return }
+            let value = read(&parser, node)
+            parser.job[keyPath: field] = value
+        } write: { job in
+            let value = job[keyPath: field]
+            return value != Parser.defaults[keyPath: field] || isWritten(job) ? write(value) : nil
+        }
+    }
+
+    func field<Value: Equatable & Sendable>(
+        _ field: any WritableKeyPath<JobSpecification, Value> & Sendable,
+        _ format: ValueFormat<Value>,
+        writtenIf isWritten: @escaping @Sendable (JobSpecification) -> Bool = { _ in false }
+    ) -> JobKey {
+        self.field(
+            field,
+            writtenIf: isWritten,
+            read: { [path] in format.read(&$0, $1, path) ?? Parser.defaults[keyPath: field] },
+            write: format.write
+        )
+    }
+
+    func optionalField<Value: Equatable & Sendable>(
+        _ field: any WritableKeyPath<JobSpecification, Value?> & Sendable,
+        _ format: ValueFormat<Value>
+    ) -> JobKey {
+        self.field(field, read: { [path] in format.read(&$0, $1, path) }, write: { $0.flatMap(format.write) })
+    }
+
+    /// Stores the key's text in `JobSpecification.extraKeys`, with its version and privacy, so it needs no field.
+    func extra(since version: Int, isPrivate: Bool = false, _ format: ValueFormat<String>) -> JobKey {
+        (isPrivate ? self.private() : self).since(version).custom { [name, path] parser, mapping in
+            guard let node = mapping[name], let text = format.read(&parser, node, path) else { return }
+            parser.job.extraKeys[path] = ExtraKey(text, version: version, isPrivate: isPrivate)
+        } write: { [path] job in
+            job.extraKeys[path].flatMap { format.write($0.text) }
+        }
+    }
+
+    /// The last part of the path.
+    var name: String { String(path.split(separator: ".").last ?? "") }
+
+    private var topLevelName: String { String(path.prefix { $0 != "." }) }
+}
+
+// MARK: Order
+
+// These lists keep the order that users know. A key that they do not name comes last, so none is ever dropped.
+extension JobKey {
+    /// A top-level key, with its own binding or with those of the keys in its mapping.
+    struct Section {
+        let name: String
+        let isMapping: Bool
+        var bindings: [(name: String, binding: Binding)] = []
+    }
+
+    /// The order in which problems are reported; a reader may use the keys before it.
+    static let readOrder = sections(
+        """
+        name image command arguments env workingDirectory user mounts files secrets envFile expandCommand output pull \
+        registryLogin checkFiles hostname attended capabilities stop logFile ulimits resources network objective kind \
+        policy maxOverprogress weight account queue reservation priority longestRun retries array schedule after \
+        ifNever checkAddress notify checkpoint checkpoint.otherSite labels constraints.site constraints.node \
+        constraints spread onPartition
+        """
+    )
+
+    static let writeOrder = sections(
+        """
+        name kind image command arguments env workingDirectory user mounts hostname attended capabilities stop logFile \
+        ulimits files envFile expandCommand secrets output pull registryLogin resources network objective array \
+        schedule after ifNever account queue reservation priority longestRun notify policy maxOverprogress weight \
+        retries checkpoint labels constraints spread onPartition
+        """
+    )
+
+    /// All top-level keys: first those that `order` names, separated by spaces, then the others.
+    package static func topLevelNames(startingWith order: String) -> [String] {
+        sections(order).map(\.name).filter { name in all.contains { $0.topLevelName == name } }
+    }
+
+    private static func sections(_ order: String) -> [Section] {
+        let names = order.split(separator: " ").map(String.init)
+        let ranked = declarations.map { key in
+            (key: key, rank: names.firstIndex(of: key.path) ?? names.firstIndex(of: key.topLevelName) ?? names.count)
+        }
+        var sections: [Section] = []
+        for (key, _) in ranked.sorted(by: { $0.rank < $1.rank }) {
+            guard let binding = key.binding else { continue }
+            let index = sections.firstIndex { $0.name == key.topLevelName } ?? sections.count
+            if index == sections.count {
+                sections.append(Section(name: key.topLevelName, isMapping: key.path != key.topLevelName))
+            }
+            sections[index].bindings.append((key.name, binding))
+        }
+        return sections
+    }
+}

@@ -1,0 +1,48 @@
+/// The value of a job key that has no field of its own.
+///
+/// It carries what the key's declaration says, so the state rules need neither the parser nor a change for a new key.
+package struct ExtraKey: Sendable, Codable, Equatable {
+    /// The value, as its reader has checked it.
+    package var text: String
+    /// The state version that introduced the key.
+    package var version: Int
+    /// Whether the text is one of the job's private parts.
+    package var isPrivate: Bool
+
+    package init(_ text: String, version: Int, isPrivate: Bool) {
+        (self.text, self.version, self.isPrivate) = (text, version, isPrivate)
+    }
+}
+
+extension JobSpecification {
+    /// The keys without a field of their own, by path.
+    package var extraKeys: [String: ExtraKey] {
+        get { givenExtraKeys ?? [:] }
+        set { givenExtraKeys = newValue.isEmpty ? nil : newValue }
+    }
+
+    /// The state version below which a submission of this job is refused; older agents would ignore one of its keys.
+    package var requiredVersion: Int { extraKeys.values.reduce(versionOfFields) { max($0, $1.version) } }
+
+    /// The state version from which all agents run this job alike; at least ``requiredVersion``.
+    package var safeVersion: Int {
+        // Version 9 accepted a pattern as a plain path, and stored nothing for it.
+        if let output = files.output, output.requiredPaths != nil || output.paths.contains(where: JobOutput.isPattern) {
+            return max(10, requiredVersion)
+        }
+        return max(checkpoint.spaceLimit == nil ? 1 : 6, requiredVersion)
+    }
+
+    /// Replicas of all releases must agree on this; `JobKeyTests` compares it with the declarations of the keys.
+    private var versionOfFields: Int {
+        let setup = container
+        let flags = [setup.stopsAllProcesses, setup.stopsAtTimeLimit, setup.requiresCPUs, files.expandsCommand]
+        if flags.contains(where: { $0 != nil }) || setup.logFile != nil { return 10 }
+        if hasFlow || hasTerms || hasFiles || givenContainer != nil || notify != nil { return 9 }
+        if retries.finalExitCodes != nil { return 9 }
+        if !arguments.isEmpty { return 7 }
+        // In this order, as version 6 has it: a submission with both may stand in a log as accepted at version 5.
+        if network != nil { return 5 }
+        return checkpoint.spaceLimit == nil ? 1 : 6
+    }
+}
