@@ -42,6 +42,14 @@ import Testing
         }
     }
 
+    @Test func `An input file goes with the other options, and with a program that gets no init`() {
+        let (path, below) = (InitProcess.path, [InitProcess.path, "/bin/a", "a"])
+        #expect(InitProcess.redirecting(below, from: "/in") == [path, "--stdin=/in", "/bin/a", "a"])
+        let stopping = InitProcess.redirecting(InitProcess.stoppingAll(below, with: 2), from: "/in")
+        #expect(stopping == [path, "--stop-all=2", "--stdin=/in", "/bin/a", "a"])
+        #expect(InitProcess.redirecting(["tini"], from: "/in") == [path, "--stdin=/in", "--exec", "tini"])
+    }
+
     @Test func `Only what can surely be run gets an init before it`() throws {
         let folder = "/tmp/godwit-init-test-\(getpid())"
         defer { try? FileSystem.removeAll(folder) }

@@ -1,6 +1,7 @@
 /* godwit-init PATH PROGRAM ARGUMENT...: the first process of a container. It runs PATH with the arguments that follow, hands signals on to it, and
    reaps what others leave behind. With --attended for PATH it starts nothing: the agent starts the program beside it, on a user's terminal.
    With --stop-all=N before PATH, signal 42 makes it send signal N to every process, and then stay until all of them have ended.
+   With --stdin=FILE after that, the program reads FILE as its standard input. With --exec for PATH, this process is replaced by PROGRAM.
 
    The kernel keeps every signal without a handler from the first process of a PID namespace, and gives it all orphans. A program that does not expect
    that cannot be asked to end, calls abort() in vain, and fills the container with zombies.
@@ -10,7 +11,7 @@
 #if defined(__x86_64__)
 
 enum { WRITE = 1, SIGPROCMASK = 14, CLONE = 56, EXECVE = 59, WAIT4 = 61, KILL = 62, SETPGID = 109 };
-enum { SIGTIMEDWAIT = 128, PRCTL = 157, EXIT_GROUP = 231 };
+enum { SIGTIMEDWAIT = 128, PRCTL = 157, EXIT_GROUP = 231, OPENAT = 257, CLOSE = 3 };
 
 /* System calls that take fewer arguments ignore the rest. */
 static long call(long number, long a, long b, long c, long d) {
@@ -28,7 +29,7 @@ __asm__(".globl _start\n_start: xor %ebp, %ebp\n mov %rsp, %rdi\n and $-16, %rsp
 #elif defined(__aarch64__)
 
 enum { WRITE = 64, SIGPROCMASK = 135, CLONE = 220, EXECVE = 221, WAIT4 = 260, KILL = 129, SETPGID = 154 };
-enum { SIGTIMEDWAIT = 137, PRCTL = 167, EXIT_GROUP = 94 };
+enum { SIGTIMEDWAIT = 137, PRCTL = 167, EXIT_GROUP = 94, OPENAT = 56, CLOSE = 57 };
 
 static long call(long number, long a, long b, long c, long d) {
     register long x8 __asm__("x8") = number;
@@ -94,6 +95,46 @@ static const char *after(const char *start, const char *word) {
     return *start ? 0 : word;
 }
 
+enum { AT_FDCWD = -100, O_RDONLY = 0, O_NOCTTY = 0400, EACCES = 13, ENOTDIR = 20 };
+
+/* The file is opened in the container with the program's rights, and CRIU restores its position as that of any open file. */
+static void redirect(const char *input) {
+    call(CLOSE, 0, 0, 0, 0);
+    long error = call(OPENAT, AT_FDCWD, (long)input, O_RDONLY | O_NOCTTY, 0);
+    if (error == 0) return;
+    say("godwit-init: cannot open ");
+    say(input);
+    say(error == -ENOENT   ? " for `stdin`: the container has no such file\n"
+        : error == -EACCES ? " for `stdin`: the job's user may not read it\n"
+                           : " for `stdin`\n");
+    call(EXIT_GROUP, 1, 0, 0, 0);
+}
+
+/* Looks for a program without a slash in PATH, as execvp does; returns only an error. */
+static long search(char **arguments, char **environment) {
+    const char *folders = 0;
+    for (char **variable = environment; *variable && !folders; variable++) folders = after("PATH=", *variable);
+    for (const char *letter = arguments[0]; *letter; letter++)
+        if (*letter == '/') folders = 0;
+    if (!folders) return call(EXECVE, (long)arguments[0], (long)arguments, (long)environment, 0);
+    long result = -ENOENT;
+    while (*folders) {
+        /* The kernel refuses a path that fills this, so one that was cut is never run. */
+        char path[4096 + 2];
+        int length = 0;
+        for (; *folders && *folders != ':'; folders++)
+            if (length < 4096) path[length++] = *folders;
+        if (*folders) folders++;
+        if (length == 0) continue;
+        path[length++] = '/';
+        for (const char *letter = arguments[0]; *letter && length <= 4096; letter++) path[length++] = *letter;
+        path[length] = 0;
+        long error = call(EXECVE, (long)path, (long)arguments, (long)environment, 0);
+        if (error != -ENOENT && error != -ENOTDIR) result = error;
+    }
+    return result;
+}
+
 __attribute__((used, noreturn)) void begin(long *stack) {
     long count = stack[0];
     char **arguments = (char **)(stack + 1);
@@ -111,13 +152,18 @@ __attribute__((used, noreturn)) void begin(long *stack) {
         while (*rest) stopSignal = stopSignal * 10 + (*rest++ - '0');
         arguments++;
     }
-    long program = call(CLONE, SIGCHLD, 0, 0, 0);
+    const char *input = arguments[2] && arguments[3] ? after("--stdin=", arguments[1]) : 0;
+    if (input) arguments++;
+    int isReplaced = (rest = after("--exec", arguments[1])) && !*rest;
+    long program = isReplaced ? 0 : call(CLONE, SIGCHLD, 0, 0, 0);
     if (program == 0) {
         /* A group of its own: what it sends to its group must not come back through this process. */
-        call(SETPGID, 0, 0, 0, 0);
+        if (!isReplaced) call(SETPGID, 0, 0, 0, 0);
         call(SIGPROCMASK, SIG_SETMASK, (long)&before, 0, sizeof before);
-        long error = call(EXECVE, (long)arguments[1], (long)(arguments + 2), (long)environment, 0);
-        say(arguments[1]);
+        if (input) redirect(input);
+        long error = isReplaced ? search(arguments + 2, environment)
+                                : call(EXECVE, (long)arguments[1], (long)(arguments + 2), (long)environment, 0);
+        say(arguments[isReplaced ? 2 : 1]);
         say(error == -ENOENT ? ": not found, or what it needs to run is not\n" : ": cannot be executed\n");
         call(EXIT_GROUP, error == -ENOENT ? 127 : 126, 0, 0, 0);
     }

@@ -67,13 +67,7 @@ struct BundleBuilder {
             words = InitProcess.stoppingAll(words, with: request.setup.stopSignal ?? request.image.stopSignal ?? 15)
         }
         if request.setup.isAttended == true {
-            guard hasInit else {
-                throw ContainerError(
-                    .toolMissing,
-                    "This node has no godwit-init.",
-                    remedy: "Install the package again."
-                )
-            }
+            try requireInit()
             words = InitProcess.attending + arguments
         }
         // The init is none of the processes that a job may have.
@@ -111,6 +105,11 @@ struct BundleBuilder {
                 readonlyPaths: Self.readonlyPaths
             )
         )
+    }
+
+    private func requireInit() throws {
+        if hasInit { return }
+        throw ContainerError(.toolMissing, "This node has no godwit-init.", remedy: "Install the package again.")
     }
 
     private func user(of request: StartRequest) throws -> (user: RuntimeSpecification.Process.User, home: String) {

@@ -47,6 +47,16 @@ enum InitProcess {
         arguments.first == path ? [path, stopAll.option + "\(signal)"] + arguments.dropFirst() : arguments
     }
 
+    /// The same arguments for a program that reads a file of the container as its standard input.
+    ///
+    /// Where no init would run, it opens the file and then makes way for the program.
+    static func redirecting(_ arguments: [String], from input: String) -> [String] {
+        let option = "--stdin=" + input
+        guard arguments.first == path else { return [path, option, "--exec"] + arguments }
+        let position = stopSignal(of: arguments) == nil ? 1 : 2
+        return arguments[..<position] + [option] + arguments[position...]
+    }
+
     /// The signal that stops a first process with these arguments; nil when it is the job's own stop signal.
     static func stopSignal(of arguments: [String]) -> Int32? {
         arguments.count > 1 && arguments[0] == path && arguments[1].hasPrefix(stopAll.option) ? stopAll.signal : nil

@@ -54,6 +54,8 @@ package struct StartRequest: Sendable {
     package var killOrder = MemoryKillOrder.withoutDeadline
     /// Its capabilities, ulimits, shared memory and stop signal.
     package var setup = ContainerSetup()
+    /// The job's keys that have no field of their own, by path.
+    package var extraKeys: [String: ExtraKey] = [:]
     package var devices: [ContainerDevice]
     /// The network of its own; nil means the node's.
     package var network: ContainerNetwork?
@@ -88,7 +90,7 @@ package struct StartRequest: Sendable {
         processLimit = specification.resources.processLimit
         cpuLimit = specification.resources.cpuLimit
         killOrder = MemoryKillOrder(specification)
-        setup = specification.container
+        (setup, extraKeys) = (specification.container, specification.extraKeys)
         self.devices = devices
     }
 }
