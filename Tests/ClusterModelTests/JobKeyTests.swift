@@ -40,6 +40,8 @@ struct JobKeyTests {
         ],
         ["name": "a", "image": "/i", "files": [["text": "hunter2", "to": "/a"]]],
         ["name": "a", "image": "/i", "files": [["from": "https://example.org/a?hunter2", "to": "/a"]]],
+        ["name": "a", "image": "/i", "stdin": "/in"], ["name": "a", "image": "/i", "stdin": ["text": "hunter2"]],
+        ["name": "a", "image": "/i", "stdin": ["from": "https://example.org/a?hunter2"]],
     ]
 
     @Test func everyDocumentSurvivesWritingAndReading() throws {
@@ -98,6 +100,24 @@ struct JobKeyTests {
         #expect(copy.extraKeys.mapValues(\.text) == ["hidden": "", "shown": "plain"])
         copy.privateParts = job.privateParts
         #expect(copy == job)
+    }
+
+    @Test func stdinIsAPathInTheContainer() throws {
+        let plain: Sketch = ["name": "a", "image": "/i"]
+        let job = try #require(parse(plain.with("stdin", ["from": "data.csv"])))
+        let path = try #require(job.extraKeys["stdin"]?.text)
+        #expect(job.files.inputs == [InputFile(.upload(path: "/data.csv"), target: path)] && job.requiredVersion == 10)
+        let long = Sketch.scalar(String(repeating: "a", count: InputFile.textLimit + 1), isQuoted: true)
+        let refused: [Sketch] = [
+            "data.csv", "/a/../b", ["text": long], ["text": "a", "from": "b"], ["from": "s3://bucket/a"], .mapping([]),
+        ]
+        for value in refused { #expect(parse(plain.with("stdin", value)) == nil) }
+        #expect(parse(plain.with("stdin", "/in").with("attended", true)) == nil)
+        let files = Sketch.list(
+            (0..<JobFiles.entryLimit).map { ["folder": true, "to": .scalar("/\($0)", isQuoted: true)] }
+        )
+        #expect(parse(plain.with("files", files)) != nil)
+        #expect(parse(plain.with("files", files).with("stdin", ["text": "a"])) == nil, "it could not be read back")
     }
 
     @Test func anOrderDropsNoKey() {

@@ -62,6 +62,56 @@ extension JobKey {
         JobKey("registryLogin", "a secret", default: "the node's login").since(9)
             .help("`USER:PASSWORD` for the registry of the image")
             .optionalField(\.files.registryLogin, .text { $0.secretName($1, $2) }),
+        JobKey("stdin", "absolute path in the container, or one of the keys below", default: "no input")
+            .help("the file that the program reads as its standard input, with `$GODWIT_TASK_INDEX` filled in")
+            .extra(since: 10, .text { $0.standardInput($1, $2) }),
+        JobKey("stdin.text", "a text of at most 64 KiB").private().help("the input itself; it is as private as `env`"),
+        JobKey("stdin.from", "a path, or an http or https URL").private()
+            .help("a file of the submitting machine or of a server, as in `files`"),
         JobKey.check("checkFiles") { $0.checkFiles($1) },
     ]
+}
+
+extension JobSpecificationParser {
+    /// Returns the input's path in the container; a text or an outside file becomes an entry of `files`.
+    fileprivate mutating func standardInput(_ node: DocumentNode, _ path: String) -> String? {
+        if job.container.isAttended == true {
+            reader.report(node.place, path, "an attended job reads from its user; remove `stdin` or `attended`")
+        }
+        let example = "write a path in the container, {text: TEXT} or {from: ./FILE}"
+        guard case .mapping = node.content, let mapping = reader.mapping(node, path: path) else {
+            if case .scalar(let text, _) = node.content, text.hasPrefix("/"), text.utf8.count <= 4096 {
+                return containerPath(node, path)
+            }
+            // Not quoted: it may be the private text.
+            reader.report(node.place, path, "expected an absolute path; \(example)")
+            return nil
+        }
+        var input: InputFile.Source?
+        switch (mapping["text"], mapping["from"]) {
+        case (let value?, nil):
+            input = reader.text(value, path: "\(path).text").map { .text($0) }
+            if case .text(let text) = input, text.utf8.count > InputFile.textLimit {
+                reader.report(value.place, "\(path).text", "it is longer than 64 KiB; name a file in `from`")
+            }
+        case (nil, let value?):
+            input = source(value, "\(path).from")
+            if case .storage = input {
+                reader.report(
+                    value.place,
+                    "\(path).from",
+                    "storage needs a login; list it in `files` and name its path"
+                )
+            }
+        default: reader.report(node.place, path, "expected one of text and from; \(example)")
+        }
+        guard let input else { return nil }
+        let target = "/.godwit-stdin"
+        let others = (job.files.inputs ?? []).filter { $0.target != target }
+        if others.count == JobFiles.entryLimit {
+            reader.report(node.place, path, "it counts among the \(JobFiles.entryLimit) `files`; remove one of those")
+        }
+        job.files.inputs = others + [InputFile(input, target: target)]
+        return target
+    }
 }

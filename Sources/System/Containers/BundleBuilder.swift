@@ -72,6 +72,11 @@ struct BundleBuilder {
         }
         // The init is none of the processes that a job may have.
         let processLimit = request.processLimit + (words.first == InitProcess.path ? 1 : 0)
+        if let input = request.extraKeys["stdin"]?.text {
+            try requireInit()
+            let index = request.environment.last { $0.name == "GODWIT_TASK_INDEX" }?.value ?? ""
+            words = InitProcess.redirecting(words, from: input.replacing("$GODWIT_TASK_INDEX", with: index))
+        }
         return RuntimeSpecification(
             process: .init(
                 user: user,
