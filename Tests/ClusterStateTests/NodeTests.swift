@@ -317,6 +317,7 @@ struct NodeLossTests {
         bench.checkpoint(on: 2, consumed: .seconds(9), at: 20)
         bench.lose(1, at: 70)
         #expect(bench.job.state == (rule == .restart ? .queued : .failed))
+        #expect(bench.decisions.last?.reason == Reason(.nodeLost, node: Bench.nodeID(1)))
         #expect(bench.job.resumption == nil)
     }
 

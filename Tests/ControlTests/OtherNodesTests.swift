@@ -117,7 +117,14 @@ struct OtherNodesTests {
     @Test func `The nodes that had a job are read from its story, and what one has of several stays is parted`() throws
     {
         func decision(_ kind: Decision.Kind, _ sentence: String, at seconds: Double = 0) -> Decision {
-            Decision(time: Timestamp(seconds: seconds), job: JobID(rawValue: "j"), kind: kind, sentence: sentence)
+            var old = Decision(
+                time: Timestamp(seconds: seconds),
+                job: JobID(rawValue: "j"),
+                kind: kind,
+                sentence: sentence
+            )
+            old.reason = nil
+            return old
         }
         // The last one is called like a word that the sentences have.
         let nodes = ["n1", "n2", "n3", "n4", "n5", "still"].map { NodeID(rawValue: $0) }
@@ -145,5 +152,12 @@ struct OtherNodesTests {
         let cause = "Node n5 is lost: it has not answered. It goes on from checkpoint 1, which is on node n4."
         let loss = JobPlaces(of: record, story: [decision(.restarted, cause)], among: nodes)
         #expect(loss.lost.map(\.rawValue) == ["n5"])
+
+        // With a reason, the sentence does not count.
+        var story = [decision(.migrated, cause), decision(.restarted, cause)]
+        story[0].reason = Reason(.migrationResumed, node: nodes[1], names: ["source": "n1"])
+        story[1].reason = Reason(.nodeLost, node: nodes[1])
+        let coded = JobPlaces(of: record, story: story, among: nodes)
+        #expect(coded.nodes == [nodes[0], nodes[1]] && coded.lost == [nodes[1]])
     }
 }

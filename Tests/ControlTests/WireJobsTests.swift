@@ -234,7 +234,7 @@ struct WireJobsTests {
         let told = try Self.again(numbered)
         #expect(told.sequence == 7 && told.kind == "resized" && told.sentence == "More.")
         #expect(told.jobName == "solver" && told.jobID == "job1aaaaaaaa")
-        #expect(told.numbers == ["slackSeconds": -2.5])
+        #expect(told.numbers == ["slackSeconds": -2.5] && told.reason.code == "resized")
 
         let sample = JobSample(
             job: Self.id,

@@ -77,10 +77,10 @@ struct BatchScriptTests {
     }
 
     @Test func aClusterThatIsBeingUpgradedGetsTheJobWithoutTheNewKeys() async throws {
-        let old = CommandFailure(
-            .failure,
-            "Not every node runs a version of godwitd that knows this; upgrade n2 first."
-        )
+        // As a 0.4.0 agent answers: without a reason.
+        var answer = WireFailure()
+        answer.message = "Not every node runs a version of godwitd that knows this; upgrade n2 first."
+        let old = CommandFailure(answer)
         let (run, sent) = try await Self.submit([], to: ScriptedAgent().fail(nil, old))
         #expect(run.status == .success && run.diagnostics.contains("until all nodes are upgraded"))
         #expect(sent.map(\.requiredVersion) == [10, 9])

@@ -368,7 +368,8 @@ struct ForeignJobTests {
         var (list, running) = (WireJobListReply(), WireJobSummary())
         running.name = "train"
         list.jobs = [running]
-        let taken = CommandFailure(.failure, "The name 'train-2' belongs to job abc, which has not ended.")
+        var taken = CommandFailure(.failure, "The name is taken.")
+        taken.reason = Reason(.nameTaken)
         // The list, a submission, the plan that follows its failure, and another submission.
         let agent = ScriptedAgent().answer(list).fail(nil, taken, nil, CommandFailure(.forbidden, "runs as 7:7"))
         let (run, sent) = try await Self.submit(Self.slurm("-J train"), "--image a", to: agent)

@@ -32,7 +32,8 @@ func decision(_ sequence: UInt64, of job: JobID = jobA, at seconds: Double = 0) 
             job: job,
             kind: .resized,
             sentence: "Decision \(sequence).",
-            numbers: [.init(name: "slackSeconds", value: Double(sequence) / 3)]
+            numbers: [.init(name: "slackSeconds", value: Double(sequence) / 3)],
+            reason: Reason(.nodeLost, node: NodeID(rawValue: "n\(sequence)"))
         )
     )
 }

@@ -149,7 +149,9 @@ import Testing
         let (store, stored) = try await StateStore.open(folder: scratch.path)
         let snapshot = StoredSnapshot(index: 7, term: term, state: Array("the state".utf8))
         #expect(stored == StoredState(snapshot: snapshot, entries: [entry(8), entry(9)]))
-        #expect(try await store.decisions(of: nil, after: 0, limit: 9) == [decision(3)])
+        var old = decision(3)
+        old.decision.reason = nil
+        #expect(try await store.decisions(of: nil, after: 0, limit: 9) == [old])
         #expect(try await store.samples(of: jobA, from: .epoch, limit: 9) == [sample(at: 3)])
         // And goes on as a member of a group.
         let metadata = Array("members".utf8)

@@ -1,6 +1,7 @@
 /// Reads what releases up to 0.4.0 stored or answered as text only.
 ///
-/// No other code may match on a message. The wording here is that of those releases, so it never changes.
+/// No other code may match on a message. Audit entries, an agent's problems and obstacles to a restore are text in
+/// this release too, so their wording must keep to what is read here.
 package enum LegacyMessages {
     /// The specific reason of a failed call, if it has one.
     package static func reason(ofFailure message: String) -> Reason? {
