@@ -20,7 +20,7 @@ import Transport
 final class ControlBench: Sendable {
     let bench: Bench
     let logs = RecordedLogs()
-    let service: ControlService
+    let problems: AgentProblems
     private let authority: CertificateAuthority
     private let server: RPCServer
     private let port: Int
@@ -39,19 +39,61 @@ final class ControlBench: Sendable {
             capabilities: capabilities,
             startedAt: .now
         )
-        let time = bench.time
-        service = ControlService(
-            node: facts,
-            replica: bench.replica,
-            controller: bench.controller,
-            store: bench.store,
-            hub: bench.hub,
-            containerLogs: logs,
-            resources: await ResourceMonitor(inventory: GPUInventory()),
-            metrics: bench.metrics,
-            logger: bench.logger,
-            now: { time.now }
+        let (replica, controller, time) = (bench.replica, bench.controller, bench.time)
+        let now: @Sendable () -> Timestamp = { time.now }
+        let lookup = JobLookup(replica: replica, hub: bench.hub)
+        let secrets = JobSecrets(replica: replica, keeper: nil)
+        let checks = AdmissionChain(
+            replica: replica,
+            controller: controller,
+            secrets: secrets,
+            notifyRules: NotifyRules(),
+            now: now
         )
+        let liveness = Liveness(
+            node: facts,
+            replica: replica,
+            controller: controller,
+            leader: nil,
+            gossip: nil,
+            fencing: FencingConfiguration(),
+            now: now
+        )
+        let summaries = JobSummaries(
+            node: facts,
+            replica: replica,
+            controller: controller,
+            liveness: liveness,
+            others: nil,
+            now: now
+        )
+        let resources = await ResourceMonitor(inventory: GPUInventory())
+        problems = AgentProblems(node: facts, replica: replica, controller: controller) { [] }
+        let subsystems: [Subsystem] = [
+            .submissions(
+                on: facts,
+                lookup: lookup,
+                checks: checks,
+                controller: controller,
+                metrics: bench.metrics,
+                now: now
+            ),
+            .jobChanges(on: facts, lookup: lookup, controller: controller, liveness: liveness, now: now),
+            .jobQueries(
+                on: facts,
+                lookup: lookup,
+                summaries: summaries,
+                secrets: secrets,
+                store: bench.store,
+                output: logs,
+                now: now
+            ),
+            .checkpoints(on: facts, lookup: lookup, checks: checks, logger: bench.logger, now: now),
+            .nodes(on: facts, replica: replica, summaries: summaries, resources: resources, now: now),
+            .status(on: facts, replica: replica, summaries: summaries, problems: problems, now: now),
+            .trust(on: facts, replica: replica, now: now),
+            .shares(on: facts, replica: replica, controller: controller, now: now),
+        ]
         let identity = try authority.issueNode(
             Bench.node,
             site: SiteID(rawValue: "coast"),
@@ -62,7 +104,7 @@ final class ControlBench: Sendable {
             configuration: .patient,
             tls: try TLSContext(.server, identity),
             group: MultiThreadedEventLoopGroup.singleton,
-            handler: RouteTable(Subsystem.control(service).routes, directory: PeerDirectory(), metrics: bench.metrics)
+            handler: RouteTable(subsystems.flatMap(\.routes), directory: PeerDirectory(), metrics: bench.metrics)
         )
         port = try await server.start(host: "127.0.0.1", port: 0).port ?? 0
     }

@@ -232,7 +232,7 @@ struct SecretsTests {
                     shown.contains("TOKEN") && shown.contains(Self.value) == sees && shown.contains("(hidden)") != sees
                 )
             }
-            #expect(!ControlService.showsSecrets(of: await a.replica.state.job(job), to: Self.node(a)))
+            #expect(!JobSecrets.showsSecrets(of: await a.replica.state.job(job), to: Self.node(a)))
             #expect(try await Self.submit("one", to: a, on: "a") == job)
             #expect(
                 await failure { _ = try await Self.submit("one", to: a, on: "a", value: "other") }?.code == .conflict

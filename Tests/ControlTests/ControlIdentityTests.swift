@@ -140,7 +140,7 @@ struct ControlIdentityTests {
             for command in [.node(.registerNode(registration))] + commands {
                 try #require(state.apply(command).acceptance != nil)
             }
-            return ControlService.isShutOut(
+            return StatusHandler.isShutOut(
                 try #require(state.node(node)),
                 since: revoked.map { start + .seconds($0) },
                 lossDelay: .seconds(16),

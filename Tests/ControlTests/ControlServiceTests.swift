@@ -283,7 +283,7 @@ struct ControlServiceTests {
         )
         func isDecided(after reason: String) throws -> Bool {
             _ = state.apply(.job(.waiting(job: id, reason: reason, time: time)))
-            return ControlService.isRestoreDecided(try #require(state.job(id)), from: Incarnation(rawValue: 1))
+            return RestoreHandler.isRestoreDecided(try #require(state.job(id)), from: Incarnation(rawValue: 1))
         }
         #expect(try !isDecided(after: "Waits for memory: it needs 2 GiB; node1 has 1 GiB of 4 GiB free."))
         #expect(try isDecided(after: "Waits for a node that can go on from checkpoint 1: node1 has an older CRIU."))
@@ -306,17 +306,17 @@ struct ControlServiceTests {
             numbers: [.init(name: "generation", value: 3)]
         )
         let running = try #require(state.job(id))
-        #expect(try ControlService.restoreReply(running, [restored], fromBeginning: false).generation == 3)
+        #expect(try RestoreHandler.restoreReply(running, [restored], fromBeginning: false).generation == 3)
         var failed = state
         _ = state.apply(.job(.exited(job: id, incarnation: first, exit: .exited(code: 0), consumed: nil, time: time)))
         let completed = try #require(state.job(id))
-        let reply = try ControlService.restoreReply(completed, [restored], fromBeginning: false)
+        let reply = try RestoreHandler.restoreReply(completed, [restored], fromBeginning: false)
         #expect(reply.generation == 3)
         #expect(reply.message.hasPrefix("Restored from checkpoint 3 in 0.2 s. Completed after "))
         _ = failed.apply(.job(.exited(job: id, incarnation: first, exit: .exited(code: 4), consumed: nil, time: time)))
         let ended = try #require(failed.job(id))
         let failure = #expect(throws: RPCFailure.self) {
-            try ControlService.restoreReply(ended, [restored], fromBeginning: false)
+            try RestoreHandler.restoreReply(ended, [restored], fromBeginning: false)
         }
         #expect(failure?.message.hasPrefix("'job' was restored and then ended: ") == true)
     }
@@ -650,7 +650,7 @@ struct ControlServiceTests {
             )
             #expect(status.cluster == "flock" && status.leader == "knot" && status.capacityVcpus == 2)
             await control.bench.advance(5)
-            #expect(await control.service.problems().count == 1)
+            #expect(await control.problems.lines().count == 1)
         }
     }
 

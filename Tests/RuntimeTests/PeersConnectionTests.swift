@@ -265,7 +265,7 @@ struct PeersConnectionTests {
             )
             let others = OtherNodes(facts, link: agents[0].link, patience: Self.wait)
             let words = await others.words(of: agents[1...].map(\.node))
-            #expect(ControlService.Survey(words: words).expired == [agents[1].node])
+            #expect(StatusHandler.Survey(words: words).expired == [agents[1].node])
         }
     }
 

@@ -212,7 +212,7 @@ struct SystemAgent: Sendable {
             port: configuration.metrics.port,
             group: group,
             registry: base.registry,
-            problems: { await assembly.control.problems() }
+            problems: { await assembly.problems.lines() }
         )
         return services + [metrics]
     }

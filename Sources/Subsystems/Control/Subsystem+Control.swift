@@ -1,56 +1,219 @@
-package import SubsystemCore
+package import Certificates
+package import Cluster
 import ControlMessages
+package import Gossip
+package import JobModel
+package import Jobs
+package import Logging
 import Methods
+package import Replication
+package import Storage
+package import SubsystemCore
 import SwiftProtobuf
+package import Telemetry
 
+// Each function builds the handlers of one group of methods, and gives each only what it uses.
 extension Subsystem {
-    /// Answers what users ask about jobs, checkpoints, nodes and trust.
-    package static func control(_ service: ControlService) -> Subsystem {
-        Subsystem(
-            "control",
-            routes: service.shareRoutes + [
-                Route(atOnce: .echo) { request, _ in .with { $0.payload = request.payload } },
-                Route(.authorityAdd, service.addAuthority),
-                Route(.authorityList, service.authorities),
-                Route(.authorityRemove, service.removeAuthority),
-                Route(.certificateRevoke, service.revoke),
-                Route(streaming: .checkpointExport, service.checkpointExport),
-                Route(.checkpointImport, service.checkpointImport),
-                Route(.checkpointList, service.checkpointList),
-                Route(.checkpointRemove, service.checkpointRemove),
-                Route(.checkpointShow, service.checkpointShow),
-                Route(streaming: .checkpointVerify, service.checkpointVerify),
-                Route(streaming: .clusterEvents, service.clusterEvents),
-                Route(.clusterMembers, service.clusterMembers),
-                Route(.clusterVoters, service.clusterVoters),
-                Route(.jobCancel, service.cancel),
-                Route(.jobCheckpoint, service.checkpoint),
-                Route(.jobExplain, service.explain),
-                Route(.jobGraph, service.graph),
-                Route(.jobList, service.list),
-                Route(streaming: .jobLogs, service.logs),
-                Route(.jobMigrate, service.migrate),
-                Route(.jobPlan, service.plan),
-                Route(.jobResize, service.resize),
-                Route(.jobRestart, service.restart),
-                Route(.jobTrigger, service.trigger),
-                Route(.jobRestore, service.restore),
-                service.showRoute,
-                Route(.jobSubmit, service.submit),
-                Route(streaming: .jobWatch, service.watch),
-                Route(.keyringList, service.keyringList),
-                Route(.keyringRotate, service.keyringRotate),
-                Route(.nodeCordon, service.cordon),
-                Route(.nodeDrain, service.drain),
-                Route(.nodeLeave, service.leave),
-                Route(.nodeList, service.nodeList),
-                Route(.nodeRemove, service.remove),
-                Route(.nodeShow, service.nodeShow),
-                Route(.nodeUndrain, service.undrain),
-                Route(.revocationList, service.revocations),
-                Route(.status, service.status),
-            ],
-            controllers: [ScheduleController()]
+    /// Submits, plans and restarts jobs, and starts the runs of schedules.
+    package static func submissions(
+        on node: OwnNode,
+        lookup: JobLookup,
+        checks: AdmissionChain,
+        controller: NodeController,
+        gossip: GossipService? = nil,
+        metrics: AgentMetrics,
+        now: @escaping @Sendable () -> Timestamp
+    ) -> Subsystem {
+        let (replica, secrets) = (lookup.replica, checks.secrets)
+        let submitter = FlowSubmitter(
+            replica: replica,
+            controller: controller,
+            lookup: lookup,
+            secrets: secrets,
+            metrics: metrics,
+            now: now
         )
+        let submit = SubmitHandler(
+            node: node,
+            replica: replica,
+            controller: controller,
+            checks: checks,
+            secrets: secrets,
+            forecaster: Forecaster(node: node, replica: replica, controller: controller, gossip: gossip),
+            submitter: submitter,
+            metrics: metrics,
+            now: now
+        )
+        let restart = RestartHandler(
+            replica: replica,
+            lookup: lookup,
+            checks: checks,
+            secrets: secrets,
+            submitter: submitter,
+            deadlines: DeadlineGuard(replica: replica, controller: controller, now: now),
+            now: now
+        )
+        return Subsystem("submissions", routes: submit.routes + restart.routes, controllers: [ScheduleController()])
+    }
+
+    /// Cancels, holds, pauses, resizes, migrates, checkpoints and restores jobs.
+    package static func jobChanges(
+        on node: OwnNode,
+        lookup: JobLookup,
+        controller: NodeController,
+        liveness: Liveness,
+        now: @escaping @Sendable () -> Timestamp
+    ) -> Subsystem {
+        let replica = lookup.replica
+        let deadlines = DeadlineGuard(replica: replica, controller: controller, now: now)
+        let routes = [
+            CancelHandler(replica: replica, lookup: lookup, now: now).routes,
+            JobControlHandler(replica: replica, lookup: lookup, deadlines: deadlines, now: now).routes,
+            ResizeHandler(
+                node: node,
+                replica: replica,
+                controller: controller,
+                lookup: lookup,
+                deadlines: deadlines,
+                now: now
+            ).routes,
+            MigrateHandler(replica: replica, lookup: lookup, liveness: liveness, deadlines: deadlines, now: now).routes,
+            RestoreHandler(replica: replica, lookup: lookup, liveness: liveness, deadlines: deadlines, now: now).routes,
+        ]
+        return Subsystem("changes", routes: routes.flatMap(\.self))
+    }
+
+    /// Lists, shows and explains jobs, and sends their output.
+    package static func jobQueries(
+        on node: OwnNode,
+        lookup: JobLookup,
+        summaries: JobSummaries,
+        secrets: JobSecrets,
+        store: any StateStoring,
+        output: any LogSource,
+        now: @escaping @Sendable () -> Timestamp
+    ) -> Subsystem {
+        let (replica, controller, others) = (lookup.replica, summaries.controller, summaries.others)
+        let routes = [
+            JobListHandler(node: node, replica: replica, controller: controller, summaries: summaries, now: now).routes,
+            JobDetailHandler(
+                node: node,
+                replica: replica,
+                controller: controller,
+                store: store,
+                summaries: summaries,
+                liveness: summaries.liveness,
+                secrets: secrets,
+                others: others,
+                now: now
+            ).routes,
+            GraphHandler(replica: replica, lookup: lookup, now: now).routes,
+            OutputHandler(node: node, replica: replica, containerLogs: output, others: others).routes,
+        ]
+        return Subsystem("queries", routes: routes.flatMap(\.self))
+    }
+
+    /// Lists, verifies, removes, exports and imports checkpoints.
+    package static func checkpoints(
+        on node: OwnNode,
+        lookup: JobLookup,
+        checks: AdmissionChain,
+        access: CheckpointAccess? = nil,
+        logger: Logger,
+        now: @escaping @Sendable () -> Timestamp
+    ) -> Subsystem {
+        let replica = lookup.replica
+        let catalog = CheckpointHandler(node: node, replica: replica, lookup: lookup, checkpoints: access, now: now)
+        let archives = CheckpointArchiveHandler(
+            node: node,
+            replica: replica,
+            lookup: lookup,
+            checks: checks,
+            secrets: checks.secrets,
+            checkpoints: access,
+            logger: logger,
+            now: now
+        )
+        return Subsystem("checkpoints", routes: catalog.routes + archives.routes)
+    }
+
+    /// Shows nodes, members and the audit log, and takes nodes out of service.
+    package static func nodes(
+        on node: OwnNode,
+        replica: Replica,
+        summaries: JobSummaries,
+        resources: ResourceMonitor,
+        departure: DepartureService? = nil,
+        now: @escaping @Sendable () -> Timestamp
+    ) -> Subsystem {
+        let liveness = summaries.liveness
+        let routes = [
+            NodeHandler(
+                node: node,
+                replica: replica,
+                controller: summaries.controller,
+                resources: resources,
+                liveness: liveness,
+                summaries: summaries,
+                gossip: liveness.gossip,
+                others: summaries.others,
+                now: now
+            ).routes,
+            NodeAdminHandler(node: node, replica: replica, leader: liveness.leader, departure: departure, now: now)
+                .routes,
+            MembersHandler(node: node, replica: replica, gossip: liveness.gossip).routes,
+            EventsHandler(replica: replica).routes,
+        ]
+        return Subsystem("nodes", routes: routes.flatMap(\.self))
+    }
+
+    /// Answers `godwit status`, and the echo with which clients test a connection.
+    package static func status(
+        on node: OwnNode,
+        replica: Replica,
+        summaries: JobSummaries,
+        problems: AgentProblems,
+        trust: TrustView? = nil,
+        now: @escaping @Sendable () -> Timestamp
+    ) -> Subsystem {
+        let status = StatusHandler(
+            node: node,
+            replica: replica,
+            controller: summaries.controller,
+            liveness: summaries.liveness,
+            summaries: summaries,
+            agentProblems: problems,
+            trust: trust,
+            others: summaries.others,
+            now: now
+        )
+        let echo = Route(atOnce: .echo) { request, _ in .with { $0.payload = request.payload } }
+        return Subsystem("status", routes: status.routes + [echo])
+    }
+
+    /// Manages certificate authorities, revocations and the gossip keyring.
+    package static func trust(
+        on node: OwnNode,
+        replica: Replica,
+        view: TrustView? = nil,
+        leader: Leadership? = nil,
+        now: @escaping @Sendable () -> Timestamp
+    ) -> Subsystem {
+        let routes = [
+            AuthorityHandler(node: node, replica: replica, trust: view, now: now).routes,
+            RevocationHandler(replica: replica, trust: view, leader: leader, now: now).routes,
+            KeyringHandler(replica: replica, now: now).routes,
+        ]
+        return Subsystem("trust", routes: routes.flatMap(\.self))
+    }
+
+    /// Manages accounts, queues, reservations and node labels.
+    package static func shares(
+        on node: OwnNode,
+        replica: Replica,
+        controller: NodeController,
+        now: @escaping @Sendable () -> Timestamp
+    ) -> Subsystem {
+        Subsystem("shares", routes: ShareHandler(node: node, replica: replica, controller: controller, now: now).routes)
     }
 }

@@ -60,7 +60,7 @@ struct AgentBase: Sendable {
             logger: logger,
             snapshotInterval: settings.snapshotInterval,
             patience: settings.proposalTimeout,
-            summary: ControlService.archivedSummary,
+            summary: \.archivedSummary,
             clock: clock
         )
         isAlone = await replica.isAlone

@@ -32,7 +32,7 @@ struct Assembly: Sendable {
     let sites: SiteService
     let network: NetworkService
     let trust: TrustService?
-    let control: ControlService
+    let problems: AgentProblems
 
     /// Makes the parts; none of their services runs yet.
     ///
@@ -96,8 +96,10 @@ struct Assembly: Sendable {
             .nodeLogs(base.recentLines, of: base.node, replica: base.replica),
         ]
         let others = listed.compactMap(\.self) + networking.capabilities
-        control = parts.control(controller, leadership, gossip, departure, keeper, reportingOn: others)
-        capabilities = others + [.control(control)]
+        problems = AgentProblems(node: settings.facts, replica: base.replica, controller: controller) {
+            await others.problems()
+        }
+        capabilities = others + parts.control(controller, leadership, gossip, departure, keeper, problems)
 
         leader = LeaderLoop(
             capabilities.flatMap(\.controllers),

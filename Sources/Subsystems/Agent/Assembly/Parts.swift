@@ -260,29 +260,69 @@ struct Parts: Sendable {
         _ gossip: GossipService,
         _ departure: DepartureService,
         _ keeper: CopyKeeper,
-        reportingOn others: [Subsystem]
-    ) -> ControlService {
-        ControlService(
-            node: settings.facts,
-            replica: base.replica,
+        _ problems: AgentProblems
+    ) -> [Subsystem] {
+        let (node, replica, now) = (settings.facts, base.replica, base.now)
+        let lookup = JobLookup(replica: replica, hub: base.hub)
+        let secrets = JobSecrets(replica: replica, keeper: secrets)
+        let checks = AdmissionChain(
+            replica: replica,
             controller: controller,
-            store: base.store,
-            hub: base.hub,
-            containerLogs: dependencies.output,
-            resources: dependencies.monitor,
-            metrics: base.metrics,
-            leader: leadership,
-            fencing: settings.fencing,
-            gossip: gossip,
-            reported: { await others.problems() },
-            trust: dependencies.tls.map { tls in TrustView(tls: tls.context) { tls.server.certificates } },
-            departure: departure,
-            checkpoints: CheckpointAccess(images: dependencies.images, link: dependencies.link, keeper: keeper),
             secrets: secrets,
-            others: OtherNodes(settings.facts, link: dependencies.link, patience: settings.nodeTimeout),
             notifyRules: settings.notify,
-            logger: base.logger,
-            now: base.now
+            now: now
         )
+        let liveness = Liveness(
+            node: node,
+            replica: replica,
+            controller: controller,
+            leader: leadership,
+            gossip: gossip,
+            fencing: settings.fencing,
+            now: now
+        )
+        let summaries = JobSummaries(
+            node: node,
+            replica: replica,
+            controller: controller,
+            liveness: liveness,
+            others: OtherNodes(node, link: dependencies.link, patience: settings.nodeTimeout),
+            now: now
+        )
+        let trust = dependencies.tls.map { tls in TrustView(tls: tls.context) { tls.server.certificates } }
+        let access = CheckpointAccess(images: dependencies.images, link: dependencies.link, keeper: keeper)
+        return [
+            .submissions(
+                on: node,
+                lookup: lookup,
+                checks: checks,
+                controller: controller,
+                gossip: gossip,
+                metrics: base.metrics,
+                now: now
+            ),
+            .jobChanges(on: node, lookup: lookup, controller: controller, liveness: liveness, now: now),
+            .jobQueries(
+                on: node,
+                lookup: lookup,
+                summaries: summaries,
+                secrets: secrets,
+                store: base.store,
+                output: dependencies.output,
+                now: now
+            ),
+            .checkpoints(on: node, lookup: lookup, checks: checks, access: access, logger: base.logger, now: now),
+            .nodes(
+                on: node,
+                replica: replica,
+                summaries: summaries,
+                resources: dependencies.monitor,
+                departure: departure,
+                now: now
+            ),
+            .status(on: node, replica: replica, summaries: summaries, problems: problems, trust: trust, now: now),
+            .trust(on: node, replica: replica, view: trust, leader: leadership, now: now),
+            .shares(on: node, replica: replica, controller: controller, now: now),
+        ]
     }
 }

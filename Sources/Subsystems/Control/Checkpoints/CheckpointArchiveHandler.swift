@@ -1,0 +1,216 @@
+import JobFile
+import Checkpointing
+import ClusterState
+import ControlMessages
+import Copies
+import FoundationEssentials
+import ImageStore
+import JobModel
+import Logging
+import Methods
+import Replication
+import SubsystemCore
+import Transport
+
+/// Answers `checkpoint export` and `import`.
+struct CheckpointArchiveHandler: Sendable {
+    let node: OwnNode
+    let replica: Replica
+    let lookup: JobLookup
+    let checks: AdmissionChain
+    let secrets: JobSecrets
+    let checkpoints: CheckpointAccess?
+    let logger: Logger
+    let now: @Sendable () -> Timestamp
+
+    var routes: [Route] {
+        [Route(streaming: .checkpointExport, checkpointExport), Route(.checkpointImport, checkpointImport)]
+    }
+
+    func checkpointExport(
+        _ request: WireCheckpointExportRequest,
+        _ replies: Replies<WireCheckpointExportReply>
+    ) async throws {
+        let job = try await lookup.ownJob(request.job, replies.call)
+        let entry = try CheckpointHandler.entry(request.generation, of: job)
+        guard JobSecrets.showsSecrets(of: job, to: replies.call.request.peer) else {
+            throw RPCFailure(.forbidden, "a node may not export a checkpoint; ask the job's owner or an administrator")
+        }
+        guard let checkpoints else { throw CheckpointHandler.noCheckpoints(node.node) }
+        try await fetch(entry, of: job, with: checkpoints.keeper)
+        let description = ArchiveDescription(
+            cluster: node.cluster.rawValue,
+            job: job.id.rawValue,
+            name: job.specification.name,
+            generation: entry.generation.rawValue,
+            takenUnixSeconds: entry.taken.seconds,
+            cpuSeconds: entry.consumed.inSeconds,
+            completedIterations: entry.completedIterations,
+            imageBytes: entry.raw.rawValue,
+            godwit: productVersion
+        )
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.prettyPrinted, .sortedKeys]
+        let archive: any OutgoingArchive
+        do {
+            archive = try await checkpoints.images.export(
+                job: job.id,
+                generation: entry.generation,
+                description: [UInt8](try encoder.encode(description)) + [0x0A],
+                document: Array(try await secrets.unsealed(job).untied.document.jsonText.utf8) + [0x0A]
+            )
+        } catch let error as ImageStoreError {
+            throw RPCFailure(.unavailable, error.description)
+        }
+        logger.notice(
+            "checkpoint.exported",
+            metadata: ["job": "\(job.id)", "generation": "\(entry.generation)", "by": "\(replies.call.user)"]
+        )
+        var isFirst = true
+        while true {
+            let bytes: [UInt8]
+            do { bytes = try await archive.next() } catch let error as ImageStoreError where error.code == .damaged {
+                // A reader of bytes that are not what was written: the same as a scrub has found.
+                _ = await checkpoints.keeper.actOnDamage(job.id, entry.generation, reason: error.description)
+                throw RPCFailure(.unavailable, "\(error) Another copy takes its place where there is one; try again")
+            }
+            if bytes.isEmpty { return }
+            var reply = WireCheckpointExportReply()
+            if isFirst { (reply.totalBytes, reply.generation) = (archive.byteCount, entry.generation.rawValue) }
+            isFirst = false
+            reply.data = Data(bytes)
+            try await replies.send(reply)
+        }
+    }
+
+    /// Brings a checkpoint to the leader: those who keep it cannot read it.
+    private func fetch(_ entry: CatalogEntry, of job: JobRecord, with keeper: CopyKeeper) async throws {
+        guard !entry.holders.contains(node.node) else { return }
+        do {
+            guard await replica.leadingTerm != nil else {
+                throw RestoreProblem.unavailable(reason: "no leader answers")
+            }
+            try await keeper.obtain(job.id, entry.generation)
+        } catch let problem as RestoreProblem {
+            throw RPCFailure(
+                .unavailable,
+                "checkpoint \(entry.generation) of '\(job.specification.name)' is on "
+                    + "\(entry.holders.map(\.rawValue).joined(separator: ", ")), and node \(node.node) cannot fetch it now "
+                    + "(\(problem.reason)); try again"
+            )
+        }
+    }
+
+    func checkpointImport(
+        _ request: WireCheckpointImportRequest,
+        _ call: RPCCall
+    ) async throws -> WireCheckpointImportReply {
+        try await checks.admitImport(call)
+        guard let checkpoints else { throw CheckpointHandler.noCheckpoints(node.node) }
+        do {
+            let (received, archive) = try await checkpoints.uploads.take(
+                [UInt8](request.data),
+                at: request.offset,
+                isLast: request.isLast,
+                of: request.upload,
+                by: call.user
+            )
+            var reply = WireCheckpointImportReply()
+            reply.received = received
+            if let archive { try await adopt(archive, request, call, &reply) }
+            return reply
+        } catch let error as ImageStoreError {
+            throw RPCFailure(error.code == .damaged ? .invalid : .exhausted, error.description)
+        } catch let problem as CopyProblem {
+            throw RPCFailure(.exhausted, problem.description)
+        }
+    }
+
+    @_optimize(none)  // Optimised, it crashes Swift 6.3.1 in "splitting coroutine".
+    private func adopt(
+        _ archive: any IncomingArchive,
+        _ request: WireCheckpointImportRequest,
+        _ call: RPCCall,
+        _ reply: inout WireCheckpointImportReply
+    ) async throws {
+        let content = try await archive.finish()
+        let description = try Self.description(content.description, of: content.record)
+        var specification = try DocumentShell().jobSpecification(content.document, name: "job.json", baseFolder: "/")
+        if !request.name.isEmpty { specification.name = request.name }
+        let moment = now()
+        var submission: Submission?
+        let job: JobID
+        var generation = CheckpointGeneration(rawValue: 1)
+        var incarnation = Incarnation(rawValue: 1)
+        if request.hasInto {
+            let target = try await lookup.ownJob(request.into, call)
+            let own = target.specification
+            guard own.image == specification.image, own.command == specification.command else {
+                throw RPCFailure(
+                    .conflict,
+                    "the checkpoint is of '\(description.name)', which runs another image or command than '\(own.name)'; "
+                        + "import it as a job of its own"
+                )
+            }
+            (job, generation) = (target.id, target.lastGeneration.next)
+            incarnation = max(incarnation, target.incarnation)
+        } else {
+            var generator = SystemRandomNumberGenerator()
+            job = JobID.random(using: &generator)
+            submission = try await checks.imported(specification, as: job, at: moment, call)
+        }
+        let record = try await archive.adopt(as: job, generation, incarnation: incarnation)
+        let entry = CatalogEntry(
+            generation: generation,
+            taken: record.taken,
+            node: node.node,
+            incarnation: incarnation,
+            frozen: record.frozen,
+            total: record.total,
+            raw: record.rawBytes,
+            stored: record.storedBytes,
+            consumed: record.ledger,
+            completedIterations: description.completedIterations,
+            seal: record.seal
+        )
+        try await enter(CheckpointImport(submission: submission, job: job, entry: entry, by: call.user, time: moment))
+        (reply.jobID, reply.generation) = (job.rawValue, generation.rawValue)
+        reply.jobName = await replica.state.job(job)?.specification.name ?? specification.name
+        reply.message = await replica.state.job(job)?.message ?? ""
+    }
+
+    private static func description(_ bytes: [UInt8], of taken: CheckpointRecord) throws -> ArchiveDescription {
+        let description: ArchiveDescription
+        do {
+            description = try JSONDecoder().decode(ArchiveDescription.self, from: Data(bytes))
+        } catch {
+            throw RPCFailure(.invalid, "this is not a checkpoint that can be imported: its description cannot be read")
+        }
+        guard description.format <= ArchiveDescription.newestFormat else {
+            throw RPCFailure(
+                .invalid,
+                "the tar has format \(description.format), and this agent knows \(ArchiveDescription.newestFormat); upgrade it"
+            )
+        }
+        guard description.job == taken.job.rawValue, description.generation == taken.generation.rawValue,
+            (0...Int(UInt32.max)).contains(description.completedIterations)
+        else {
+            throw RPCFailure(
+                .invalid,
+                "this is not a checkpoint that can be imported: it says that it is checkpoint \(description.generation) of job "
+                    + "\(description.job), and its index is of checkpoint \(taken.generation) of job \(taken.job)"
+            )
+        }
+        return description
+    }
+
+    private func enter(_ imported: CheckpointImport) async throws {
+        do {
+            _ = try await replica.commit(.checkpoint(.importCheckpoint(imported)))
+        } catch let refusal as Refusal {
+            // A refusal is certain; after anything else the files stay until nobody has counted them for a while.
+            try? await checkpoints?.images.remove(job: imported.job, generation: imported.entry.generation)
+            throw refusal
+        }
+    }
+}

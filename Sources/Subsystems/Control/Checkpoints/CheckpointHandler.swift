@@ -1,0 +1,270 @@
+import Checkpointing
+import ClusterState
+import ControlMessages
+package import Copies
+import JobModel
+import Methods
+package import Peers
+import Replication
+import SubsystemCore
+import SwiftProtobuf
+import Synchronization
+import Transport
+
+/// What the control plane needs of this node's checkpoints.
+package struct CheckpointAccess: Sendable {
+    let images: any CheckpointStore
+    let link: any PeerLink
+    let keeper: CopyKeeper
+    let uploads: ArchiveUploads
+
+    package init(images: any CheckpointStore, link: any PeerLink, keeper: CopyKeeper) {
+        (self.images, self.link, self.keeper) = (images, link, keeper)
+        uploads = ArchiveUploads { try await images.receiveArchive() }
+    }
+}
+
+/// Answers `checkpoint list`, `show`, `verify` and `rm`.
+struct CheckpointHandler: Sendable {
+    let node: OwnNode
+    let replica: Replica
+    let lookup: JobLookup
+    let checkpoints: CheckpointAccess?
+    let now: @Sendable () -> Timestamp
+
+    var routes: [Route] {
+        [
+            Route(.checkpointList, checkpointList), Route(.checkpointShow, checkpointShow),
+            Route(streaming: .checkpointVerify, checkpointVerify), Route(.checkpointRemove, checkpointRemove),
+        ]
+    }
+
+    func checkpointList(_ request: WireCheckpointListRequest, _ call: RPCCall) async throws -> WireCheckpointListReply {
+        let age = await replica.age(on: node)
+        let state = await replica.state
+        let jobs =
+            request.hasJob ? [try await replica.resolve(request.job.nameOrID)] : Array(state.jobs(in: .checkpointed))
+        if !request.node.isEmpty, !state.nodes.isEmpty, state.node(NodeID(rawValue: request.node)) == nil {
+            throw RPCFailure.noNode(request.node, state)
+        }
+        var reply = WireCheckpointListReply()
+        reply.ageSeconds = age
+        for job in jobs.sorted(by: { $0.specification.name < $1.specification.name }) {
+            for entry in job.catalog where entry.state != .retiring {
+                guard request.node.isEmpty || entry.holders.contains(NodeID(rawValue: request.node)) else { continue }
+                reply.checkpoints.append(Self.wire(entry, of: job))
+            }
+        }
+        return reply
+    }
+
+    private static func wire(_ entry: CatalogEntry, of job: JobRecord) -> WireJobCheckpoint {
+        .with {
+            $0.jobID = job.id.rawValue
+            $0.jobName = job.specification.name
+            $0.jobState = job.state.rawValue
+            $0.checkpoint = entry.wire
+        }
+    }
+
+    func checkpointShow(_ request: WireCheckpointShowRequest, _ call: RPCCall) async throws -> WireCheckpointShowReply {
+        let age = await replica.age(on: node)
+        let job = try await replica.resolve(request.job.nameOrID)
+        let entry = try Self.entry(request.generation, of: job)
+        let state = await replica.state
+        var reply = WireCheckpointShowReply()
+        reply.ageSeconds = age
+        reply.checkpoint = Self.wire(entry, of: job)
+        reply.incarnation = entry.incarnation.rawValue
+        reply.completedIterations = UInt32(clamping: entry.completedIterations)
+        reply.wanted = entry.wantedCopies.map(\.rawValue)
+        reply.declined = entry.copies?.declined.map(\.rawValue) ?? []
+        let replicas = job.specification.checkpoint.replicas
+        reply.replicas = UInt32(clamping: state.nodes.count > 1 ? replicas : 0)
+        reply.isSafe = entry.seal != nil && entry.isSafe(replicas: replicas)
+        reply.sealKey = entry.seal?.key ?? 0
+        reply.indexSha256 = entry.seal?.digest ?? ""
+        reply.damage = entry.damage ?? ""
+        reply.purpose = Self.purpose(of: entry, of: job, nodeCount: state.nodes.count)
+        reply.otherGenerations = job.goodCheckpoints.map(\.generation.rawValue).filter {
+            $0 != entry.generation.rawValue
+        }
+        return reply
+    }
+
+    /// What keeps a checkpoint and what it waits for, in one or two sentences.
+    static func purpose(of entry: CatalogEntry, of job: JobRecord, nodeCount: Int) -> String {
+        let name = job.specification.name
+        var sentences: [String] = []
+        if entry.state == .damaged {
+            sentences.append("Cannot be restored; kept until a good one follows, or `godwit checkpoint rm` removes it.")
+        } else if job.resumption?.generation == entry.generation, job.state == .queued || job.state == .restoring {
+            sentences.append("'\(name)' goes on from it\(job.state == .queued ? " when there is room" : " now").")
+        } else if job.newestGoodCheckpoint?.generation == entry.generation {
+            sentences.append("The newest good one: '\(name)' goes on from it when its container or its node is lost.")
+        } else {
+            sentences.append("An earlier one of \(job.specification.checkpoint.generations) that '\(name)' keeps.")
+        }
+        let replicas = job.specification.checkpoint.replicas
+        if entry.state == .complete, nodeCount > 1, replicas > 0 {
+            let missing = replicas + 1 - entry.holders.count
+            if entry.seal == nil {
+                sentences.append("It is not sealed, so it stays on its node.")
+            } else if !entry.wantedCopies.isEmpty {
+                let names = entry.wantedCopies.map(\.rawValue).joined(separator: ", ")
+                sentences.append("Waits for \(names) to fetch a copy.")
+            } else if missing > 0 {
+                sentences.append(
+                    "Waits for \(missing) more cop\(missing == 1 ? "y" : "ies"): no node is there that can take one."
+                )
+            }
+        }
+        return sentences.joined(separator: " ")
+    }
+
+    /// The generation that a request names, or the newest good one for 0.
+    static func entry(_ number: UInt32, of job: JobRecord) throws -> CatalogEntry {
+        let name = job.specification.name
+        guard number != 0 else {
+            if let entry = job.newestGoodCheckpoint { return entry }
+            throw RPCFailure(
+                .notFound,
+                "'\(name)' has no good checkpoint; take one with `godwit job checkpoint \(name)` while it runs"
+            )
+        }
+        if let entry = job.checkpoint(CheckpointGeneration(rawValue: number)), entry.state != .retiring { return entry }
+        let known = job.catalog.filter { $0.state != .retiring }.map { "\($0.generation)" }
+        throw RPCFailure(
+            .notFound,
+            "'\(name)' has no checkpoint \(number)"
+                + (known.isEmpty ? "" : "; there are: \(known.joined(separator: ", "))")
+        )
+    }
+
+    func checkpointVerify(
+        _ request: WireCheckpointVerifyRequest,
+        _ replies: Replies<WireCheckpointVerifyReply>
+    ) async throws {
+        let job = try await lookup.ownJob(request.job, replies.call)
+        let entry = try Self.entry(request.generation, of: job)
+        guard let checkpoints else { throw Self.noCheckpoints(node.node) }
+        let generation = entry.generation
+        let checks = HolderChecks(entry.holders)
+        try await withThrowingTaskGroup(of: Bool.self) { group in
+            for holder in entry.holders {
+                group.addTask(name: "checkpoint.verify") { [own = node.node] in
+                    let hear: @Sendable (CopyCheck) -> Void = { checks.hear($0, of: holder) }
+                    do {
+                        if holder == own {
+                            try await checkpoints.keeper.check(job.id, generation, hear)
+                        } else {
+                            try await checkpoints.link.checkCopy(job.id, generation, on: holder, receiving: hear)
+                        }
+                        checks.end(holder)
+                    } catch let failure as RPCFailure {
+                        checks.fail(holder, failure.message)
+                    } catch {
+                        checks.fail(holder, "\(error)")
+                    }
+                    return true
+                }
+            }
+            var running = entry.holders.count
+            group.addTask(name: "checkpoint.verify.tick") {
+                try await Task.sleep(for: .milliseconds(500))
+                return false
+            }
+            while running > 0, let isEnd = try await group.next() {
+                if isEnd {
+                    running -= 1
+                } else {
+                    try await replies.send(checks.reply(generation))
+                    group.addTask(name: "checkpoint.verify.tick") {
+                        try await Task.sleep(for: .milliseconds(500))
+                        return false
+                    }
+                }
+            }
+            group.cancelAll()
+        }
+        try await replies.send(checks.reply(generation))
+    }
+
+    static func noCheckpoints(_ node: NodeID) -> RPCFailure {
+        RPCFailure(.unavailable, "node \(node) keeps no checkpoints; ask another agent")
+    }
+
+    func checkpointRemove(
+        _ request: WireCheckpointRemoveRequest,
+        _ call: RPCCall
+    ) async throws -> WireCheckpointRemoveReply {
+        let job = try await lookup.ownJob(request.job, call)
+        guard request.generation != 0 else {
+            throw RPCFailure(.invalid, "say which generation; `godwit checkpoint list` shows them")
+        }
+        let generation = CheckpointGeneration(rawValue: request.generation)
+        let holders = job.checkpoint(generation)?.holders ?? []
+        let removal = CheckpointRemoval(
+            job: job.id,
+            generation: generation,
+            isForced: request.force,
+            by: call.user,
+            time: now()
+        )
+        let acceptance = try await replica.commit(.checkpoint(.removeCheckpoint(removal)))
+        var reply = WireCheckpointRemoveReply()
+        reply.nodes = holders.map(\.rawValue)
+        reply.message = acceptance.decisions.map(\.decision.sentence).joined(separator: " ")
+        return reply
+    }
+}
+
+/// How far each holder is that reads its copy.
+private final class HolderChecks: Sendable {
+    private let checks: Mutex<[(node: NodeID, check: CopyCheck, problem: String?)]>
+
+    init(_ holders: [NodeID]) {
+        checks = Mutex(holders.sorted().map { ($0, CopyCheck(), nil) })
+    }
+
+    private func change(_ holder: NodeID, _ body: (inout (node: NodeID, check: CopyCheck, problem: String?)) -> Void) {
+        checks.withLock { checks in
+            guard let index = checks.firstIndex(where: { $0.node == holder }) else { return }
+            body(&checks[index])
+        }
+    }
+
+    func hear(_ check: CopyCheck, of holder: NodeID) { change(holder) { $0.check = check } }
+
+    /// The holder has said all that it says.
+    func end(_ holder: NodeID) {
+        change(holder) { if $0.check.result == nil { $0.problem = "it ended without a result" } }
+    }
+
+    func fail(_ holder: NodeID, _ problem: String) { change(holder) { $0.problem = problem } }
+
+    func reply(_ generation: CheckpointGeneration) -> WireCheckpointVerifyReply {
+        let checks = checks.withLock { $0 }
+        return .with { reply in
+            reply.generation = generation.rawValue
+            reply.holders = checks.map { node, check, problem in
+                .with { holder in
+                    holder.node = node.rawValue
+                    (holder.checkedBytes, holder.totalBytes) = (check.progress.checked, check.progress.total)
+                    holder.problem = problem ?? check.result?.problem ?? ""
+                    holder.state =
+                        problem != nil
+                        ? "unreachable" : check.result.map { $0.problem == nil ? "good" : "damaged" } ?? "reading"
+                    holder.damagedCount = UInt64(check.result?.damagedCount ?? 0)
+                    holder.isReplaced = check.isReplaced
+                    holder.damaged = (check.result?.damaged ?? []).map { region in
+                        .with {
+                            ($0.file, $0.region) = (region.file, UInt64(region.region))
+                            ($0.offset, $0.length) = (region.offset, region.length)
+                        }
+                    }
+                }
+            }
+        }
+    }
+}

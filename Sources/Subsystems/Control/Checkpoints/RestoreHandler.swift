@@ -1,0 +1,112 @@
+import ClusterState
+import ControlMessages
+import JobModel
+import Methods
+import Placement
+import Replication
+import Transport
+
+/// Answers `job checkpoint` and `job restore`.
+struct RestoreHandler: Sendable {
+    let replica: Replica
+    let lookup: JobLookup
+    let liveness: Liveness
+    let deadlines: DeadlineGuard
+    let now: @Sendable () -> Timestamp
+
+    var routes: [Route] {
+        [Route(.jobCheckpoint, checkpoint), Route(.jobRestore, restore)]
+    }
+
+    func checkpoint(_ request: WireJobCheckpointRequest, _ call: RPCCall) async throws -> WireJobCheckpointReply {
+        let record = try await lookup.ownJob(request.job, call)
+        if record.state.mayHaveContainer, let holder = record.node, await liveness.isSilent(holder) {
+            let name = record.specification.name
+            throw RPCFailure(
+                .unavailable,
+                "no checkpoint was taken of '\(name)': node \(holder), where it is, does not answer"
+            )
+        }
+        let before = record.lastGeneration
+        let lastDecision = await replica.state.lastDecision
+        _ = try await replica.commit(
+            .checkpoint(.requestCheckpoint(job: record.id, stops: request.stop, by: call.user, time: now()))
+        )
+        let after = try await lookup.wait(for: record.id) { current in
+            guard current.state.mayHaveContainer || current.state == .suspended else { return true }
+            if case .checkpoint = current.request { return false }
+            return current.openCheckpoint == nil
+        }
+        guard let entry = after.catalog.last(where: { $0.generation > before && $0.state == .complete }) else {
+            let decisions = try await replica.decisions(of: record.id, after: lastDecision, limit: 100)
+            let reason = decisions.last { $0.decision.kind == .warned }?.decision.sentence ?? after.message
+            throw RPCFailure(.conflict, "no checkpoint was taken of '\(record.specification.name)': \(reason)")
+        }
+        var reply = WireJobCheckpointReply()
+        reply.checkpoint = entry.wire
+        return reply
+    }
+
+    func restore(_ request: WireJobRestoreRequest, _ call: RPCCall) async throws -> WireJobRestoreReply {
+        let record = try await lookup.ownJob(request.job, call)
+        if let halt = record.haltSentence {
+            throw RPCFailure(.conflict, "'\(record.specification.name)' was not restored. \(halt)")
+        }
+        let (began, asked) = (ContinuousClock.now, now())
+        let lastDecision = await replica.state.lastDecision
+        let generation =
+            request.fromBeginning
+            ? .beginning : request.generation == 0 ? nil : CheckpointGeneration(rawValue: request.generation)
+        _ = try await replica.commit(
+            .checkpoint(.requestRestore(job: record.id, generation: generation, by: call.user, time: asked))
+        )
+        await deadlines.withdrawPromises(of: [record.id])
+        // A restore that was under way already is the one that was asked for.
+        let next = record.state == .restoring ? record.incarnation : record.nextIncarnation
+        let after = try await lookup.wait(for: record.id) { Self.isRestoreDecided($0, from: next) }
+        let decisions = try await replica.decisions(of: record.id, after: lastDecision, limit: 100)
+        var reply = try Self.restoreReply(after, decisions.map(\.decision), fromBeginning: request.fromBeginning)
+        // It ran, and goes back to what it was then.
+        if record.state == .running, let entry = record.checkpoint(CheckpointGeneration(rawValue: reply.generation)) {
+            reply.message += " What it did in the \((asked - entry.taken).text) since that checkpoint is done again."
+        }
+        reply.seconds = began.duration(to: .now).inSeconds
+        return reply
+    }
+
+    /// Whether it is known what came of a restore, which would make the container `next` or a later one.
+    static func isRestoreDecided(_ job: JobRecord, from next: Incarnation) -> Bool {
+        switch job.state {
+        case .completed, .failed, .cancelled, .suspended: true
+        case .running: job.incarnation >= next
+        case .queued: job.restoreObstacle != nil && job.incarnation >= next || Placement.isWithoutFitNode(job.message)
+        case .starting, .restoring, .checkpointing, .migrating, .stopping: false
+        }
+    }
+
+    /// What came of a restore, from the job as it is now and what was decided since; a failure when it was not
+    /// restored.
+    static func restoreReply(
+        _ job: JobRecord,
+        _ decisions: [Decision],
+        fromBeginning: Bool
+    ) throws -> WireJobRestoreReply {
+        let name = job.specification.name
+        func number(_ decision: Decision) -> Double? { decision.numbers.first { $0.name == "generation" }?.value }
+        // A sentence on its memory follows soon, and is another one.
+        let restored = decisions.last { $0.kind == .restored && number($0) != nil }
+        let begun = fromBeginning ? decisions.last { $0.kind == .restarted } : nil
+        // A short job may have ended before anybody looked.
+        guard job.state == .running || job.state == .completed, let decision = restored ?? begun else {
+            guard job.state.isFinal else {
+                throw RPCFailure(.conflict, "'\(name)' was not restored yet. \(job.message)")
+            }
+            let what = restored == nil ? "was not restored" : "was restored and then ended"
+            throw RPCFailure(.conflict, "'\(name)' \(what): \(job.message)")
+        }
+        var reply = WireJobRestoreReply()
+        reply.generation = UInt32(number(decision) ?? 0)
+        reply.message = decision.sentence + (job.state == .completed ? " \(job.message)" : "")
+        return reply
+    }
+}

@@ -1,0 +1,60 @@
+import Peers
+import ClusterState
+import ControlMessages
+import JobModel
+import Methods
+import Replication
+import SubsystemCore
+import SwiftProtobuf
+import Transport
+
+/// Answers `cluster events` from the audit log.
+struct EventsHandler: Sendable {
+    let replica: Replica
+
+    var routes: [Route] {
+        [Route(streaming: .clusterEvents, clusterEvents)]
+    }
+
+    /// Events in one message: all that are kept would not fit into a frame.
+    private static let eventsAtOnce = 500
+
+    func clusterEvents(_ request: WireClusterEventsRequest, _ replies: Replies<WireClusterEventsReply>) async throws {
+        let state = await replica.state
+        let kept = state.audit
+        var events = kept.map(WireClusterEvent.init).filter(request.matches)
+        // Of a node that was removed long ago there may still be entries.
+        if events.isEmpty, !request.node.isEmpty, state.node(NodeID(rawValue: request.node)) == nil {
+            throw RPCFailure.noNode(request.node, state)
+        }
+        events = events.suffix(request.limit == 0 ? 100 : Int(request.limit))
+        if events.isEmpty { try await replies.send(WireClusterEventsReply()) }
+        var seen = kept.last?.sequence ?? 0
+        while true {
+            for first in stride(from: 0, to: events.count, by: Self.eventsAtOnce) {
+                try await replies.send(.with { $0.events = Array(events[first...].prefix(Self.eventsAtOnce)) })
+            }
+            guard request.follow else { return }
+            try await Task.sleep(for: .milliseconds(500))
+            let news = await replica.state.audit(after: seen)
+            seen = news.last?.sequence ?? seen
+            events = news.map(WireClusterEvent.init).filter(request.matches)
+        }
+    }
+}
+
+extension WireClusterEvent {
+    fileprivate init(_ entry: AuditEntry) {
+        self.init()
+        (timeUnixSeconds, source, index) = (entry.time.seconds, "audit", entry.sequence)
+        (by, sentence) = (entry.by, entry.what)
+        if let origin = entry.origin {
+            (agent, address, onWordOfAgent) = (origin.agent.rawValue, origin.address, !origin.isProved)
+        }
+        switch entry.subject {
+        case .job(let id, let name, let holder): (jobID, job, node) = (id.rawValue, name, holder?.rawValue ?? "")
+        case .node(let name), .address(let name): node = name.rawValue
+        case nil: break
+        }
+    }
+}

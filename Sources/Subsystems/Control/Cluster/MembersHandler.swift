@@ -1,0 +1,105 @@
+import SWIM
+import ClusterState
+import ControlMessages
+import Gossip
+import JobModel
+import Methods
+import Raft
+import Replication
+import SubsystemCore
+import TLS
+import Transport
+
+/// Answers `cluster members` and `cluster voters`.
+struct MembersHandler: Sendable {
+    let node: OwnNode
+    let replica: Replica
+    let gossip: GossipService?
+
+    var routes: [Route] {
+        [Route(.clusterMembers, clusterMembers), Route(.clusterVoters, clusterVoters)]
+    }
+
+    func clusterMembers(_ request: WireClusterMembersRequest, _ call: RPCCall) async throws -> WireClusterMembersReply {
+        let age = await replica.age(on: node)
+        let state = await replica.state
+        let group = await replica.status
+        let moment = replica.clock()
+        let gossiping = await gossip?.members() ?? []
+        var reply = WireClusterMembersReply()
+        reply.ageSeconds = age
+        reply.answeredBy = node.node.rawValue
+        for record in state.nodes {
+            let member = RaftMemberID(rawValue: record.member)
+            var wire = WireClusterMember()
+            wire.node = record.node.rawValue
+            wire.site = record.site.rawValue
+            wire.role = record.role.rawValue
+            wire.address = record.address
+            wire.state = record.state.rawValue
+            wire.consensus = consensusRole(of: member, group)
+            wire.isCordoned = record.isCordoned
+            wire.isDraining = record.isDraining
+            wire.version = record.version
+            wire.member = record.member
+            if let known = gossiping.first(where: { $0.node == record.node }) {
+                wire.gossip = known.status.description
+                wire.incarnation = UInt64(known.incarnation.rawValue)
+            }
+            wire.joinedUnixSeconds = record.joined.seconds
+            if record.node == node.node {
+                wire.lastHeardSeconds = 0
+            } else if let contact = group.peers.first(where: { $0.id == member })?.contact {
+                wire.lastHeardSeconds = contact.duration(to: moment).inSeconds
+            } else if member == group.leader, let contact = group.lastLeaderContact {
+                wire.lastHeardSeconds = contact.duration(to: moment).inSeconds
+            } else {
+                wire.lastHeardSeconds = -1
+            }
+            reply.members.append(wire)
+        }
+        return reply
+    }
+
+    private func consensusRole(of member: RaftMemberID, _ group: ReplicaStatus) -> String {
+        if member == group.leader { return "leader" }
+        if group.membership.isVoter(member) { return "voter" }
+        return group.membership.contains(member) ? "learner" : ""
+    }
+
+    func clusterVoters(_ request: WireClusterVotersRequest, _ call: RPCCall) async throws -> WireClusterVotersReply {
+        let age = await replica.age(on: node)
+        let state = await replica.state
+        let group = await replica.status
+        let moment = replica.clock()
+        var reply = WireClusterVotersReply()
+        reply.ageSeconds = age
+        reply.answeredBy = node.node.rawValue
+        reply.leader = replica.name(of: group.leader, on: node, state) ?? ""
+        reply.term = group.term.rawValue
+        reply.commitIndex = group.committed
+        reply.appliedIndex = group.applied
+        let members = group.membership.members.map { member in
+            var wire = WireConsensusMember()
+            wire.member = member.rawValue
+            wire.node = replica.name(of: member, on: node, state) ?? ""
+            wire.site = state.node(withMember: member.rawValue)?.site.rawValue ?? ""
+            wire.role = consensusRole(of: member, group)
+            wire.isLeaving = group.membership.outgoingVoters.contains(member)
+            wire.lastContactSeconds = -1
+            if member == group.member, group.isLeader {
+                wire.matchIndex = group.lastIndex
+                wire.lastContactSeconds = 0
+            } else if let peer = group.peers.first(where: { $0.id == member }) {
+                wire.matchIndex = peer.match
+                wire.lastContactSeconds = peer.contact.duration(to: moment).inSeconds
+            }
+            return wire
+        }
+        reply.members = members.sorted { left, right in
+            let (isLeft, isRight) = (left.role == "learner", right.role == "learner")
+            return isLeft == isRight ? left.node < right.node : isRight
+        }
+        return reply
+    }
+}

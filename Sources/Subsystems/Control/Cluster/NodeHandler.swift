@@ -1,0 +1,124 @@
+import SWIM
+import ClusterState
+import ControlMessages
+import Gossip
+import JobModel
+import Jobs
+import Methods
+import Peers
+import Replication
+import SubsystemCore
+import Transport
+
+/// Answers `node list` and `node show`.
+struct NodeHandler: Sendable {
+    let node: OwnNode
+    let replica: Replica
+    let controller: NodeController
+    let resources: ResourceMonitor
+    let liveness: Liveness
+    let summaries: JobSummaries
+    let gossip: GossipService?
+    let others: OtherNodes?
+    let now: @Sendable () -> Timestamp
+
+    var routes: [Route] {
+        [Route(.nodeList, nodeList), Route(.nodeShow, nodeShow)]
+    }
+
+    func nodeList(_ request: WireNodeListRequest, _ call: RPCCall) async throws -> WireNodeListReply {
+        var reply = WireNodeListReply()
+        reply.ageSeconds = await replica.age(on: node)
+        let own = await wireNode()
+        let state = await replica.state
+        let told = await toldFacts()
+        let records = state.nodes.filter { $0.state != .left }
+        let asked = records.filter { $0.state == .active && $0.node != node.node }.map(\.node).prefix(OtherNodes.limit)
+        let reports = await others?.asked(by: call)?.reports(of: Array(asked))
+        reply.nodes =
+            records.isEmpty
+            ? [own]
+            : records.map { record in
+                if record.node == node.node { return own }
+                var wire = record.wire(state, told[record.node], now: now())
+                guard let reports, asked.contains(record.node) else { return wire }
+                guard let report = reports[record.node]?.node else {
+                    wire.fallSilent()
+                    return wire
+                }
+                (wire.usedVcpus, wire.allocatedVcpus) = (report.usedVcpus, report.allocatedVcpus)
+                (wire.memoryBytes, wire.memoryUsedBytes) = (report.memoryBytes, report.memoryUsedBytes)
+                (wire.gpus, wire.uptimeSeconds, wire.kernel) = (report.gpus, report.uptimeSeconds, report.kernel)
+                return wire
+            }
+        return reply
+    }
+
+    func nodeShow(_ request: WireNodeShowRequest, _ call: RPCCall) async throws -> WireNodeShowReply {
+        guard request.node.isEmpty || request.node == node.node.rawValue else {
+            // Its agent could not be asked: what the cluster knows has to do.
+            let state = await replica.state
+            if let record = state.node(NodeID(rawValue: request.node)) {
+                var reply = WireNodeShowReply()
+                reply.ageSeconds = await replica.age(on: node)
+                reply.node = record.wire(state, await toldFacts()[record.node], now: now())
+                if record.state == .active { reply.node.fallSilent() }
+                if let platform = record.platform { reply.node.processor = platform.wire }
+                for job in state.activeJobs(on: record.node) where job.node == record.node {
+                    reply.jobs.append(await summaries.summary(job))
+                }
+                reply.departures = record.departures(state, now: now())
+                return reply
+            }
+            throw RPCFailure.noNode(request.node, state)
+        }
+        var reply = WireNodeShowReply()
+        reply.ageSeconds = await replica.age(on: node)
+        reply.node = await wireNode()
+        for record in await replica.state.activeJobs(on: node.node) where record.node == node.node {
+            reply.jobs.append(await summaries.summary(record))
+        }
+        let state = await replica.state
+        if let record = state.node(node.node) {
+            if let platform = record.platform { reply.node.processor = platform.wire }
+            reply.departures = record.departures(state, now: now())
+        }
+        return reply
+    }
+
+    private func wireNode() async -> WireNode {
+        let jobs = await liveness.held(replica.state.activeJobs(on: node.node).filter { $0.node == node.node })
+        let standings = await controller.allRuntimeStatuses
+        let use = await controller.use
+        let reading = await resources.reading
+        var wire = WireNode()
+        wire.name = node.node.rawValue
+        wire.site = node.site.rawValue
+        wire.role = node.role.rawValue
+        let record = await replica.state.node(node.node)
+        wire.state = record?.shownState ?? "alive"
+        wire.address = record?.address ?? ""
+        wire.version = productVersion
+        wire.capacityVcpus = controller.settings.capacity.rawValue
+        wire.allocatedVcpus = jobs.allocatedVCPUs(standings)
+        wire.usedVcpus = use.vcpus.rawValue
+        wire.memoryBytes = UInt64(max(0, reading.memoryTotal.rawValue))
+        wire.memoryUsedBytes = UInt64(max(0, reading.memoryUsed.rawValue))
+        wire.gpus = reading.devices.map(\.wire)
+        wire.capabilities = node.capabilities.map(\.wire)
+        wire.runningJobs = UInt32(jobs.count)
+        wire.uptimeSeconds = node.startedAt.duration(to: .now).inSeconds
+        wire.kernel = node.kernel
+        wire.labels = await replica.state.shares.labels(of: node.node).wire
+        return wire
+    }
+
+    /// What gossip has told of the other nodes.
+    func toldFacts() async -> [NodeID: NodeFactsSummary] {
+        var told: [NodeID: NodeFactsSummary] = [:]
+        for member in await gossip?.members() ?? [] where !member.facts.bytes.isEmpty {
+            told[member.node] = try? NodeFactsSummary.decode(member.facts.bytes.span)
+        }
+        return told
+    }
+}

@@ -1,0 +1,161 @@
+import Gossip
+import Certificates
+import Cluster
+import ClusterState
+import ControlMessages
+import JobModel
+import Peers
+import Placement
+import Raft
+import Replication
+import SubsystemCore
+import SwiftProtobuf
+import TLS
+import Transport
+
+// Whether the cluster has a quorum, and which nodes answer.
+extension StatusHandler {
+    /// What other agents said when they were asked how they are.
+    struct Survey: Sendable {
+        /// By the nodes that were asked.
+        var words: [NodeID: OtherNodes.Word] = [:]
+        /// Nodes that the leader does not hear, by its own word.
+        var unheard: Set<String> = []
+
+        /// Whether a node does not answer; nil when it was not asked.
+        ///
+        /// One that answers us may all the same be shut out by the others.
+        func isSilent(_ node: NodeID) -> Bool? {
+            words[node].map { $0.silence != nil || unheard.contains(node.rawValue) }
+        }
+
+        /// Nodes that nobody lets in because their certificates have expired, by name.
+        var expired: [NodeID] {
+            words.filter { _, word in
+                [word.silence, word.reserve].contains { $0?.message.contains(TLSError.expiryWords) == true }
+                    || word.status?.health.expiringCertificates.isEmpty == false
+            }.keys.sorted()
+        }
+    }
+
+    /// Asks the other agents how they are: voters first, then nodes that take no jobs although they could, then the
+    /// rest.
+    func survey(_ state: ClusterState, _ group: ReplicaStatus, for call: RPCCall) async -> Survey {
+        guard let others = others?.asked(by: call) else { return Survey() }
+        let nodes = state.nodes.filter { $0.state.isLive && $0.node != node.node && !state.isMeantToBeAway($0.node) }
+        func rank(_ record: NodeRecord) -> Int {
+            if group.membership.isVoter(RaftMemberID(rawValue: record.member)) { return 0 }
+            return record.role == .worker && !record.takesJobs ? 1 : 2
+        }
+        let asked = nodes.sorted { (rank($0), $0.node) < (rank($1), $1.node) }.map(\.node)
+        var survey = Survey(words: await others.words(of: asked))
+        if let leader = group.leader, let name = state.node(withMember: leader.rawValue)?.node,
+            let health = survey.words[name]?.status?.health
+        {
+            survey.unheard = Set(health.silentVoters + health.suspectNodes)
+        }
+        return survey
+    }
+
+    /// Whether the cluster can decide and act, as this agent sees it and as others told.
+    func health(_ state: ClusterState, _ group: ReplicaStatus, _ survey: Survey) async -> WireClusterHealth {
+        let moment = replica.clock()
+        var health = WireClusterHealth()
+        health.answeredBy = node.node.rawValue
+        health.voterCount = UInt32(group.membership.voters.count)
+        health.learnerCount = UInt32(group.membership.learners.count)
+        let doubted = await liveness.gossip?.suspects() ?? []
+        let unheard = Set(group.peers.filter { $0.contact.duration(to: moment) > .seconds(2) }.map(\.id))
+        let silent = group.membership.voters.filter { voter in
+            guard voter != group.member else { return false }
+            // Only a leader hears from all.
+            if group.isLeader, unheard.contains(voter) { return true }
+            guard let record = state.node(withMember: voter.rawValue) else { return false }
+            if record.state == .lost { return true }
+            // Who was not asked has gossip's word, unless a leader is heard: then a majority answers it.
+            return survey.isSilent(record.node) ?? (group.leader == nil && doubted.contains(record.node))
+        }
+        health.silentVoters = silent.compactMap { replica.name(of: $0, on: node, state) }.sorted()
+        health.votersAnswering = health.voterCount - UInt32(min(silent.count, Int(health.voterCount)))
+        let nodes = state.nodes.filter { !state.isMeantToBeAway($0.node) }
+        for record in nodes where record.state == .active && record.node != node.node {
+            if survey.isSilent(record.node) ?? doubted.contains(record.node) {
+                health.suspectNodes.append(record.node.rawValue)
+            } else if await liveness.leader?.isAsking(record.node) == false {
+                health.suspectNodes.append(record.node.rawValue)
+            }
+        }
+        let suspects = Set(health.suspectNodes)
+        let there = nodes.filter { $0.state == .active && !suspects.contains($0.node.rawValue) }
+        health.nodesAlive = UInt32(there.count { !$0.isDraining && !$0.isCordoned })
+        health.lostNodes = nodes.filter { $0.state == .lost }.map(\.node.rawValue)
+        health.joiningNodes = nodes.filter { $0.state == .joining }.map(\.node.rawValue)
+        health.drainingNodes = there.filter(\.isDraining).map(\.node.rawValue)
+        health.cordonedNodes = there.filter { $0.isCordoned && !$0.isDraining }.map(\.node.rawValue)
+        health.futureVoters = Self.futureVoters(there.filter { state.access.mayVote($0.node) }, group.membership)
+        let away = Set(health.suspectNodes + health.lostNodes)
+        health.revokedNodes = nodes.filter { record in
+            let identity = PeerIdentity.node(
+                cluster: node.cluster,
+                site: record.site,
+                node: record.node,
+                role: record.role
+            )
+            let revocation = state.revocation(of: .identity(identity.uri))
+            let delay = liveness.fencing.raised(to: state.timeout(supposedOf: record)).lossDelay
+            return away.contains(record.node.rawValue)
+                && Self.isShutOut(record, since: revocation?.time, lossDelay: delay, now: now())
+        }.map(\.node.rawValue)
+        health.expiringCertificates = expiredCertificates(survey)
+        if !group.isLeader, let contact = group.lastLeaderContact {
+            let silence = contact.duration(to: moment)
+            health.leaderlessSeconds = group.leader == nil ? silence.inSeconds : 0
+        }
+        // That of the jobs in danger: the silent nodes' while there is a leader, else this node's.
+        let endangered = group.leader == nil ? [] : nodes.filter { suspects.contains($0.node.rawValue) }
+        let timeout =
+            endangered.map(state.timeout(supposedOf:)).max() ?? state.sites[node.site].partitionTimeout.shorter
+        health.partitionTimeoutSeconds = liveness.fencing.raised(to: timeout).partitionTimeout.inSeconds
+        return health
+    }
+
+    /// Learners that the cluster can use as voters, and that have not answered for long enough yet.
+    static func futureVoters(_ there: [NodeRecord], _ membership: Raft.Membership) -> [String] {
+        func isVoter(_ record: NodeRecord) -> Bool { membership.isVoter(RaftMemberID(rawValue: record.member)) }
+        let able = there.filter {
+            isVoter($0) || $0.machineRank == nil && $0.label(NodeOffer.noVote.key) != NodeOffer.noVote.value
+        }
+        guard VoterPlan.wantedCount(at: able.map(\.site)) > membership.voters.count else { return [] }
+        return able.filter { !isVoter($0) }.map(\.node.rawValue)
+    }
+
+    /// Certificates of agents that have expired; the time is 0 where only their silence is known.
+    private func expiredCertificates(_ survey: Survey) -> [WireCertificateExpiry] {
+        var expired = survey.expired.map { node -> WireCertificateExpiry in
+            survey.words[node]?.status?.health.expiringCertificates.first { $0.node == node.rawValue }
+                ?? .with { $0.node = node.rawValue }
+        }
+        if let own = trust?.tls.certificate, own.renewal(at: now()) == .expired {
+            expired.append(
+                .with { ($0.node, $0.notAfterUnixSeconds) = (node.node.rawValue, own.notAfter.seconds) }
+            )
+        }
+        return expired
+    }
+
+    /// Whether a node that does not answer is silent because its certificate was revoked: as far as the replicated
+    /// state can tell.
+    ///
+    /// One that was lost long after that had been let in again with a new certificate.
+    static func isShutOut(_ record: NodeRecord, since revoked: Timestamp?, lossDelay: Duration, now: Timestamp) -> Bool
+    {
+        guard let revoked else { return false }
+        // Connections end within seconds.
+        let limit = lossDelay + .seconds(10)
+        return switch record.state {
+        case .lost: record.since - revoked <= limit
+        case .active, .joining: now - revoked <= limit
+        case .left: false
+        }
+    }
+}

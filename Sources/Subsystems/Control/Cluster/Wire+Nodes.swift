@@ -1,0 +1,68 @@
+import ClusterState
+import ControlMessages
+import Gossip
+import JobModel
+import Placement
+import SubsystemCore
+import SwiftProtobuf
+
+extension NodeRecord {
+    /// How a node stands, in the word that tables show.
+    var shownState: String {
+        switch state {
+        case .active: isDraining ? "draining" : isCordoned ? "cordoned" : "alive"
+        case .joining, .lost, .left: state.rawValue
+        }
+    }
+
+    /// A node as the replicated state and gossip know it; what only its agent knows is left out.
+    func wire(_ cluster: ClusterState, _ facts: NodeFactsSummary? = nil, now: Timestamp) -> WireNode {
+        let jobs = cluster.activeJobs(on: node).filter { $0.state.mayHaveContainer && $0.node == node }
+        var wire = WireNode()
+        wire.name = node.rawValue
+        wire.site = site.rawValue
+        wire.role = role.rawValue
+        wire.state = shownState
+        wire.address = address
+        wire.version = version
+        wire.labels = cluster.shares.labels(of: node).wire
+        wire.capacityVcpus = vcpus.rawValue
+        wire.allocatedVcpus = jobs.reduce(0) { $0 + $1.allocation.rawValue }
+        wire.memoryBytes = UInt64(max(0, memory.rawValue))
+        wire.runningJobs = UInt32(jobs.count)
+        if let facts, state == .active {
+            wire.usedVcpus = facts.load.used.rawValue
+            if facts.load.memoryTotal > .zero {
+                wire.memoryBytes = UInt64(facts.load.memoryTotal.rawValue)
+                wire.memoryUsedBytes = UInt64(max(0, facts.load.memoryUsed.rawValue))
+            }
+            // By the node's own wall clock.
+            if facts.startedAt > 0 { wire.uptimeSeconds = max(0, now.seconds - Double(facts.startedAt)) }
+            wire.kernel = facts.kernel
+        }
+        return wire
+    }
+
+    /// What becomes of each job that is left on a node that is being drained; nothing of other nodes.
+    func departures(_ cluster: ClusterState, now: Timestamp) -> [WireJobDeparture] {
+        guard isDraining else { return [] }
+        let plan = MigrationPlan()
+        let nodes = NodeView.all(of: cluster, suspects: [], now: now)
+        return cluster.jobsLeft(on: node).map { job in
+            let departure = plan.departure(of: job, among: nodes, now: now)
+            return .with { wire in
+                wire.name = job.specification.name
+                wire.to = departure.to?.rawValue ?? ""
+                wire.message = departure.message
+            }
+        }
+    }
+}
+
+extension WireNode {
+    /// Its agent does not answer: what it told before of the moment is of the past.
+    mutating func fallSilent() {
+        state = "suspect"
+        (uptimeSeconds, usedVcpus, memoryUsedBytes) = (0, 0, 0)
+    }
+}

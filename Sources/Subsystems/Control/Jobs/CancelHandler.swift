@@ -1,0 +1,69 @@
+import ClusterState
+import ControlMessages
+import JobModel
+import Methods
+import Replication
+import SwiftProtobuf
+import Transport
+
+/// Answers `job cancel`.
+struct CancelHandler: Sendable {
+    let replica: Replica
+    let lookup: JobLookup
+    let now: @Sendable () -> Timestamp
+
+    var routes: [Route] {
+        [Route(.jobCancel, cancel)]
+    }
+
+    func cancel(_ request: WireJobCancelRequest, _ call: RPCCall) async throws -> WireJobCancelReply {
+        let given: Duration? = request.graceSeconds > 0 ? .seconds(min(request.graceSeconds, 86400)) : nil
+        if let range = try await lookup.ownRange(request.job.nameOrID, call) {
+            return try await cancel(range, grace: given, call)
+        }
+        let record = try await lookup.ownJob(request.job, call)
+        let state = await replica.state
+        let own: Duration? = given == nil ? state.ownGrace(of: record) : nil
+        // Agents before version 9 need one, and where they are no job has its own.
+        let grace: Duration? = own == nil ? given ?? ContainerSetup.standardGrace : nil
+        let id = record.id
+        _ = try await replica.commit(.job(.requestCancel(job: id, grace: grace, by: call.user, time: now())))
+        let patience = Duration.seconds(30)
+        let reached = try await withThrowingTaskGroup(of: String.self) { group -> String? in
+            defer { group.cancelAll() }
+            group.addTask(name: "job.cancel") {
+                try await lookup.wait(for: id, until: { $0.state.isFinal }).state.rawValue
+            }
+            // The caller does not know the job's own grace, and would give up before it is over.
+            if let own, own > patience {
+                group.addTask(name: "job.cancel.patience") {
+                    try await Task.sleep(for: patience)
+                    return JobState.stopping.rawValue
+                }
+            }
+            return try await group.next()
+        }
+        var reply = WireJobCancelReply()
+        reply.state = reached ?? ""
+        return reply
+    }
+
+    func cancel(_ range: JobLookup.JobRange, grace: Duration?, _ call: RPCCall) async throws -> WireJobCancelReply {
+        let command = FlowCommand.cancelRange(
+            job: range.parent.id,
+            range: range.indices,
+            grace: grace,
+            by: call.user,
+            time: now()
+        )
+        _ = try await replica.commit(.flow(command))
+        let state = await replica.state
+        let stopping = lookup.children(in: range, state)
+        // The caller does not know the jobs' own grace, and would give up before a long one is over.
+        if grace == nil, stopping.contains(where: { state.ownGrace(of: $0) ?? .zero > .seconds(30) }) {
+            return .with { $0.state = JobState.stopping.rawValue }
+        }
+        for job in stopping { _ = try await lookup.wait(for: job.id) { $0.state.isFinal } }
+        return .with { $0.state = JobState.cancelled.rawValue }
+    }
+}

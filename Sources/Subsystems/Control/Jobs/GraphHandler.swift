@@ -1,0 +1,81 @@
+import ClusterState
+import ControlMessages
+import JobModel
+import Methods
+import Replication
+import SwiftProtobuf
+import Transport
+
+/// Answers `job graph`.
+struct GraphHandler: Sendable {
+    let replica: Replica
+    let lookup: JobLookup
+    let now: @Sendable () -> Timestamp
+
+    var routes: [Route] {
+        [Route(.jobGraph, graph)]
+    }
+
+    private static let graphLimit = 1000
+
+    func graph(_ request: WireJobGraphRequest, _ call: RPCCall) async throws -> WireJobGraphReply {
+        if request.hasDocument { return Self.graph(of: try DocumentShell().work(request.document).jobs) }
+        let first = try await lookup.arrayOrItself(replica.resolve(request.job.nameOrID)).record
+        let state = await replica.state
+        var (open, seen, records) = ([first.id], Set([first.id]), [JobRecord]())
+        while records.count < Self.graphLimit, !open.isEmpty {
+            guard let record = try await replica.job(open.removeFirst()) else { continue }
+            records.append(record)
+            var near = (record.flow?.steps ?? []).map(\.job) + (record.flow?.awaited ?? []).map(\.job)
+            near += record.flow?.templates ?? []
+            near += state.jobs(in: .after(record.specification.name)).prefix(Self.graphLimit).map(\.id)
+            if record.id == first.id, record.flow?.steps == nil, let parent = record.parent { near.append(parent) }
+            open += near.filter { seen.insert($0).inserted }
+        }
+        var reply = WireJobGraphReply.with { $0.isCut = !open.isEmpty }
+        var positions: [JobID: Int] = [:]
+        var left = Set(records.map(\.id))
+        records.sort { $0.mark < $1.mark }
+        // A restarted job is younger than those that wait for it.
+        while let next = records.firstIndex(where: { $0.flow?.awaited?.contains { left.contains($0.job) } != true })
+            ?? records.indices.first
+        {
+            let record = records.remove(at: next)
+            let summary = record.wireSummary(standing: nil, now: now())
+            var job = WireGraphJob.with { ($0.name, $0.id, $0.state) = (summary.name, summary.id, summary.state) }
+            if summary.hasCounts { job.counts = summary.counts }
+            job.after = (record.flow?.awaited ?? []).compactMap { awaited in
+                positions[awaited.job].map { WireGraphEdge(from: $0, awaited.reference, awaited.on) }
+            }
+            positions[record.id] = reply.jobs.count
+            left.remove(record.id)
+            reply.jobs.append(job)
+        }
+        return reply
+    }
+
+    private static func graph(of jobs: [JobSpecification]) -> WireJobGraphReply {
+        var (reply, positions) = (WireJobGraphReply(), [String: Int]())
+        func position(_ name: String) -> Int {
+            if let known = positions[name] { return known }
+            positions[name] = reply.jobs.count
+            reply.jobs.append(.with { $0.name = name })
+            return reply.jobs.count - 1
+        }
+        for job in jobs {
+            let after = (job.after ?? []).map {
+                WireGraphEdge(from: position(splitIndex($0.job)?.parent ?? $0.job), $0.job, $0.on)
+            }
+            let own = position(job.name)
+            reply.jobs[own].after = after
+            if let array = job.array { reply.jobs[own].counts.left = UInt32(array.indices.count) }
+        }
+        return reply
+    }
+}
+
+extension WireGraphEdge {
+    fileprivate init(from: Int, _ job: String, _ on: JobSpecification.Dependency.Condition) {
+        self = .with { ($0.from, $0.job, $0.on) = (UInt32(from), job, on.rawValue) }
+    }
+}

@@ -1,0 +1,166 @@
+import ClusterState
+import ControlMessages
+import JobModel
+import Methods
+import Replication
+import SwiftProtobuf
+import TLS
+import Transport
+
+/// Answers `job hold`, `release`, `pause`, `resume` and `update`.
+struct JobControlHandler: Sendable {
+    let replica: Replica
+    let lookup: JobLookup
+    let deadlines: DeadlineGuard
+    let now: @Sendable () -> Timestamp
+
+    var routes: [Route] {
+        [Route(.jobSteer, steer)]
+    }
+
+    /// Jobs in one entry of the log, and names in one request.
+    private static let batchLimit = 1000
+
+    /// Names or sentences of one kind in a reply.
+    private static let toldLimit = 20
+
+    func steer(_ request: WireJobSteerRequest, _ call: RPCCall) async throws -> WireJobSteerReply {
+        let (steering, state) = (try steering(request, call), await replica.state)
+        var reply = WireJobSteerReply()
+        var jobs: [(id: JobID, name: String)] = []
+        // A workflow has no terms of its own.
+        func parts(of job: JobRecord) -> [JobRecord] {
+            guard steering.verb == .update, job.flow?.steps != nil || job.flow?.templates != nil else { return [job] }
+            return state.jobs(in: .children(of: job.id)).flatMap(parts) + state.jobs(in: .templates(of: job.id))
+        }
+        let all = try await chosen(by: request, call, state).flatMap(parts)
+        for job in all {
+            do {
+                try state.check(steering, for: job)
+                jobs.append((job.id, job.specification.name))
+            } catch {
+                if request.jobs.count == 1, all.count == 1 { throw error }
+                reply.refusedCount += 1
+                guard reply.refusals.count < Self.toldLimit else { continue }
+                let name = "'\(job.specification.name)'"
+                reply.refusals.append(error.message.contains(name) ? error.message : "Job \(name): \(error.message)")
+            }
+        }
+        let changed = try await carryOut(steering, for: jobs.map(\.id))
+        let names = jobs.filter { changed.contains($0.id) }.map(\.name)
+        (reply.changedCount, reply.unchangedCount) = (UInt32(names.count), UInt32(jobs.count - names.count))
+        reply.changed = Array(names.prefix(Self.toldLimit))
+        if steering.verb == .pause || steering.verb == .resume {
+            reply.pending = try await pending(changed.union(jobs.map(\.id)))
+        }
+        return reply
+    }
+
+    /// Returns the jobs that have changed.
+    private func carryOut(_ steering: JobControl, for jobs: [JobID]) async throws -> Set<JobID> {
+        let commands = Self.commands(steering, for: jobs)
+        if steering.verb == .release || steering.verb == .resume {
+            let state = await replica.state
+            await deadlines.withdrawPromises(of: jobs.filter { state.job($0)?.haltWord != nil })
+        }
+        let acceptances =
+            switch steering.verb {
+            case .pause:
+                try await deadlines.propose(keepingPromises: commands, else: "Nothing was paused", "Let it run")
+            case .update:
+                try await deadlines.propose(keepingPromises: commands, else: "Nothing was updated", "Ask for less")
+            default: try await replica.commit(each: commands)
+            }
+        return Set(acceptances.flatMap(\.changed))
+    }
+
+    private func steering(_ request: WireJobSteerRequest, _ call: RPCCall) throws -> JobControl {
+        guard let verb = JobControl.Verb(rawValue: request.verb) else {
+            throw RPCFailure(.invalid, "say hold, release, pause, resume or update")
+        }
+        var steering = JobControl(verb, by: call.user, isAdministrator: call.peer.right == .admin, time: now())
+        guard verb == .update else { return steering }
+        let bare = steering
+        if request.hasPriority { steering.priority = Int(request.priority) }
+        if request.hasAccount { steering.account = AccountID(rawValue: request.account) }
+        if request.hasQueue { steering.queue = QueueID(rawValue: request.queue) }
+        if request.hasReservation { steering.reservation = ReservationID(rawValue: request.reservation) }
+        if request.hasLongestRunSeconds {
+            // No time at all is too short, and not the same as no limit.
+            steering.longestRun =
+                try Duration(limit: request.longestRunSeconds).map { max($0, .milliseconds(1)) } ?? .zero
+        }
+        if request.hasAtOnce { steering.atOnce = Int(request.atOnce) }
+        guard steering != bare else {
+            throw RPCFailure(
+                .invalid,
+                "say what to change: --priority, --at-once, --account, --queue, --reservation or --longest-run"
+            )
+        }
+        return steering
+    }
+
+    /// The jobs that are named, or else all that the caller may act on, as far as they fit the selection.
+    private func chosen(
+        by request: WireJobSteerRequest,
+        _ call: RPCCall,
+        _ state: ClusterState
+    ) async throws -> [JobRecord] {
+        let words = JobState.allCases.filter { !$0.isFinal }.map(\.rawValue) + ["held", "paused"]
+        let states = Set(request.states)
+        guard states.isSubset(of: words) else {
+            throw RPCFailure(.invalid, "a state is one of \(words.joined(separator: ", "))")
+        }
+        let isSelection = !request.labels.isEmpty || !states.isEmpty || !request.user.isEmpty
+        guard isSelection || !request.jobs.isEmpty, request.jobs.count <= Self.batchLimit else {
+            throw RPCFailure(
+                .invalid,
+                "name 1 to \(Self.batchLimit) jobs, or choose them with --label, --state or --user"
+            )
+        }
+        var jobs = request.jobs.isEmpty ? state.liveJobs : []
+        for name in request.jobs {
+            if let range = try await lookup.ownRange(name, call) {
+                jobs += try await lookup.liveJobs(in: range, limit: max(0, Self.batchLimit - jobs.count))
+            } else {
+                jobs.append(try await lookup.ownJob(.with { $0.nameOrID = name }, call))
+            }
+        }
+        let owner = call.peer.right == .admin ? nil : call.user
+        var seen: Set<JobID> = []
+        jobs = jobs.filter { job in
+            job.submitter == owner ?? job.submitter && (request.user.isEmpty || job.submitter.rawValue == request.user)
+                && (states.isEmpty
+                    || !states.isDisjoint(with: [job.state.rawValue, job.shownState.rawValue, job.haltWord ?? ""]))
+                && job.specification.labels.has(request.labels) && seen.insert(job.id).inserted
+        }
+        guard !jobs.isEmpty else {
+            throw RPCFailure(.notFound, "no job\(owner == nil ? "" : " of yours") fits; `godwit job list` shows all")
+        }
+        // A parent takes its children along.
+        return jobs.filter { job in job.parent.map { !seen.contains($0) } ?? true }
+    }
+
+    /// Waits a while for nodes to freeze or thaw containers; returns the names of those that they have not.
+    private func pending(_ jobs: Set<JobID>) async throws -> [String] {
+        let end = ContinuousClock.now + .seconds(10)
+        var open = jobs.sorted()
+        while true {
+            let left = await open.compactMap(replica.state.job).filter {
+                $0.state.mayHaveContainer && $0.isPaused != ($0.frozen != nil)
+            }
+            if left.isEmpty || ContinuousClock.now >= end {
+                return left.prefix(Self.toldLimit).map(\.specification.name)
+            }
+            open = left.map(\.id)
+            try await Task.sleep(for: .milliseconds(20))
+        }
+    }
+
+    /// The log entries that apply a change to these jobs.
+    static func commands(_ control: JobControl, for jobs: [JobID]) -> [Command] {
+        stride(from: 0, to: jobs.count, by: batchLimit).map {
+            .steer(.steer(control, jobs: Array(jobs[$0...].prefix(batchLimit))))
+        }
+    }
+}

@@ -1,0 +1,140 @@
+import Checkpointing
+import JobFile
+import ClusterState
+import ControlMessages
+import JobModel
+import Jobs
+import Methods
+import NIO
+import Peers
+import Replication
+import Storage
+import SubsystemCore
+import SwiftProtobuf
+import Transport
+
+/// Answers `job show` and `job explain`.
+struct JobDetailHandler: Sendable {
+    let node: OwnNode
+    let replica: Replica
+    let controller: NodeController
+    let store: any StateStoring
+    let summaries: JobSummaries
+    let liveness: Liveness
+    let secrets: JobSecrets
+    let others: OtherNodes?
+    let now: @Sendable () -> Timestamp
+
+    var routes: [Route] {
+        [showRoute, Route(.jobExplain, explain)]
+    }
+
+    /// Answers `jobShow`, and hides the values that an agent of an older release has put into its answer.
+    var showRoute: Route {
+        var route = Route(.jobShow, show)
+        route.review = { bytes, request in
+            let state = await replica.state
+            guard !state.sealsParts else { return bytes }
+            var reply = try WireJobShowReply(serializedBytes: bytes.readableBytesSpan)
+            guard [#""env""#, #""files""#, #""notify""#].contains(where: { reply.specificationJson.contains($0) }),
+                !JobSecrets.showsSecrets(of: state.job(JobID(rawValue: reply.job.id)), to: request.peer)
+            else { return bytes }
+            let told =
+                state.job(JobID(rawValue: reply.job.id))?.specification
+                ?? (try? DocumentShell().jobSpecification(
+                    Array(reply.specificationJson.utf8),
+                    name: "",
+                    baseFolder: "/"
+                ))
+            reply.specificationJson = told?.withoutValues(JobSecrets.hiddenValue).document.jsonText ?? "{}"
+            return ByteBuffer(message: reply)
+        }
+        return route
+    }
+
+    func show(_ request: WireJobShowRequest, _ call: RPCCall) async throws -> WireJobShowReply {
+        let age = await replica.age(on: node)
+        let record = try await replica.resolve(request.job.nameOrID)
+        let standing = await controller.standing(of: record.id)
+        var reply = WireJobShowReply()
+        reply.ageSeconds = age
+        reply.job = await summaries.summary(record)
+        reply.specificationJson = await secrets.specification(of: record, for: call.request.peer).document.jsonText
+        reply.checkpoints = record.catalog.filter { $0.state != .retiring }.map(\.wire)
+        reply.recentDecisions = try await replica.decisions(of: record.id, after: 0, limit: 20).map {
+            $0.wire(jobName: record.specification.name)
+        }
+        reply.failedTasks = record.wireFailedTasks
+        reply.exit = record.lastExit?.sentence ?? ""
+        if let speed = standing?.speed {
+            reply.speed.fixedSeconds = speed.fixedSeconds
+            reply.speed.divisibleCpuSeconds = speed.divisibleSeconds
+            reply.speed.iterationsSeen = UInt32(speed.iterations)
+        }
+        reply.throttledSeconds = (standing?.throttled ?? .zero).inSeconds
+        reply.cpuPressure = standing?.cpuPressure ?? -1
+        if let admission = record.admission { reply.admission = admission.wire }
+        if let migration = record.migration { reply.migration = migration.wire }
+        reply.memoryLimitBytes = UInt64(max(0, record.memoryLimit?.rawValue ?? 0))
+        reply.memoryPeakBytes = UInt64(max(0, standing?.memoryPeak.rawValue ?? 0))
+        return reply
+    }
+
+    func explain(_ request: WireJobExplainRequest, _ call: RPCCall) async throws -> WireJobExplainReply {
+        let age = await replica.age(on: node)
+        let record = try await replica.resolve(request.job.nameOrID)
+        let limit = request.limit == 0 ? 1000 : Int(min(request.limit, 10_000))
+        var reply = WireJobExplainReply()
+        reply.ageSeconds = age
+        reply.job = await summaries.summary(record)
+        reply.decisions = try await replica.decisions(of: record.id, after: 0, limit: limit).map {
+            $0.wire(jobName: record.specification.name)
+        }
+        reply.checkpointRule = await checkpointRule(record)
+        reply.cutOff = await liveness.cutOff(record)
+        let (samples, silent) = try await samples(of: record, for: call)
+        let stride = max(1, samples.count / 4000)
+        reply.samples = samples.enumerated().filter { $0.offset % stride == 0 || $0.offset == samples.count - 1 }
+            .map(\.element)
+        reply.silentNodes = silent.map(\.rawValue)
+        return reply
+    }
+
+    /// Which interval between checkpoints holds, and why.
+    private func checkpointRule(_ record: JobRecord) async -> String {
+        guard !record.state.isFinal, !record.isParent else { return "" }
+        if let interval = record.specification.checkpoint.interval {
+            return "Checkpoints are taken every \(interval.text), as the job says."
+        }
+        guard controller.settings.intervalByCost else { return "" }
+        let memory = await controller.standing(of: record.id)?.memory
+        return record.costInterval(memory: memory, now: now())?.reason ?? ""
+    }
+
+    /// The points of a job's history, oldest first, from every node that had it, and the nodes that have some for
+    /// certain and do not answer.
+    func samples(of record: JobRecord, for call: RPCCall) async throws -> ([WireSample], silent: [NodeID]) {
+        let unwritten = await controller.unwrittenSamples.filter { $0.job == record.id }
+        // What the replica holds back is written before decisions are read.
+        let places = try await replica.places(of: record, forOutput: false)
+        // A figure has room for some thousand points; the thinned history of a long job has not many more.
+        var samples = (try await store.samples(of: record.id, from: .epoch, limit: 20_000) + unwritten).map(\.wire)
+        var silent: [NodeID] = []
+        if let others = others?.asked(by: call) {
+            let asked = places.nodes.filter { $0 != node.node }
+            let question = WireJobExplainRequest.with { ($0.job.nameOrID, $0.limit) = (record.id.rawValue, 1) }
+            let told = await others.gather(asked) { node in
+                try await others.ask(.jobExplain, question, of: node).samples
+            }
+            samples += told.values.joined()
+            silent = asked.filter { told[$0] == nil && places.certain.contains($0) }.sorted()
+        }
+        samples.sort { $0.timeUnixSeconds < $1.timeUnixSeconds }
+        var last = -Double.infinity
+        samples.removeAll { sample in
+            defer { last = sample.timeUnixSeconds }
+            return sample.timeUnixSeconds == last
+        }
+        return (samples, silent)
+    }
+}

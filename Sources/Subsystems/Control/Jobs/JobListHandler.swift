@@ -1,0 +1,174 @@
+import Storage
+package import ClusterState
+import ControlMessages
+import JobModel
+import Jobs
+import Methods
+import Replication
+import SubsystemCore
+import SwiftProtobuf
+import Transport
+
+/// Answers `job list` and `job watch`.
+struct JobListHandler: Sendable {
+    let node: OwnNode
+    let replica: Replica
+    let controller: NodeController
+    let summaries: JobSummaries
+    let now: @Sendable () -> Timestamp
+
+    var routes: [Route] {
+        [Route(.jobList, list), Route(streaming: .jobWatch, watch)]
+    }
+
+    /// A page fits into a frame.
+    private static let pageLimits = (jobs: 2000, bytes: 900 << 10)
+
+    /// The live jobs, as far as one answer holds them.
+    static func overview(of state: ClusterState) -> [JobRecord] {
+        (state.activeJobs + state.waitingJobs.prefix(JobSummaries.unpagedLimit)).sorted { $0.mark < $1.mark }
+    }
+
+    func list(_ request: WireJobListRequest, _ call: RPCCall) async throws -> WireJobListReply {
+        let (states, mark) = (try request.wantedStates(), try request.mark())
+        let isPaged = request.pageSize > 0
+        // One more tells whether another page follows.
+        let limit = isPaged ? min(Int(request.pageSize), Self.pageLimits.jobs) + 1 : Int.max
+        let array = request.tasksOf.isEmpty ? nil : try await replica.resolve(request.tasksOf).id
+        var reply = WireJobListReply()
+        reply.ageSeconds = await replica.age(on: node)
+        let state = await replica.state
+        let (own, moment) = (await controller.allRuntimeStatuses, now())
+        // Only of jobs with containers other nodes may know more.
+        var (rows, placed) = ([JobRow](), [JobRecord]())
+        // The next page speaks of what comes after it.
+        var end: JobMark?
+        let wantsEnded = states.contains(where: \.isFinal)
+        if isPaged, wantsEnded, state.lastArchived > 0 {
+            let found = try await archived(after: mark, in: states, of: array, limit: limit)
+            // What has left the state since it was read would be there twice.
+            rows = found.filter { state.job($0.mark.id) == nil }
+            if found.count == limit { end = found.last?.mark }
+            reply.nextPageToken = end?.token ?? ""
+        }
+        func isWanted(_ job: JobRecord) -> Bool {
+            // An array speaks for its tasks that have no container.
+            states.contains(job.shownState)
+                && (array.map { job.parent == $0 } ?? (!job.isTask || job.state.mayHaveContainer || job.isOnHold))
+        }
+        func add(_ group: JobGroup, limit: Int) {
+            var left = limit
+            for job in state.jobs(in: group, after: mark) {
+                if let end, job.mark > end { break }
+                guard isWanted(job) else { continue }
+                if job.state.mayHaveContainer {
+                    placed.append(job)
+                } else {
+                    rows.append(JobRow(job, standing: own[job.id], now: moment))
+                }
+                left -= 1
+                if left == 0 { break }
+            }
+        }
+        add(array.map(JobGroup.children) ?? .active, limit: limit)
+        if array == nil, states.contains(.queued) { add(.waiting, limit: isPaged ? limit : JobSummaries.unpagedLimit) }
+        if array == nil, !states.contains(.queued) { add(.begunParents, limit: limit) }
+        if wantsEnded { add(.ended, limit: limit) }
+        await summaries.addEstimates(to: &rows)
+        let summaries = await summaries.summaries(placed, summaries.standings(of: placed, for: call))
+        rows += placed.indices.map { JobRow(mark: placed[$0].mark, summary: summaries[$0]) }
+        rows.sort { $0.mark < $1.mark }
+        var room = isPaged ? Self.pageLimits.bytes : Int.max
+        for (rank, row) in rows.enumerated() {
+            room -= 400 + row.summary.message.utf8.count + row.summary.waitsFor.utf8.count
+            guard rank == 0 || room >= 0 && rank < limit - 1 else {
+                reply.nextPageToken = rows[rank - 1].mark.token
+                break
+            }
+            reply.jobs.append(row.summary)
+        }
+        let rest = state.waitingJobCount - JobSummaries.unpagedLimit
+        if !isPaged, rest > 0, let last = reply.jobs.lastIndex(where: { $0.state == "queued" }) {
+            reply.jobs[last].message = "\(rest) more wait; `godwit job list` shows all from version 0.4 on."
+        }
+        return reply
+    }
+
+    private func archived(
+        after mark: JobMark?,
+        in states: Set<JobState>,
+        of array: JobID?,
+        limit: Int
+    ) async throws -> [JobRow] {
+        var rows: [JobRow] = []
+        for (mark, bytes) in try await replica.archive().summaries(after: mark, in: states, of: array, limit: limit) {
+            // `godwitd recover` writes no summaries.
+            let record = bytes.isEmpty ? try await replica.job(mark.id) : nil
+            let summary = try record?.wireSummary(standing: nil, now: now()) ?? .init(serializedBytes: bytes)
+            rows.append(JobRow(mark: mark, summary: summary))
+        }
+        return rows
+    }
+
+    func watch(_ request: WireJobWatchRequest, _ replies: Replies<WireJobWatchReply>) async throws {
+        let id = request.job.nameOrID.isEmpty ? nil : try await replica.resolve(request.job.nameOrID).id
+        let interval = Duration.milliseconds(
+            request.intervalMilliseconds == 0 ? 1000 : Int(max(100, min(request.intervalMilliseconds, 3_600_000)))
+        )
+        var lastDecision: UInt64?
+        while true {
+            try Task.checkCancellation()
+            let state = await replica.state
+            let records = if let id { [try await replica.job(id)].compactMap(\.self) } else { Self.overview(of: state) }
+            var message = WireJobWatchReply()
+            let standings = await summaries.standings(of: records, for: replies.call)
+            message.jobs = await summaries.summaries(records, standings)
+            // The first message brings the last few decisions, so that a watcher knows what has led here.
+            let decisions = try await replica.decisions(
+                of: id,
+                after: lastDecision ?? 0,
+                limit: lastDecision == nil ? 5 : 200
+            )
+            lastDecision = decisions.last?.sequence ?? lastDecision ?? state.lastDecision
+            message.decisions = decisions.map { decision in
+                decision.wire(jobName: state.job(decision.decision.job)?.specification.name ?? "")
+            }
+            message.timeUnixSeconds = now().seconds
+            try await replies.send(message)
+            // A watched job that has ended has nothing more to tell.
+            if id != nil, records.allSatisfy(\.state.isFinal) { return }
+            try await Task.sleep(for: interval)
+        }
+    }
+}
+
+extension JobMark {
+    /// It means the same to every agent, so a list goes on across a change of leader.
+    fileprivate var token: String { "\(time.rawValue):\(id)" }
+}
+
+extension WireJobListRequest {
+    fileprivate func wantedStates() throws -> Set<JobState> {
+        if let unknown = states.first(where: { JobState(rawValue: $0) == nil }) {
+            let known = JobState.allCases.map(\.rawValue).joined(separator: ", ")
+            throw RPCFailure(.invalid, "there is no state '\(unknown)'; the states are \(known)")
+        }
+        return Set(
+            JobState.allCases.filter { states.isEmpty ? includeEnded || !$0.isFinal : states.contains($0.rawValue) }
+        )
+    }
+
+    fileprivate func mark() throws -> JobMark? {
+        guard !pageToken.isEmpty else { return nil }
+        let parts = pageToken.split(separator: ":")
+        guard parts.count == 2, let time = Int64(parts[0]) else {
+            throw RPCFailure(.invalid, "the page token is none that an agent gave; begin without one")
+        }
+        return JobMark(time: Timestamp(rawValue: time), id: JobID(rawValue: String(parts[1])))
+    }
+}
+
+extension JobRecord {
+    /// The encoded summary that the archive keeps for lists.
+    package var archivedSummary: [UInt8] { (try? wireSummary(standing: nil, now: stateSince).serializedBytes()) ?? [] }
+}

@@ -1,0 +1,192 @@
+import ClusterState
+import ControlMessages
+import FoundationEssentials
+import JobModel
+import Jobs
+import Methods
+import NIO
+import Peers
+import Replication
+import SubsystemCore
+import SwiftProtobuf
+import Synchronization
+import TLS
+import Transport
+
+/// Answers `job logs`, with the output from every node that ran the job.
+struct OutputHandler: Sendable {
+    let node: OwnNode
+    let replica: Replica
+    let containerLogs: any LogSource
+    let others: OtherNodes?
+
+    var routes: [Route] {
+        [Route(streaming: .jobLogs, logs)]
+    }
+
+    func logs(_ request: WireJobLogsRequest, _ replies: Replies<WireJobLogsReply>) async throws {
+        let record = try await replica.resolve(request.job.nameOrID)
+        try record.requireNoParent()
+        guard request.tailLines <= LogQuery.tailLimit else {
+            throw RPCFailure(
+                .invalid,
+                "\(request.tailLines) lines are more than the \(LogQuery.tailLimit) that --tail can ask for; leave it out to get everything "
+                    + "from the beginning"
+            )
+        }
+        try await sendOutput(of: record, request, replies.call)
+    }
+
+    /// Sends what a job wrote, one stay after the other.
+    ///
+    /// What is to be had is sent first; a node that has some for certain and does not answer is told at the end.
+    func sendOutput(of record: JobRecord, _ request: WireJobLogsRequest, _ call: RPCCall) async throws {
+        if let asking = call.peer.node, !record.isHeld(by: asking), await replica.state.attributesCommands,
+            await !replica.votes(asking)
+        {
+            throw RPCFailure(
+                .forbidden,
+                "node \(asking) does not hold job '\(record.specification.name)', and its output takes a user's right read; "
+                    + "ask the cluster's administrator for a certificate made with `godwit ca issue --right read --user NAME`"
+            )
+        }
+        let places = try await replica.places(of: record, forOutput: true)
+        guard let others = others?.asked(by: call), let last = places.stays.last, places.nodes != [node.node] else {
+            return try await sendOwnOutput(of: record, request, call)
+        }
+        var missing: [(node: NodeID, why: RPCFailure)] = []
+        // All at once: else each of them would hold up what the next ones have.
+        let silent = await others.silent(among: places.nodes.filter { $0 != node.node })
+        func read(_ place: NodeID, _ question: WireJobLogsRequest, _ sink: any RPCSink) async throws {
+            do {
+                if place == node.node {
+                    let call = RPCCall(request: call.request, deadline: call.deadline, sink: sink)
+                    try await sendOwnOutput(of: record, question, call)
+                } else if let silence = silent[place] {
+                    throw silence
+                } else {
+                    try await others.listen(.jobLogs, question, to: place, until: call.deadline, sink)
+                }
+            } catch let failure as RPCFailure where failure.code != .cancelled && place != node.node {
+                if places.certain.contains(place) {
+                    if !missing.contains(where: { $0.node == place }) { missing.append((place, failure)) }
+                } else if places.lost.contains(place), !question.noStderr {
+                    // As where a log was rotated away: who reads the rest has not failed.
+                    let gap = "godwit: what the job wrote on node \(place) is missing here until that node is back"
+                    let line = WireLogLine.with { line in
+                        (line.text, line.isStderr) = (Data(gap.utf8), true)
+                        line.timeUnixSeconds = places.stays.last { $0.node == place }?.since.seconds ?? 0
+                    }
+                    let reply = WireJobLogsReply.with { $0.lines = [line] }
+                    try await sink.send(ByteBuffer(bytes: try reply.serializedBytes() as [UInt8]))
+                }
+            }
+        }
+        var question = request
+        question.job.nameOrID = record.id.rawValue
+        question.follow = false
+        if request.tailLines > 0 {
+            var lines: [WireLogLine] = []
+            for place in places.nodes {
+                let kept = KeptLines()
+                try await read(place, question, kept)
+                // The last node goes on with its own, if asked to follow.
+                lines += kept.all.filter { line in
+                    !request.follow || place != last.node || !StaySink.isOf(last, line)
+                }
+                // Those of one moment stay as they were.
+                let byTime = lines.enumerated().sorted {
+                    ($0.element.timeUnixSeconds, $0.offset) < ($1.element.timeUnixSeconds, $1.offset)
+                }
+                lines = Array(
+                    byTime.map(\.element).suffix(wholeLines: Int(request.tailLines), isPartial: \.isPartial)
+                )
+            }
+            if !lines.isEmpty { try await call.send(.with { $0.lines = lines } as WireJobLogsReply) }
+            if request.follow {
+                missing.removeAll { $0.node == last.node }
+                question.follow = true
+                try await read(last.node, question, StaySink(stay: last, sink: call.sink))
+            }
+        } else {
+            for stay in places.stays.dropLast() {
+                try await read(stay.node, question, StaySink(stay: stay, sink: call.sink))
+            }
+            question.follow = request.follow
+            try await read(last.node, question, StaySink(stay: last, sink: call.sink))
+        }
+        if !missing.isEmpty { throw Self.missingOutput(of: record, missing, await replica.state) }
+    }
+
+    private func sendOwnOutput(of record: JobRecord, _ request: WireJobLogsRequest, _ call: RPCCall) async throws {
+        var query = LogQuery(job: record.id)
+        query.tailLineCount = request.tailLines == 0 ? nil : Int(request.tailLines)
+        query.follows = request.follow
+        query.includesOutput = !request.noStdout
+        query.includesErrors = !request.noStderr
+        let replica = replica
+        try await containerLogs.read(query, isOver: { await replica.state.job(record.id)?.state.isFinal ?? true }) {
+            lines in
+            var message = WireJobLogsReply()
+            message.lines = lines
+            try await call.send(message)
+        }
+    }
+
+    /// Says where output is that cannot be had now, and whether it ever can.
+    private static func missingOutput(
+        of record: JobRecord,
+        _ missing: [(node: NodeID, why: RPCFailure)],
+        _ state: ClusterState
+    ) -> RPCFailure {
+        let gone = missing.filter { state.node($0.node).map { $0.state == .left } ?? true }
+        let name = record.specification.name
+        guard gone.count < missing.count else {
+            let names = gone.map(\.node.rawValue).joined(separator: " and ")
+            return RPCFailure(
+                .notFound,
+                "what '\(name)' wrote on \(names) is gone: \(names) has left the cluster, and output stays on the node that ran the job"
+            )
+        }
+        let silent = missing.filter { one in !gone.contains { $0.node == one.node } }[0]
+        return RPCFailure(
+            .unavailable,
+            "what '\(name)' wrote on \(silent.node) cannot be read now, because \(silent.node) does not answer (\(silent.why.message)); "
+                + "try again when it is back"
+        )
+    }
+}
+
+/// Keeps lines of output until it is known how many are wanted; a request bounds them.
+private final class KeptLines: RPCSink {
+    private let lines = Mutex<[WireLogLine]>([])
+    var all: [WireLogLine] { lines.withLock { $0 } }
+    func reply(_ bytes: ByteBuffer) {
+        guard let reply = try? WireJobLogsReply(serializedBytes: bytes.readableBytesSpan) else { return }
+        lines.withLock { $0 += reply.lines }
+    }
+    func send(_ bytes: ByteBuffer) async throws { reply(bytes) }
+}
+
+/// Passes on what a job wrote in one stay on a node.
+private struct StaySink: RPCSink {
+    let stay: JobPlaces.Stay
+    let sink: any RPCSink
+
+    static func isOf(_ stay: JobPlaces.Stay, _ line: WireLogLine) -> Bool {
+        line.timeUnixSeconds >= stay.from?.seconds ?? -.infinity
+            && line.timeUnixSeconds < stay.until?.seconds ?? .infinity
+    }
+
+    private func narrowed(_ bytes: ByteBuffer) -> ByteBuffer? {
+        guard stay.from != nil || stay.until != nil,
+            var reply = try? WireJobLogsReply(serializedBytes: bytes.readableBytesSpan)
+        else { return bytes }
+        reply.lines.removeAll { !Self.isOf(stay, $0) }
+        guard !reply.lines.isEmpty, let left = try? reply.serializedBytes() as [UInt8] else { return nil }
+        return ByteBuffer(bytes: left)
+    }
+
+    func reply(_ bytes: ByteBuffer) { if let bytes = narrowed(bytes) { sink.reply(bytes) } }
+    func send(_ bytes: ByteBuffer) async throws { if let bytes = narrowed(bytes) { try await sink.send(bytes) } }
+}

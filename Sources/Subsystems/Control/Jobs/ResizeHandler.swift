@@ -1,0 +1,150 @@
+import ClusterState
+import ControlMessages
+import JobModel
+import Jobs
+import Methods
+import Placement
+import Replication
+import SubsystemCore
+import Transport
+
+/// Answers `job resize`.
+struct ResizeHandler: Sendable {
+    let node: OwnNode
+    let replica: Replica
+    let controller: NodeController
+    let lookup: JobLookup
+    let deadlines: DeadlineGuard
+    let now: @Sendable () -> Timestamp
+
+    var routes: [Route] {
+        [Route(.jobResize, resize)]
+    }
+
+    func resize(_ request: WireJobResizeRequest, _ call: RPCCall) async throws -> WireJobResizeReply {
+        let record = try await lookup.ownJob(request.job, call)
+        try record.requireNoParent()
+        var resize = Resize(job: record.id, by: call.user, time: now())
+        if request.hasVcpus { resize.allocation = request.vcpus > 0 ? .pin(VCPUCount(request.vcpus)) : .release }
+        if request.cpuLimitVcpus != 0 {
+            resize.cpuLimit =
+                request.cpuLimitVcpus < 0 ? LimitOverride.CPU.none : .limit(VCPUCount(request.cpuLimitVcpus))
+        }
+        if request.memoryBytes != 0 { resize.memory = ByteCount(rawValue: max(0, request.memoryBytes)) }
+        // What holds then: without a limit by hand that of the job's document.
+        let memory = resize.memory == .zero ? record.specification.resources.memory : resize.memory
+        try await requireRoom(for: resize, of: record)
+        try await requireQuota(for: resize, of: record)
+        let refusal = "'\(record.specification.name)' was not resized"
+        let acceptance =
+            try await deadlines.propose(keepingPromises: [.job(.requestResize(resize))], else: refusal, "Ask for less")[
+                0
+            ]
+        let (took, problem) = await controller.applyNow(record.id, memory: memory)
+        let after = await replica.state.job(record.id) ?? record
+        if let problem {
+            let isTakenBack = resize.memory != nil && after.memoryLimit != memory
+            let isPartly = isTakenBack && (resize.allocation != nil || resize.cpuLimit != nil)
+            let limit = after.memoryLimit.map { "its memory limit of \($0)" } ?? "no memory limit"
+            throw RPCFailure(
+                .conflict,
+                "'\(record.specification.name)' was not resized\(isPartly ? " in full" : ""): \(problem). "
+                    + (isTakenBack
+                        ? "It keeps \(limit)"
+                        : "The new size is kept and tried again whenever the job changes; resize it to what it had to take that back")
+            )
+        }
+        var reply = WireJobResizeReply()
+        reply.allocationVcpus = (await controller.standing(of: record.id)?.allocation ?? after.allocation).rawValue
+        reply.seconds = took.inSeconds
+        reply.message = acceptance.decisions.map(\.decision.sentence).joined(separator: " ")
+        return reply
+    }
+
+    /// Refuses less memory than the job will have at once.
+    ///
+    /// It would be killed when it goes on.
+    private func requireSavedMemory(for resize: Resize, of record: JobRecord) throws {
+        let document = record.specification.resources.memory
+        guard let wanted = resize.memory == .zero ? document : resize.memory else { return }
+        if let limit = record.memoryLimit, wanted >= limit { return }
+        let name = record.specification.name
+        guard record.migration == nil else {
+            throw RPCFailure(.conflict, "'\(name)' is moving to another node; lower its memory limit when it is there")
+        }
+        let isToGoOn = record.state == .suspended || record.resumption != nil
+        let entry = record.resumption.map { record.checkpoint($0.generation) } ?? record.newestGoodCheckpoint
+        guard isToGoOn, let entry, wanted < entry.raw else { return }
+        throw RPCFailure(
+            .conflict,
+            "'\(name)' may need more than \(wanted) to go on: checkpoint \(entry.generation) holds \(entry.raw) of memory and files; "
+                + "restore it first, then lower its memory limit"
+        )
+    }
+
+    /// Refuses what the job's node does not have; for a job that no node has, what none that may run it has.
+    private func requireRoom(for resize: Resize, of record: JobRecord) async throws {
+        let state = await replica.state
+        let settings = controller.settings
+        try requireSavedMemory(for: resize, of: record)
+        let isElsewhere = state.nodes.isEmpty && controller.constraintObstacle(record.specification, state) != nil
+        // It waits for a node that is still to come.
+        if isElsewhere, !record.state.mayHaveContainer { return }
+        var (memory, vcpus) = ((settings.memory, "the node has"), (settings.capacity, "the node has"))
+        let holder = record.state.mayHaveContainer ? record.node : nil
+        if !state.nodes.isEmpty, holder != node.node {
+            let able = state.nodes.filter {
+                $0.state.isLive && (holder == nil || $0.node == holder)
+                    && UnschedulableReason.constraint(of: record.specification, on: $0) == nil
+                    && (holder != nil || !UnschedulableReason.isRefused(record.specification, by: $0))
+            }
+            // Where no node may run it now, there is nothing to hold it against.
+            guard let roomiest = able.max(by: { $0.memory < $1.memory }),
+                let widest = able.max(by: { $0.vcpus < $1.vcpus })
+            else { return }
+            func words(_ record: NodeRecord) -> String {
+                able.count == 1 ? "node \(record.node) has" : "the largest node that may run it, \(record.node), has"
+            }
+            (memory, vcpus) = ((roomiest.memory, words(roomiest)), (widest.vcpus, words(widest)))
+        }
+        let name = record.specification.name
+        let others = state.activeJobs.filter { $0.id != record.id && $0.state.mayHaveContainer && $0.node == holder }
+        let pinned = record.pinnedAllocation ?? .zero
+        if holder != nil, case .pin(let wanted) = resize.allocation, wanted > pinned, wanted <= vcpus.0 {
+            let held = others.compactMap(\.pinnedAllocation).reduce(VCPUCount.zero, +)
+            let holder = others.first { $0.pinnedAllocation != nil }?.specification.name ?? ""
+            guard held == .zero || wanted + held <= vcpus.0 else {
+                throw RPCFailure(
+                    .conflict,
+                    "'\(name)' cannot be held at \(wanted) vCPUs: \(vcpus.1) \(vcpus.0) for jobs, and \(held) are held for others; "
+                        + "ask for less, or give those back with `godwit job resize \(holder) --auto`"
+                )
+            }
+        }
+        if let wanted = resize.memory, wanted > memory.0 {
+            let reason = "'\(name)' cannot have \(wanted) of memory: \(memory.1) \(memory.0) for jobs; ask for less"
+            throw RPCFailure(.invalid, reason)
+        }
+        if case .pin(let wanted) = resize.allocation, wanted > vcpus.0 {
+            let reason = "'\(name)' cannot be held at \(wanted) vCPUs: \(vcpus.1) \(vcpus.0) for jobs; ask for less"
+            throw RPCFailure(.invalid, reason)
+        }
+    }
+
+    /// Refuses to let a job grow beyond the quota of its account.
+    func requireQuota(for resize: Resize, of record: JobRecord) async throws {
+        let state = await replica.state
+        var (quota, wanted) = (Quota(), record.demand)
+        let all = state.shares.rules(of: record.shareAccount).quota
+        if case .pin(let vcpus) = resize.allocation, vcpus.rawValue > wanted.vcpus {
+            (quota.vcpus, wanted.vcpus) = (all.vcpus, vcpus.rawValue)
+        }
+        let memory = resize.memory == .zero ? record.specification.resources.memory : resize.memory
+        if let bytes = memory.map({ Double($0.rawValue) }), bytes > wanted.memory {
+            (quota.memory, wanted.memory) = (all.memory, bytes)
+        }
+        if record.state.mayHaveContainer { wanted += state.usage.held(by: record.shareAccount) - record.demand }
+        guard let limit = quota.exceeded(by: wanted) else { return }
+        throw RPCFailure(.conflict, "account '\(record.shareAccount)' may have \(limit) at once; ask for less")
+    }
+}

@@ -1,0 +1,83 @@
+import Peers
+import ClusterState
+import ControlMessages
+import JobModel
+package import Replication
+import SwiftProtobuf
+import Transport
+
+/// Finds the jobs that requests name, and waits for them to change.
+package struct JobLookup: Sendable {
+    let replica: Replica
+    let hub: ChangeHub
+
+    package init(replica: Replica, hub: ChangeHub) {
+        self.replica = replica
+        self.hub = hub
+    }
+
+    /// Finds the job and checks that the caller may act on it.
+    func ownJob(_ reference: WireJobReference, _ call: RPCCall) async throws -> JobRecord {
+        let record = try await replica.resolve(reference.nameOrID)
+        try call.request.requireOwner(of: record)
+        return record
+    }
+
+    /// Waits until the job's record fulfils the condition; the caller's time limit cancels the wait.
+    func wait(for id: JobID, until condition: (JobRecord) -> Bool) async throws -> JobRecord {
+        let subscription = hub.subscribe()
+        defer { subscription.end() }
+        if let record = try await replica.job(id), condition(record) { return record }
+        for await _ in subscription.changes where subscription.take().contains(id) {
+            guard let record = try await replica.job(id) else { break }
+            if condition(record) { return record }
+        }
+        try Task.checkCancellation()
+        throw RPCFailure(.unavailable, "job \(id) was forgotten while it was waited for")
+    }
+
+    /// Some tasks of an array, or runs of a schedule.
+    struct JobRange {
+        let parent: JobRecord
+        let indices: TaskIndices
+    }
+
+    /// Nil when the reference is not a range.
+    func ownRange(_ reference: String, _ call: RPCCall) async throws -> JobRange? {
+        let split: (parent: String, indices: TaskIndices)?
+        do { split = try splitRange(reference) } catch { throw RPCFailure(.invalid, error.description) }
+        guard let split else { return nil }
+        let parent = try await ownJob(.with { $0.nameOrID = split.parent }, call)
+        // Refuses what is neither an array nor a schedule.
+        if parent.flow?.turns == nil { _ = try parent.positions(ofTasks: split.indices) }
+        return JobRange(parent: parent, indices: split.indices)
+    }
+
+    /// The tasks or runs of a range that have not ended.
+    func liveJobs(in range: JobRange, limit: Int) async throws -> [JobRecord] {
+        let (state, parent) = (await replica.state, range.parent)
+        guard let tasks = parent.tasks else { return children(in: range, state) }
+        let positions = try parent.positions(ofTasks: range.indices).filter { tasks[$0].end == nil }
+        guard positions.count <= limit else {
+            throw RPCFailure(
+                .invalid,
+                "the range has \(positions.count) tasks; name at most \(limit), or the whole array"
+            )
+        }
+        return positions.compactMap(parent.task).compactMap { state.job($0.id) ?? state.unborn($0.id) }
+    }
+
+    func children(in range: JobRange, _ state: ClusterState) -> [JobRecord] {
+        state.jobs(in: .children(of: range.parent.id)).filter { $0.index.flatMap(range.indices.position(of:)) != nil }
+    }
+
+    /// Of a task its index and the array that has it now.
+    func arrayOrItself(_ record: JobRecord) async throws -> (record: JobRecord, index: Int?) {
+        guard record.isTask, let (name, index) = splitIndex(record.specification.name) else { return (record, nil) }
+        let newest = try await replica.resolve(name)
+        if let parent = record.parent, newest.tasks?.rounds.contains(parent) != true {
+            return (try await replica.resolve(parent.rawValue), index)
+        }
+        return (newest, index)
+    }
+}

@@ -1,0 +1,55 @@
+import ClusterState
+import ControlMessages
+import JobModel
+package import Replication
+package import Secrets
+import TLS
+
+/// Encrypts a job's environment values and private files, and decides who may see them.
+package struct JobSecrets: Sendable {
+    let replica: Replica
+    let keeper: SecretKeeper?
+
+    package init(replica: Replica, keeper: SecretKeeper?) {
+        self.replica = replica
+        self.keeper = keeper
+    }
+
+    /// What stands in the place of a value for who may not see it, and when no voter can be asked.
+    static let (hiddenValue, sealedValue) = ("(hidden)", "(sealed)")
+
+    /// Only the job's owner and administrators, and never a node.
+    static func showsSecrets(of record: JobRecord?, to caller: PeerIdentity) -> Bool {
+        guard case .user(_, let user, let right) = caller else { return false }
+        return right == .admin || right == .submit && user == record?.submitter
+    }
+
+    func sealed(_ submission: Submission) async throws -> Submission {
+        try await keeper?.sealed(submission) ?? submission
+    }
+
+    func unsealed(_ record: JobRecord) async throws -> JobSpecification {
+        try await keeper?.specification(of: record, within: .seconds(2)) ?? record.specification
+    }
+
+    /// A job's specification as a caller may see it.
+    func specification(of record: JobRecord, for caller: PeerIdentity) async -> JobSpecification {
+        guard Self.showsSecrets(of: record, to: caller) else {
+            return record.specification.withoutValues(Self.hiddenValue)
+        }
+        return (try? await unsealed(record))
+            ?? record.specification.withoutValues(Self.sealedValue, andParts: record.hasSealedParts)
+    }
+
+    /// Refuses a repeated submission with other values, which the state cannot tell when they are sealed.
+    func requireSameValues(_ specification: JobSpecification, as job: JobID) async throws {
+        guard let record = await replica.state.job(job) else { return }
+        let known = try await unsealed(record)
+        if known.environment == specification.environment, known.privateParts == specification.privateParts { return }
+        throw Refusal(
+            .conflict,
+            "The idempotency key '\(record.idempotencyKey ?? "")' was used for job '\(specification.name)' with another "
+                + "specification. Use a new key for a new job."
+        )
+    }
+}

@@ -1,0 +1,122 @@
+import Queueing
+import ClusterState
+import ControlMessages
+package import JobModel
+package import Jobs
+package import Peers
+import Placement
+package import Replication
+package import SubsystemCore
+import Transport
+
+/// Builds the summaries of jobs that lists, watches and `job show` return.
+package struct JobSummaries: Sendable {
+    let node: OwnNode
+    let replica: Replica
+    let controller: NodeController
+    let liveness: Liveness
+    let others: OtherNodes?
+    let now: @Sendable () -> Timestamp
+
+    package init(
+        node: OwnNode,
+        replica: Replica,
+        controller: NodeController,
+        liveness: Liveness,
+        others: OtherNodes?,
+        now: @escaping @Sendable () -> Timestamp
+    ) {
+        self.node = node
+        self.replica = replica
+        self.controller = controller
+        self.liveness = liveness
+        self.others = others
+        self.now = now
+    }
+
+    /// Waiting jobs in an answer that has no pages: as many as there could be when no answer had any.
+    static let unpagedLimit = 1000
+
+    func summary(_ record: JobRecord) async -> WireJobSummary {
+        let standing = await controller.standing(of: record.id)
+        var summary = await summaries([record], standing.map { [record.id: $0] } ?? [:])[0]
+        // Only the first of a long line have it in their records.
+        if summary.hasEstimate, record.onlyWaits, await replica.state.waitingJobCount > 1 || record.isTask,
+            let reason = await controller.estimator.reason(for: record.id),
+            !Placement.isSameReason(reason, record.message)
+        {
+            summary.waitsFor = reason
+        }
+        return summary
+    }
+
+    /// What lists and watches show of jobs, in their order.
+    func summaries(_ records: [JobRecord], _ standings: [JobID: JobRuntimeStatus]) async -> [WireJobSummary] {
+        let moment = now()
+        let placed = records.thoseWithContainers
+        let (unsure, held) = (await liveness.unsure(of: placed), await liveness.heldUp(placed))
+        var rows = records.map { JobRow($0, standing: standings[$0.id], now: moment) }
+        await addEstimates(to: &rows)
+        return rows.map { row in
+            var summary = row.summary
+            if let reason = held[row.mark.id] { summary.waitsFor = reason }
+            guard let reason = unsure[row.mark.id] else { return summary }
+            (summary.state, summary.message) = ("unknown", reason)
+            (summary.allocationVcpus, summary.usageVcpus, summary.memoryBytes) = (0, 0, 0)
+            (summary.predictedEndUnixSeconds, summary.slackSeconds, summary.condition) = (0, 0, "")
+            return summary
+        }
+    }
+
+    /// What is known of jobs beyond their records, here and on the nodes that have them.
+    func standings(of records: [JobRecord], for call: RPCCall) async -> [JobID: JobRuntimeStatus] {
+        let own = await controller.allRuntimeStatuses
+        let elsewhere = records.thoseWithContainers.filter { $0.node != nil && $0.node != node.node }
+        guard let others = others?.asked(by: call), !elsewhere.isEmpty else { return own }
+        let reports = await others.reports(of: Set(elsewhere.compactMap(\.node)).sorted())
+        let told = Dictionary(reports.values.flatMap(\.jobs).map { ($0.id, $0) }) { first, _ in first }
+        return elsewhere.reduce(into: own) { $0[$1.id] = told[$1.id.rawValue].map(JobRuntimeStatus.init) }
+    }
+
+    /// Gives the jobs that stand in line their estimates.
+    func addEstimates(to rows: inout [JobRow]) async {
+        let waiting = rows.indices.filter { rows[$0].standsInLine }
+        guard !waiting.isEmpty else { return }
+        let found = await controller.estimator.estimates(of: waiting.map { rows[$0].mark.id })
+        let state = await replica.state
+        for case (let index, let estimate?) in zip(waiting, found) {
+            var wire = estimate.wire
+            wire.overtakenBy = estimate.overtakers.map { state.job($0)?.specification.name ?? $0.rawValue }
+            rows[index].summary.estimate = wire
+        }
+    }
+}
+
+/// What a list keeps of a job: a record is large, and to copy it takes as long as to sum it up.
+struct JobRow {
+    let mark: JobMark
+    var summary: WireJobSummary
+    var standsInLine = false
+}
+
+extension JobRow {
+    /// With all that can be said without asking the job's node or the queue.
+    init(_ record: JobRecord, standing: JobRuntimeStatus?, now: Timestamp) {
+        self.init(mark: record.mark, summary: record.wireSummary(standing: standing, now: now))
+        guard record.state == .queued else { return }
+        if record.shownState == .queued { summary.waitsFor = record.haltSentence ?? record.message }
+        standsInLine = record.assignment == nil && !record.isOnHold
+    }
+}
+
+extension [JobRecord] {
+    /// By their indices: `filter` would copy each record, which is large, only to look at it.
+    var thoseWithContainers: Self { indices.filter { self[$0].state.mayHaveContainer }.map { self[$0] } }
+}
+
+extension [JobRecord] {
+    /// The vCPUs that these jobs hold together.
+    func allocatedVCPUs(_ standings: [JobID: JobRuntimeStatus]) -> Double {
+        reduce(0) { $0 + (standings[$1.id]?.allocation ?? $1.allocation).rawValue }
+    }
+}

@@ -1,0 +1,136 @@
+package import ClusterState
+import ControlMessages
+package import Gossip
+package import JobModel
+package import Jobs
+import Placement
+package import Replication
+package import SubsystemCore
+
+/// Tells which nodes do not answer, and what that means for their jobs.
+package struct Liveness: Sendable {
+    let node: OwnNode
+    let replica: Replica
+    let controller: NodeController
+    let leader: Leadership?
+    let gossip: GossipService?
+    let fencing: FencingConfiguration
+    let now: @Sendable () -> Timestamp
+
+    package init(
+        node: OwnNode,
+        replica: Replica,
+        controller: NodeController,
+        leader: Leadership?,
+        gossip: GossipService?,
+        fencing: FencingConfiguration,
+        now: @escaping @Sendable () -> Timestamp
+    ) {
+        self.node = node
+        self.replica = replica
+        self.controller = controller
+        self.leader = leader
+        self.gossip = gossip
+        self.fencing = fencing
+        self.now = now
+    }
+
+    /// Since when a job's site is cut off and what the job does meanwhile, from either side; empty when it is not.
+    func cutOff(_ record: JobRecord) async -> String {
+        let (state, group) = (await replica.state, await replica.status)
+        guard record.state.mayHaveContainer, let site = record.node.flatMap(state.node)?.site else { return "" }
+        if let since = state.sites[site].cutOffSince {
+            return CutOff(site, since: since, state, fencing).sentence(for: record)
+        }
+        // No entry reaches the side that is cut off, and it cannot tell whether there is a leader beyond the cut.
+        guard site == node.site, group.leader == nil, state.knownSites.count > 1,
+            let silence = group.lastLeaderContact?.duration(to: replica.clock()),
+            silence >= SitePlan.silenceLimit(fencing)
+        else { return "" }
+        let sentence = CutOff(site, since: now() - silence, state, fencing).sentence(for: record)
+        return "\(sentence) So it seems to node \(node.node), which hears no leader."
+    }
+
+    /// Those of these jobs whose start, or what was asked of them, waits for a silent node; each with the reason.
+    func heldUp(_ records: [JobRecord]) async -> [JobID: String] {
+        func isBusy(_ record: JobRecord) -> Bool {
+            record.state.mayHaveContainer && (record.state != .running || record.request != nil)
+        }
+        let holders = Set(records.filter(isBusy).compactMap(\.node)).subtracting([node.node])
+        let silent = holders.isEmpty ? [] : await silent(among: holders)
+        var reasons: [JobID: String] = [:]
+        for record in records {
+            guard isBusy(record), let holder = record.node, silent.contains(holder) else { continue }
+            reasons[record.id] = "Node \(holder), where it is, does not answer."
+        }
+        return reasons
+    }
+
+    /// Those of these other nodes that do not answer: who leads knows it of itself, the rest from gossip.
+    private func silent(among holders: Set<NodeID>) async -> Set<NodeID> {
+        let contacts = await leader?.lastContacts(with: holders) ?? [:]
+        guard !contacts.isEmpty else { return await gossip?.suspects().intersection(holders) ?? [] }
+        let moment = replica.clock()
+        return holders.filter { holder in contacts[holder].map { isSilent(since: $0, at: moment) } ?? false }
+    }
+
+    /// Whether a node has not been heard for half of the time after which it freezes its jobs.
+    private func isSilent(since contact: ContinuousClock.Instant, at moment: ContinuousClock.Instant) -> Bool {
+        contact.duration(to: moment) > fencing.partitionTimeout / 2
+    }
+
+    /// Whether this agent leads and has not heard from a node for so long that nothing can be asked of it now.
+    func isSilent(_ holder: NodeID) async -> Bool {
+        guard holder != node.node, let contact = await leader?.lastContact(with: holder) else { return false }
+        return isSilent(since: contact, at: replica.clock())
+    }
+
+    /// Those of these jobs whose containers do not run as far as this node can tell, and who runs them now it cannot
+    /// know; each with the reason.
+    ///
+    /// A node that hears no leader for the partition timeout freezes its jobs, and so does one that the leader does not
+    /// hear.
+    func unsure(of records: [JobRecord]) async -> [JobID: String] {
+        let state = await replica.state
+        guard !state.nodes.isEmpty else { return [:] }
+        let status = await replica.status
+        let moment = replica.clock()
+        let leaderless = status.isLeader ? .zero : status.lastLeaderContact?.duration(to: moment) ?? .zero
+        let fates = await controller.fatesWithoutLease(among: records)
+        let contacts = await leader?.lastContacts(with: Set(records.compactMap(\.node))) ?? [:]
+        var reasons: [JobID: String] = [:]
+        for record in records where record.state.mayHaveContainer {
+            guard let holder = record.node else { continue }
+            let limit = max(fencing.partitionTimeout, state.node(holder).map(state.timeout(supposedOf:)) ?? .zero)
+            if holder == node.node {
+                reasons[record.id] = fates[record.id].map { fate in
+                    switch fate {
+                    case .endedByItself:
+                        "It has ended on node \(holder), which has lost contact with the cluster and could not report it yet."
+                    case .frozen:
+                        "Node \(holder) froze it after losing contact with the cluster. It continues there when contact "
+                            + "returns, unless it was started on another node meanwhile."
+                    case .stopped:
+                        "Node \(holder) stopped it after losing contact with the cluster; another node may be running it now."
+                    }
+                }
+            } else if leaderless > limit {
+                let silence = "This agent has heard no leader for \(leaderless.text)"
+                reasons[record.id] =
+                    "It was on node \(holder). \(silence), so it cannot tell whether the job still runs."
+            } else if record.specification.onPartition != .continue,
+                let silence = contacts[holder]?.duration(to: moment), silence > limit
+            {
+                reasons[record.id] =
+                    "Node \(holder) has not answered for \(silence.text), so it should have frozen the job."
+            }
+        }
+        return reasons
+    }
+
+    /// Those of these jobs that have a container, as far as this node knows.
+    func held(_ jobs: [JobRecord]) async -> [JobRecord] {
+        let unsure = await unsure(of: jobs)
+        return jobs.filter { $0.state.mayHaveContainer && unsure[$0.id] == nil }
+    }
+}

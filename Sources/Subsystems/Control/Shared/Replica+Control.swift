@@ -1,0 +1,49 @@
+import ClusterState
+import JobModel
+import Peers
+import Raft
+import Replication
+import SubsystemCore
+import TLS
+import Transport
+
+extension Replica {
+    /// Proposes a change and throws its refusal, if any.
+    nonisolated func commit(_ command: Command) async throws -> Acceptance {
+        switch try await propose(command) {
+        case .accepted(let acceptance): return acceptance
+        case .refused(let refusal): throw refusal
+        }
+    }
+
+    /// Proposes changes one after the other, up to the first refusal.
+    nonisolated func commit(each commands: [Command]) async throws -> [Acceptance] {
+        var acceptances: [Acceptance] = []
+        for command in commands { acceptances.append(try await commit(command)) }
+        return acceptances
+    }
+
+    /// How stale this replica may be, in seconds; 0 on a leader.
+    nonisolated func age(on node: OwnNode) async -> Double {
+        if await isUpToDate() { return 0 }
+        let contact = await status.lastLeaderContact ?? node.startedAt
+        return max(0.001, contact.duration(to: clock()).inSeconds)
+    }
+
+    /// The node of a Raft member; nil while it is unknown.
+    nonisolated func name(of member: RaftMemberID?, on node: OwnNode, _ state: ClusterState) -> String? {
+        guard let member else { return nil }
+        if member == self.member { return node.node.rawValue }
+        return state.node(withMember: member.rawValue)?.node.rawValue
+    }
+}
+
+extension RPCCall {
+    /// The user that a change is attributed to.
+    var user: UserID { UserID(rawValue: peer.commonName) }
+}
+
+extension OtherNodes {
+    /// Nil when the caller is an agent, which is answered for this node alone.
+    func asked(by call: RPCCall) -> OtherNodes? { call.peer.node == nil ? self : nil }
+}

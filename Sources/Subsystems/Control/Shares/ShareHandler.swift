@@ -1,0 +1,155 @@
+import Peers
+import ClusterState
+import ControlMessages
+import JobModel
+import Jobs
+import Methods
+import Placement
+import Replication
+import SubsystemCore
+import Transport
+
+/// Shows and changes accounts, queues, reservations and node labels.
+struct ShareHandler: Sendable {
+    let node: OwnNode
+    let replica: Replica
+    let controller: NodeController
+    let now: @Sendable () -> Timestamp
+
+    var routes: [Route] {
+        [
+            Route(.accountSet, setAccount), Route(.nodeLabel, label), Route(.queueReserve, reserve),
+            Route(.queueSet, setQueue), Route(.sharesShow, showShares),
+        ]
+    }
+
+    private func showShares(_ request: WireSharesShowRequest, _ call: RPCCall) async throws -> WireSharesReply {
+        var reply = await shares()
+        guard !request.account.isEmpty else { return reply }
+        let known = reply.accounts.map { AccountID(rawValue: $0.name) }
+        reply.accounts.removeAll { $0.name != request.account }
+        if reply.accounts.isEmpty {
+            throw Refusal.unknown("account", AccountID(rawValue: request.account), among: known)
+        }
+        return reply
+    }
+
+    private func setAccount(_ request: WireAccountSetRequest, _ call: RPCCall) async throws -> WireSharesReply {
+        try await change { state in
+            let (name, by) = (AccountID(rawValue: request.account.name), call.user)
+            if request.hasHalfLifeSeconds {
+                return .setHalfLife(try Duration(limit: request.halfLifeSeconds) ?? .zero, by: by, time: now())
+            }
+            if request.remove { return .removeAccountShare(name, by: by, time: now()) }
+            return .setAccountShare(try state.shares.rules(of: name).changed(by: request), by: by, time: now())
+        }
+        return await shares()
+    }
+
+    private func setQueue(_ request: WireQueueSetRequest, _ call: RPCCall) async throws -> WireSharesReply {
+        try await change { state in
+            let name = QueueID(rawValue: request.queue.name)
+            if request.remove { return .removeQueue(name, by: call.user, time: now()) }
+            let queue = state.shares.queue(name) ?? JobQueue(name: name)
+            return .setQueue(try queue.changed(by: request), by: call.user, time: now())
+        }
+        return await shares()
+    }
+
+    private func label(_ request: WireNodeLabelRequest, _ call: RPCCall) async throws -> WireNodeLabelReply {
+        let name = NodeID(rawValue: request.node)
+        try await change { state in
+            guard rooms(state)[name] != nil else { throw RPCFailure.noNode(request.node, state) }
+            let labels = try state.shares.labels(of: name).setting(
+                request.labels,
+                removing: request.removeLabels,
+                called: "label"
+            )
+            return .labelNode(name, labels: labels, by: call.user, time: now())
+        }
+        var reply = WireNodeLabelReply()
+        reply.labels = await replica.state.shares.labels(of: name).wire
+        return reply
+    }
+
+    private func reserve(_ request: WireQueueReserveRequest, _ call: RPCCall) async throws -> WireSharesReply {
+        try await change { state in
+            if request.remove {
+                return .unreserve(ReservationID(rawValue: request.reservation.name), by: call.user, time: now())
+            }
+            var new = try Reservation(request.reservation)
+            let rooms = rooms(state)
+            if request.allNodes {
+                let chosen = rooms.filter { $1.labels.has(request.labels) }.keys
+                new.nodes = Set(new.nodes + chosen).sorted()
+            }
+            for name in new.nodes {
+                guard let room = rooms[name] else { throw RPCFailure.noNode(name.rawValue, state) }
+                try state.shares.requireRoom(for: new, on: name, of: room.amounts)
+            }
+            if !request.force { try requireNoDeadline(in: new, state) }
+            return .reserve(new, by: call.user, time: now())
+        }
+        return await shares()
+    }
+
+    private func requireNoDeadline(in new: Reservation, _ state: ClusterState) throws {
+        for job in state.activeJobs + state.waitingDeadlineJobs
+        where job.hasPromise && job.metDeadline == nil {
+            // One that waits may need any node that it is allowed on.
+            let places =
+                job.state != .queued || job.assignment != nil
+                ? job.occupiedNodes
+                : new.nodes.filter {
+                    state.node($0).flatMap { UnschedulableReason.constraint(of: job.specification, on: $0) } == nil
+                }
+            guard let deadline = job.deadline, deadline > max(new.start, now()),
+                job.specification.terms.reservation != new.name,
+                let place = places.first(where: new.nodes.contains)
+            else { continue }
+            throw RPCFailure(
+                .conflict,
+                "job '\(job.specification.name)' on node \(place) was promised its deadline, \(deadline); begin the "
+                    + "reservation after that, or say --force"
+            )
+        }
+    }
+
+    /// One at a time, and not beside the admission of a deadline: each builds on what the one before has set.
+    private func change(_ command: @escaping @Sendable (ClusterState) throws -> ShareCommand) async throws {
+        try await controller.submissions.run { _ = try await replica.commit(.share(command(replica.state))) }
+    }
+
+    private func shares() async -> WireSharesReply {
+        let state = await replica.state
+        return WireSharesReply(state, rooms: Array(rooms(state).values), at: now())
+    }
+
+    /// Of all nodes; an agent that is alone has no record.
+    private func rooms(_ state: ClusterState) -> [NodeID: NodeRoom] {
+        let own = controller.settings
+        var rooms = [
+            node.node: NodeRoom(
+                own.capacity,
+                own.memory,
+                own.devices.count,
+                state.shares.labels(of: node.node) + own.labels
+            )
+        ]
+        for record in state.nodes where record.state != .left {
+            rooms[record.node] = NodeRoom(record.vcpus, record.memory, record.deviceCount, record.allLabels)
+        }
+        return rooms
+    }
+}
+
+/// What a node has for jobs, and what it is called by.
+struct NodeRoom {
+    let amounts: Amounts
+    let labels: [Label]
+
+    init(_ vcpus: VCPUCount, _ memory: ByteCount, _ gpus: Int, _ labels: [Label]) {
+        amounts = Amounts(vcpus: vcpus.rawValue, memory: Double(memory.rawValue), gpus: Double(gpus))
+        self.labels = labels
+    }
+}

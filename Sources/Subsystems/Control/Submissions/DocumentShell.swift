@@ -1,0 +1,78 @@
+import ClusterState
+import ControlMessages
+import JobFile
+import JobModel
+import LinuxSystem
+import Transport
+import YAML
+
+/// What a document asks for: one job, or those of a workflow.
+struct Work {
+    var workflow: String?
+    var jobs: [JobSpecification]
+    /// Of the workflow.
+    var schedule: JobSpecification.Schedule?
+
+    /// The job, where it has nothing to do with others.
+    var single: JobSpecification? { workflow == nil ? jobs.first { !$0.hasFlow } : nil }
+}
+
+/// Reads documents that users wrote: bytes in, valid values or every problem out.
+struct DocumentShell: Sendable {
+    /// Reads a job document; relative paths in it start at `baseFolder`.
+    ///
+    /// - Throws: `DocumentProblems`.
+    func jobSpecification(_ bytes: [UInt8], name: String, baseFolder: String) throws -> JobSpecification {
+        let folder = baseFolder.hasPrefix("/") ? baseFolder : "/"
+        return try JobSpecificationParser.parse(YAMLDocument.read(bytes), folder: folder, now: WallClock.now())
+    }
+
+    /// The same for a document that may be a workflow.
+    func work(_ bytes: [UInt8], baseFolder: String) throws -> Work {
+        let (document, folder, now) = (
+            try YAMLDocument.read(bytes), baseFolder.hasPrefix("/") ? baseFolder : "/", WallClock.now()
+        )
+        if let workflow = try Workflow(document, folder: folder, now: now) {
+            return Work(workflow: workflow.name, jobs: workflow.jobs, schedule: workflow.schedule)
+        }
+        return Work(jobs: [try JobSpecificationParser.parse(document, folder: folder, now: now)])
+    }
+
+    func work(_ document: WireDocument) throws -> Work {
+        do {
+            var work = try self.work([UInt8](document.content), baseFolder: document.workingDirectory)
+            if !document.enclosures.isEmpty {
+                let enclosed = try document.enclosed()
+                for index in work.jobs.indices { work.jobs[index].enclose { enclosed[$0]?[$1] } }
+            }
+            try work.jobs.forEach(Self.requireStartable)
+            return work
+        } catch let error as DocumentProblems {
+            let count = error.problems.count
+            throw RPCFailure(
+                .invalid,
+                "\(document.name.isEmpty ? "the document" : document.name) has \(count) problem\(count == 1 ? "" : "s")",
+                problems: error.problems
+            )
+        }
+    }
+
+    /// Linux passes no longer argument or `NAME=value` to a program (`MAX_ARG_STRLEN`, less the zero byte).
+    private static let wordByteLimit = (128 << 10) - 1
+
+    /// Refuses a job whose program could not be started.
+    static func requireStartable(_ job: JobSpecification) throws {
+        let words = [("command", job.command), ("arguments", job.arguments)].flatMap { key, words in
+            words.enumerated().map { (path: "\(key)[\($0)]", count: $1.utf8.count) }
+        }
+        let variables = job.environment.map {
+            (path: "env.\($0.name.prefix(60))", count: $0.name.utf8.count + 1 + $0.value.utf8.count)
+        }
+        guard let long = (words + variables).first(where: { $0.count > wordByteLimit }) else { return }
+        throw RPCFailure(
+            .invalid,
+            "job '\(job.name)': \(long.path) has \(long.count) bytes, and Linux passes at most \(wordByteLimit) to a "
+                + "program; put it into a file, and name that in `files`"
+        )
+    }
+}

@@ -1,0 +1,161 @@
+import CoreMetrics
+import ClusterState
+import ControlMessages
+import JobModel
+import Jobs
+import Replication
+import Telemetry
+
+/// Builds and commits the submissions of arrays, schedules, workflows and jobs with dependencies.
+struct FlowSubmitter: Sendable {
+    let replica: Replica
+    let controller: NodeController
+    let lookup: JobLookup
+    let secrets: JobSecrets
+    let metrics: AgentMetrics
+    let now: @Sendable () -> Timestamp
+
+    /// Makes all durable or none, and returns the first.
+    func submit(_ submissions: [Submission]) async throws -> JobRecord? {
+        var all: [Submission] = []
+        for submission in submissions { all.append(try await secrets.sealed(submission)) }
+        let isTied = all.contains { $0.flow?.turns != nil || $0.flow?.awaited != nil }
+        if isTied, let raise = await replica.state.versionRaise { _ = try await replica.commit(raise) }
+        let acceptance = try await replica.commit(.flow(.submitTogether(first: all[0], others: Array(all.dropFirst()))))
+        if acceptance.submitted == all[0].id { metrics.jobsSubmitted.increment(by: all.count) }
+        if let id = acceptance.submitted { return try await replica.job(id) }
+        return try await replica.job(submittedBy: all[0].submitter, withKey: all[0].idempotencyKey ?? "")
+    }
+
+    func submission(of specification: JobSpecification, by owner: UserID) -> Submission {
+        var generator = SystemRandomNumberGenerator()
+        var result = Submission(
+            id: .random(using: &generator),
+            specification: specification,
+            submitter: owner,
+            time: now()
+        )
+        result.flow = Flow()
+        return result
+    }
+
+    /// A new workflow, followed by its jobs.
+    func workflow(_ name: String, of jobs: [Submission], steps: [WorkflowStep]) -> [Submission] {
+        // It never runs, but every job has an image.
+        let specification = JobSpecification(name: name, kind: .batch, image: jobs[0].specification.image)
+        var parent = submission(of: specification, by: jobs[0].submitter)
+        parent.time = jobs[0].time - .nanoseconds(1)
+        parent.flow?.steps = steps
+        let count = max(steps.count, jobs.count)
+        let reason = "A workflow of \(count) job\(count == 1 ? "" : "s")."
+        parent.admission = AdmissionSummary(verdict: .bestEffort, reason: reason)
+        var jobs = jobs
+        for position in jobs.indices { jobs[position].flow?.parent = parent.id }
+        return [parent] + jobs
+    }
+
+    /// A new workflow with a schedule, followed by the templates of its jobs.
+    func workflow(
+        _ name: String,
+        of jobs: [Submission],
+        on schedule: JobSpecification.Schedule
+    ) async throws -> [Submission] {
+        var all = workflow(name, of: jobs, steps: [])
+        let size = all[0].admission?.reason ?? ""
+        all[0].specification.schedule = schedule
+        all[0].flow?.steps = nil
+        all[0].flow?.templates = jobs.map(\.id)
+        all[0] = try await tied(all[0], after: [])
+        all[0].admission = AdmissionSummary(verdict: .bestEffort, reason: "\(size) \(all[0].admission?.reason ?? "")")
+        for position in all.indices.dropFirst() {
+            let own = all[position].specification.name
+            let reason = "It runs in each run of '\(name)', as \(own)[NUMBER]."
+            all[position].flow?.isTemplate = true
+            all[position].admission = AdmissionSummary(verdict: .bestEffort, reason: reason)
+        }
+        return all
+    }
+
+    /// Adds what the state cannot find out: the ends of archived jobs, and the first turn.
+    ///
+    /// `earlier` are submitted with it; `before` is what it awaited when it ran last.
+    func tied(
+        _ submission: Submission,
+        after earlier: [Submission],
+        before: [Awaited]? = nil,
+        mayPromise: Bool = false
+    ) async throws -> Submission {
+        let job = submission.specification
+        var (result, awaited, sentences) = (submission, [Awaited](), [String]())
+        for (position, dependency) in (job.after ?? []).enumerated() {
+            let reference = before?[position].reference ?? dependency.job
+            // The brackets of `etl.fetch[3]` hold the number of a run, not of a task.
+            let (name, index): (String, Int?) =
+                before.map { ($0[position].name, $0[position].index) } ?? splitIndex(reference).map { ($0, $1) }
+                ?? (reference, nil)
+            if let other = earlier.last(where: { $0.specification.name == name }) {
+                awaited.append(Awaited(job: other.id, name: name, index: index, on: dependency.on))
+            } else if let known = before?[position], known.isMet {
+                awaited.append(known)
+            } else {
+                do { awaited.append(try await bound(reference, on: dependency.on)) } catch let refusal as Refusal {
+                    throw Refusal(refusal.code, "'\(job.name)' cannot run after '\(reference)'. \(refusal)")
+                }
+            }
+        }
+        if !awaited.isEmpty {
+            result.flow?.awaited = awaited
+            let names = awaited.prefix(5).map(\.reference).joined(separator: ", ")
+            sentences.append("It runs after \(names)\(awaited.count > 5 ? " and others" : "").")
+        }
+        if let schedule = job.schedule {
+            let (turns, sentence) = try ScheduleController.turns(of: schedule, at: submission.time)
+            result.flow?.turns = turns
+            sentences.append(sentence)
+            if let last = try await lastRun(before: submission), last > 0 {
+                result.flow?.turns?.last = last
+                sentences.append("Its run numbers continue after \(job.name)[\(last)].")
+            }
+        }
+        if let array = job.array {
+            let tasks = array.indices.count == 1 ? "one task" : "\(array.indices.count) tasks"
+            sentences.append("It has \(tasks)\(array.atOnce.map { ", \($0) at once" } ?? "").")
+        }
+        if earlier.isEmpty, var plan = await controller.estimator.admission(ofArray: result, mayPromise: mayPromise) {
+            guard !plan.verdict.isPromise else {
+                plan.reason = ([plan.reason] + sentences).joined(separator: " ")
+                result.admission = plan
+                return result
+            }
+            sentences.append(plan.reason)
+        }
+        if job.objective != nil { sentences.append("Its deadline is aimed at, not promised.") }
+        if !sentences.isEmpty {
+            result.admission = AdmissionSummary(verdict: .bestEffort, reason: sentences.joined(separator: " "))
+        }
+        return result
+    }
+
+    /// The newest run of the schedule that this one succeeds by its name and owner.
+    private func lastRun(before submission: Submission) async throws -> Int? {
+        do {
+            let earlier = try await replica.resolve(submission.specification.name)
+            let isSame = earlier.specification.name == submission.specification.name
+            return isSame && earlier.submitter == submission.submitter ? earlier.flow?.turns?.last : nil
+        } catch is Refusal { return nil }
+    }
+
+    private func bound(_ reference: String, on condition: JobSpecification.Dependency.Condition) async throws -> Awaited
+    {
+        let found = try await replica.resolve(reference)
+        // A mistyped name such as `a` is the beginning of some identity.
+        let whole = String(reference.prefix { $0 != "[" })
+        guard found.specification.name.prefix(while: { $0 != "[" }) == whole || whole.count >= 12 else {
+            throw Refusal(.notFound, "There is no job of that name. Write a whole name or ID.")
+        }
+        let (record, index) = try await lookup.arrayOrItself(found)
+        var awaited = Awaited(job: record.id, name: record.specification.name, index: index, on: condition)
+        try awaited.look(at: record)
+        return awaited
+    }
+}

@@ -1,0 +1,66 @@
+import ClusterState
+import ControlMessages
+import Gossip
+import JobModel
+import Jobs
+import Placement
+import Queueing
+import Replication
+import SubsystemCore
+import SwiftProtobuf
+
+/// Predicts whether, where and when a job will start.
+struct Forecaster: Sendable {
+    let node: OwnNode
+    let replica: Replica
+    let controller: NodeController
+    let gossip: GossipService?
+
+    /// The same to who asks and to who submits, but that one who asks can wait for a better estimate.
+    func forecast(
+        for job: JobSpecification,
+        by user: UserID,
+        at moment: Timestamp,
+        isThorough: Bool = false
+    ) async -> SubmissionForecast {
+        let suspects = await gossip?.suspects() ?? []
+        let prospect = await controller.estimator.prospect(
+            of: job,
+            by: user,
+            suspects: suspects,
+            isThorough: isThorough
+        )
+        let state = await replica.state
+        // One that waits is judged as on the node that it may get when others have ended.
+        let place = (prospect.start?.node ?? prospect.later).flatMap(state.node)
+        let admission = await controller.admission(of: job, on: place, beside: prospect.rivals, at: moment)
+        var forecast = SubmissionForecast(admission, prospect)
+        guard state.nodes.isEmpty else { return await controller.estimator.completed(forecast, for: job, by: user) }
+        if let obstacle = controller.constraintObstacle(job, state) {
+            forecast.wait(because: obstacle, mayPass: false)
+            return forecast
+        }
+        forecast.node = node.node
+        let obstacle = await controller.roomObstacle(job, memoryLimit: job.resources.memory)
+        if obstacle != nil || forecast.isWaiting { forecast.wait(because: obstacle ?? prospect.reason, mayPass: true) }
+        return forecast
+    }
+
+    /// When the first task of an array would start that waits for nothing but room; nil when at once.
+    func estimate(ofArray submission: Submission, isThorough: Bool = false) async -> Estimate? {
+        let job = submission.specification
+        guard job.array != nil, job.schedule == nil, job.after == nil else { return nil }
+        return await controller.estimator.prospect(
+            of: job,
+            by: submission.submitter,
+            suspects: [],
+            isThorough: isThorough
+        ).estimate
+    }
+}
+
+extension Estimate {
+    var wire: WireEstimate {
+        .with { ($0.position, $0.startUnixSeconds, $0.isRough) = (UInt32(clamping: position), start ?? 0, isRough) }
+    }
+}

@@ -1,0 +1,233 @@
+import ClusterState
+import ControlMessages
+import JobModel
+import Methods
+import Replication
+import SwiftProtobuf
+import Transport
+
+/// Answers `job restart` and `job trigger`.
+///
+/// A job that has ended stays ended: it runs again as a new job with the same name and owner.
+struct RestartHandler: Sendable {
+    let replica: Replica
+    let lookup: JobLookup
+    let checks: AdmissionChain
+    let secrets: JobSecrets
+    let submitter: FlowSubmitter
+    let deadlines: DeadlineGuard
+    let now: @Sendable () -> Timestamp
+
+    var routes: [Route] {
+        [Route(.jobRestart, restart), Route(.jobTrigger, trigger)]
+    }
+
+    func restart(_ request: WireJobRestartRequest, _ call: RPCCall) async throws -> WireJobRestartReply {
+        let range = try await lookup.ownRange(request.job.nameOrID, call)
+        let named = if let range { range.parent } else { try await lookup.ownJob(request.job, call) }
+        let (record, index) = try await lookup.arrayOrItself(named)
+        if record.isTemplate { throw record.templateRefusal }
+        if let range { _ = try record.positions(ofTasks: range.indices) }
+        let name = record.specification.name
+        let given = request.hasDocument ? try DocumentShell().work(request.document).jobs : []
+        let indices = range?.indices ?? index.map(TaskIndices.init(index:))
+        let restart = Restart(onlyFailed: request.onlyFailed, indices: indices, given: given, call: call)
+        var (result, followers) = (JobRecord?.none, [Submission]())
+        if record.flow?.steps != nil {
+            result = try await submitter.submit(again(workflow: record, restart))
+        } else if record.state.isFinal {
+            guard !request.onlyFailed || record.state != .completed && record.flow?.turns == nil else {
+                let what =
+                    record.flow?.turns == nil ? "has not failed" : "is a schedule: name a run such as '\(name)[1]'"
+                throw RPCFailure(.conflict, "'\(name)' \(what); without --failed it runs again as a whole")
+            }
+            if record.flow?.templates != nil {
+                result = try await submitter.submit(again(scheduledWorkflow: record, restart))
+            } else {
+                let job = try await again(record, after: [], restart)
+                followers = try await self.followers(of: record, [job], tasks: job.flow?.tasks, restart)
+                result = try await submitter.submit([job] + followers)
+            }
+        } else if var tasks = record.tasks {
+            _ = try await checks.admit(record.specification, of: record.submitter, call)
+            let positions = try indices.map { try record.positions(ofTasks: $0) }
+            _ = try tasks.restart(onlyFailed: request.onlyFailed, positions: positions, as: record.id)
+            // First, so that nothing is restarted when one of them cannot be.
+            followers = try await self.followers(of: record, [], tasks: tasks, restart)
+            let command = FlowCommand.restartTasks(
+                job: record.id,
+                index: index,
+                onlyFailed: request.onlyFailed,
+                by: call.user,
+                time: now(),
+                range: range?.indices
+            )
+            _ = try await replica.commit(.flow(command))
+            await deadlines.withdrawPromises(of: [record.id])
+            if !followers.isEmpty { _ = try await submitter.submit(followers) }
+        } else {
+            throw RPCFailure(.conflict, "'\(name)' has not ended; end it first with `godwit job cancel '\(name)'`")
+        }
+        if !record.state.isFinal { result = try await replica.job(record.id) }
+        var message = result?.message ?? ""
+        if !followers.isEmpty {
+            let names = followers.prefix(5).map(\.specification.name).joined(separator: ", ")
+            message += " Restarted to follow it: \(names)\(followers.count > 5 ? " and others" : "")."
+        }
+        return .with { ($0.id, $0.name, $0.message) = (result?.id.rawValue ?? "", name, message) }
+    }
+
+    func trigger(_ request: WireJobTriggerRequest, _ call: RPCCall) async throws -> WireJobTriggerReply {
+        let schedule = try await lookup.ownJob(request.job, call)
+        let acceptance = try await replica.commit(.flow(.trigger(job: schedule.id, by: call.user, time: now())))
+        // A request that was repeated after a change of leader has started the newest run.
+        let newest = try await replica.job(schedule.id)?.flow?.turns?.last ?? 0
+        let run = try await replica.resolve((acceptance.submitted ?? schedule.id.child(newest)).rawValue)
+        return .with { ($0.id, $0.name, $0.message) = (run.id.rawValue, run.specification.name, run.message) }
+    }
+
+    private struct Restart {
+        var onlyFailed: Bool
+        var indices: TaskIndices?
+        /// The jobs of the document that came with the request.
+        let given: [JobSpecification]
+        let call: RPCCall
+
+        /// For a job that runs again because one that it waits for does: all of it.
+        var ofFollower: Restart { Restart(onlyFailed: false, indices: nil, given: given, call: call) }
+    }
+
+    /// What a restart runs again, so that the jobs that wait for it can be told.
+    private struct Restarted {
+        /// By name; of an array, its tasks as they are after the restart.
+        private var jobs: [String: (indices: TaskIndices?, tasks: TaskTable?)] = [:]
+
+        mutating func add(_ job: JobSpecification, tasks: TaskTable?) { jobs[job.name] = (job.array?.indices, tasks) }
+
+        func contains(_ awaited: Awaited) -> Bool {
+            guard let job = jobs[awaited.name] else { return false }
+            guard let position = awaited.index.flatMap({ job.indices?.position(of: $0) }) else { return true }
+            return job.tasks?[position].end == nil
+        }
+
+        func precedes(_ job: JobRecord) -> Bool { job.flow?.awaited?.contains(where: contains) == true }
+    }
+
+    /// The newest job of a step: it may have been restarted alone since its workflow's end.
+    private func job(of step: WorkflowStep, in workflow: JobRecord) async throws -> JobRecord {
+        let job = try await replica.resolve(step.name)
+        return job.parent == workflow.id ? job : try await replica.resolve(step.job.rawValue)
+    }
+
+    /// The ended jobs of a workflow that wait for a restarted one, also through others, as new jobs.
+    private func followers(
+        of record: JobRecord,
+        _ earlier: [Submission],
+        tasks: TaskTable?,
+        _ restart: Restart
+    ) async throws -> [Submission] {
+        guard let parent = record.parent, let workflow = try await replica.job(parent), let steps = workflow.flow?.steps
+        else { return [] }
+        var (all, restarted) = (earlier, Restarted())
+        restarted.add(record.specification, tasks: tasks)
+        for step in steps.drop(while: { $0.name != record.specification.name }).dropFirst() where step.end != nil {
+            let job = try await job(of: step, in: workflow)
+            guard job.state.isFinal, restarted.precedes(job) else { continue }
+            var follower = try await again(job, after: all, restart.ofFollower)
+            // A live array is not among the submissions, and the state looks at it when this one is submitted.
+            for (position, awaited) in (follower.flow?.awaited ?? []).enumerated() where restarted.contains(awaited) {
+                follower.flow?.awaited?[position].end = nil
+            }
+            all.append(follower)
+            restarted.add(job.specification, tasks: nil)
+        }
+        return Array(all.dropFirst(earlier.count))
+    }
+
+    private func again(workflow record: JobRecord, _ restart: Restart) async throws -> [Submission] {
+        var (steps, all, restarted) = (record.flow?.steps ?? [], [Submission](), Restarted())
+        var hasFailed = false
+        for (position, step) in steps.enumerated() where step.end != nil {
+            let isDone = restart.onlyFailed && step.end == .completed
+            if isDone, all.isEmpty { continue }
+            let job = try await job(of: step, in: record)
+            let follows = restarted.precedes(job)
+            if isDone, !follows { continue }
+            hasFailed = hasFailed || !isDone && !step.isSkipped
+            let isKept = restart.onlyFailed && job.state == .completed && !follows
+            if !isKept {
+                // An array that has failed by itself repeats only its failed tasks, unless its input changes.
+                let new = try await again(job, after: all, follows ? restart.ofFollower : restart)
+                // It would be skipped again, and what came after it has no reason to run twice.
+                let isBroken = new.flow?.awaited?.contains(where: \.isBroken) == true
+                if restart.onlyFailed, step.isSkipped, !follows, isBroken { continue }
+                all.append(new)
+                restarted.add(job.specification, tasks: new.flow?.tasks)
+            }
+            steps[position] = WorkflowStep(job: isKept ? job.id : all[all.count - 1].id, name: step.name)
+            if isKept { steps[position].end = .completed }
+        }
+        let name = record.specification.name
+        guard !all.isEmpty, hasFailed || record.state != .completed || !restart.onlyFailed, record.request == nil else {
+            let what = restart.onlyFailed ? "failed" : "ended"
+            throw RPCFailure(
+                .conflict,
+                "'\(name)' has no \(what) job to restart now; name an array that still runs to restart its tasks"
+            )
+        }
+        guard !record.state.isFinal else { return submitter.workflow(name, of: all, steps: steps) }
+        for position in all.indices { all[position].flow?.parent = record.id }
+        return all
+    }
+
+    private func again(scheduledWorkflow record: JobRecord, _ restart: Restart) async throws -> [Submission] {
+        guard let schedule = record.specification.schedule else { return [] }
+        var all: [Submission] = []
+        for id in record.flow?.templates ?? [] {
+            all.append(try await again(replica.resolve(id.rawValue), after: all, restart))
+        }
+        return try await submitter.workflow(record.specification.name, of: all, on: schedule)
+    }
+
+    private func again(_ record: JobRecord, after earlier: [Submission], _ restart: Restart) async throws -> Submission
+    {
+        var job = record.specification
+        let name = job.name.prefix { $0 != "[" }
+        if let given = restart.given.first(where: { $0.name == name }) {
+            let known = record.hasLostParts ? nil : record.hasSealedParts ? try? await secrets.unsealed(record) : job
+            guard job.takePrivateParts(of: known ?? given) else {
+                throw RPCFailure(
+                    .conflict,
+                    "'\(name)' was not restarted: the job file has other `files` or `notify`; submit it as a new job"
+                )
+            }
+            job.environment = given.environment
+        } else if record.hasLostEnvironment || record.hasLostParts || !restart.given.isEmpty {
+            let lost = "the archive keeps no values of `env`, texts of files or tokens in URLs"
+            let why = restart.given.isEmpty ? lost : "the file has no such job"
+            throw RPCFailure(.conflict, "'\(name)' was not restarted: \(why); give its job file with --env-from")
+        } else {
+            job = try await secrets.unsealed(record)
+        }
+        // Once its reservation is over, a job is like any other.
+        let shares = await replica.state.shares
+        if job.terms.reservation.flatMap(shares.reservation).map({ $0.end > now() }) != true {
+            job.terms.reservation = nil
+        }
+        var result = submitter.submission(of: job, by: record.submitter)
+        // What the owner may do now counts; an administrator gives the job no more than it had.
+        result.account = try await checks.admit(job, of: record.submitter, restart.call) ?? record.account
+        if record.submitter == restart.call.user { result.specification = try await checks.settled(job, restart.call) }
+        result.flow?.variables = record.flow?.variables
+        // A job stays in its workflow; a run that is repeated no longer counts for its schedule.
+        if let parent = record.parent, try await replica.job(parent)?.flow?.turns == nil {
+            result.flow?.parent = parent
+        }
+        if var tasks = record.tasks {
+            let positions = try restart.indices.map { try record.positions(ofTasks: $0) }
+            _ = try tasks.restart(onlyFailed: restart.onlyFailed, positions: positions, as: result.id)
+            result.flow?.tasks = tasks
+        }
+        return try await submitter.tied(result, after: earlier, before: record.flow?.awaited)
+    }
+}

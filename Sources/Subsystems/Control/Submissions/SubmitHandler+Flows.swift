@@ -1,0 +1,125 @@
+import TLS
+import ClusterState
+import ControlMessages
+import JobModel
+import Jobs
+import Queueing
+import Replication
+import SubsystemCore
+import SwiftProtobuf
+import Transport
+
+// Arrays, schedules, workflows and jobs with dependencies.
+extension SubmitHandler {
+    func submit(_ work: Work, _ request: WireJobSubmitRequest, _ call: RPCCall) async throws -> WireJobSubmitReply {
+        let key = request.idempotencyKey
+        var estimate: Estimate?
+        // A repetition is not judged anew: its turns may be over, and its names may mean other jobs.
+        var record = try await replica.job(submittedBy: call.user, withKey: key)
+        if let record {
+            var job = work.jobs[0].withoutValues()
+            job.terms = record.specification.terms
+            job.array?.atOnce = record.specification.array?.atOnce
+            guard work.workflow == record.specification.name || job == record.specification.withoutValues() else {
+                throw RPCFailure(
+                    .conflict,
+                    "the idempotency key was used for '\(record.specification.name)' with another specification; use a new key"
+                )
+            }
+            if work.workflow == nil { try await secrets.requireSameValues(work.jobs[0], as: record.id) }
+        } else {
+            // An array's deadline may be admitted, so it takes its turn with the others.
+            (record, estimate) =
+                work.jobs[0].array == nil || work.jobs[0].objective == nil
+                ? try await submit(new: work, request, call)
+                : try await controller.submissions.run { try await submit(new: work, request, call) }
+        }
+        guard let record else { throw Refusal(.conflict, "Not accepted.") }
+        // An array's message only counts its tasks.
+        let ofDeadline = record.tasks != nil && record.specification.objective != nil ? record.admission?.reason : nil
+        let warning = await sizeWarning(work)
+        return .with {
+            $0.sizeWarning = warning
+            ($0.id, $0.name) = (record.id.rawValue, record.specification.name)
+            if let admission = record.admission { $0.admission = admission.wire }
+            if let estimate { $0.estimate = estimate.wire }
+            $0.waitsFor = (record.hasPromise ? "" : "Was submitted. ") + (ofDeadline ?? record.message)
+        }
+    }
+
+    private func submit(
+        new work: Work,
+        _ request: WireJobSubmitRequest,
+        _ call: RPCCall
+    ) async throws -> (JobRecord?, Estimate?) {
+        var all = try await submissions(of: work, call)
+        if !request.allowInfeasible, let reason = await obstacle(to: all, searches: request.refuseMissing) {
+            throw RPCFailure(
+                .conflict,
+                "nothing was submitted. \(reason) Submit it with --allow-infeasible to have it tried all the same"
+            )
+        }
+        all[0].idempotencyKey = request.idempotencyKey.isEmpty ? nil : request.idempotencyKey
+        let estimate = await forecaster.estimate(ofArray: all[0])
+        let record = try await submitter.submit(all)
+        if let estimate { await controller.estimator.note(estimate, for: all[0].id) }
+        return (record, estimate)
+    }
+
+    func plan(_ work: Work, _ call: RPCCall) async throws -> WireJobPlanReply {
+        let maySubmit = (try? call.require(.submit)) != nil
+        let all = try await submissions(of: work, call, admits: maySubmit)
+        let remark = try await checks.dryRun(all, mayBeSubmitted: maySubmit)
+        var admission = all[0].admission
+        admission?.reason += remark
+        if let reason = await obstacle(to: all, searches: maySubmit) {
+            admission = AdmissionSummary(verdict: .infeasible, reason: reason)
+        }
+        let estimate = await forecaster.estimate(ofArray: all[0], isThorough: true)
+        let warning = await sizeWarning(work)
+        return .with {
+            $0.sizeWarning = warning
+            ($0.name, $0.admission) = (all[0].specification.name, admission?.wire ?? WireAdmission())
+            if let estimate { $0.estimate = estimate.wire }
+        }
+    }
+
+    /// About the first job that is larger than every node; empty when none is.
+    private func sizeWarning(_ work: Work) async -> String {
+        let state = await replica.state
+        return work.jobs.compactMap { controller.sizeWarning($0, state) }.first ?? ""
+    }
+
+    private func submissions(of work: Work, _ call: RPCCall, admits: Bool = true) async throws -> [Submission] {
+        var all: [Submission] = []
+        for job in work.jobs {
+            var submission = submitter.submission(of: try await checks.settled(job, call), by: call.user)
+            if admits { submission.account = try await checks.admit(job, call) }
+            all.append(try await submitter.tied(submission, after: all, mayPromise: work.workflow == nil))
+        }
+        guard let name = work.workflow else { return all }
+        if let schedule = work.schedule { return try await submitter.workflow(name, of: all, on: schedule) }
+        return submitter.workflow(
+            name,
+            of: all,
+            steps: all.map { WorkflowStep(job: $0.id, name: $0.specification.name) }
+        )
+    }
+
+    /// Why one of these cannot start however long it waits, as far as this node can tell.
+    private func obstacle(to submissions: [Submission], searches: Bool) async -> String? {
+        let state = await replica.state
+        for submission in submissions where submission.flow?.steps == nil && submission.flow?.templates == nil {
+            let job = submission.specification
+            if state.nodes.isEmpty, let impossible = await controller.impossibility(job) {
+                return "'\(job.name)' can never run here: \(impossible)."
+            }
+            // What runs later may need what is made meanwhile; and the search is root's.
+            guard searches, state.nodes.count <= 1, submission.account == nil, job.after == nil else { continue }
+            if let missing = await controller.host.missing(of: job.pathsOnNode) {
+                return "There is no \(missing) on node \(node.node), and '\(job.name)' cannot start without it."
+            }
+        }
+        return nil
+    }
+}

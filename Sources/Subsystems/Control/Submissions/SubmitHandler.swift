@@ -1,0 +1,207 @@
+import CoreMetrics
+import TLS
+import ClusterState
+import ControlMessages
+import JobModel
+import Jobs
+import Methods
+import Placement
+import Replication
+import SubsystemCore
+import SwiftProtobuf
+import Telemetry
+import Transport
+
+/// Answers `job submit` and `job plan`.
+struct SubmitHandler: Sendable {
+    let node: OwnNode
+    let replica: Replica
+    let controller: NodeController
+    let checks: AdmissionChain
+    let secrets: JobSecrets
+    let forecaster: Forecaster
+    let submitter: FlowSubmitter
+    let metrics: AgentMetrics
+    let now: @Sendable () -> Timestamp
+
+    var routes: [Route] {
+        [Route(.jobSubmit, submit), Route(.jobPlan, plan)]
+    }
+
+    func submit(_ request: WireJobSubmitRequest, _ call: RPCCall) async throws -> WireJobSubmitReply {
+        let work = try DocumentShell().work(request.document)
+        guard let job = work.single else { return try await submit(work, request, call) }
+        let specification = try await checks.settled(job, call)
+        let account = try await checks.admit(specification, call)
+        if await replica.state.nodes.isEmpty, let impossible = await controller.impossibility(specification) {
+            throw RPCFailure(.invalid, "job '\(specification.name)' can never run here: \(impossible)")
+        }
+        // A job without an objective is promised nothing, so nobody needs to see it first, and many share one write.
+        var reply =
+            specification.objective == nil
+            ? try await submit(specification, request, by: call.user, as: account)
+            : try await controller.submissions.run {
+                try await submit(specification, request, by: call.user, as: account)
+            }
+        // Taken all the same, as programs of earlier releases expect it.
+        if account == nil { reply.missing = await missingPath(specification, on: reply.node) ?? "" }
+        return reply
+    }
+
+    /// Asks admission control and makes the submission durable.
+    private func submit(
+        _ specification: JobSpecification,
+        _ request: WireJobSubmitRequest,
+        by user: UserID,
+        as account: Account?
+    ) async throws -> WireJobSubmitReply {
+        if let reply = try await repetition(of: specification, key: request.idempotencyKey, by: user) { return reply }
+        let moment = now()
+        let forecast = await forecaster.forecast(for: specification, by: user, at: moment)
+        var admission = forecast.admission
+        // A repetition is not judged against the job that it made itself.
+        let isRepeated = await replica.state.job(submittedBy: user, withKey: request.idempotencyKey) != nil
+        if admission.verdict == .infeasible, specification.objective == nil {
+            // It was promised nothing, and may wait for a node that is still to come.
+            admission.verdict = .bestEffort
+        }
+        if !request.allowInfeasible, !isRepeated {
+            let isInfeasible = admission.verdict == .infeasible
+            // The search is root's, and would tell of folders that an account cannot enter.
+            let searches = request.refuseMissing && account == nil
+            let lack = isInfeasible || !searches ? nil : await lack(specification, on: forecast.node)
+            if let reason = isInfeasible ? Placement.refusal(for: admission.reason) : lack {
+                // More time helps only where time is what is missing.
+                let remedy = isInfeasible && forecast.isLate ? "Allow more time, or submit it" : "Submit it"
+                throw RPCFailure(
+                    .conflict,
+                    "'\(specification.name)' was not submitted. \(reason) \(remedy) with --allow-infeasible to have it tried all the same"
+                )
+            }
+        }
+        var generator = SystemRandomNumberGenerator()
+        let submission = Submission(
+            id: JobID.random(using: &generator),
+            specification: specification,
+            submitter: user,
+            time: moment,
+            idempotencyKey: request.idempotencyKey.isEmpty ? nil : request.idempotencyKey,
+            admission: admission,
+            account: account
+        )
+        // Submission and first start are one write to the disk when there is room at once.
+        var commands: [Command] = [.job(.submit(try await secrets.sealed(submission)))]
+        let memory = specification.resources.memory
+        if let start = forecast.prospect.start, !forecast.prospect.needsPass {
+            if await !replica.state.nodes.isEmpty {
+                commands.append(.job(.assign(job: submission.id, node: start.node, reason: start.reason, time: moment)))
+            } else if await controller.claimRoom(for: submission.id, specification, memoryLimit: memory) == nil {
+                commands.append(controller.beginning(submission.id, specification, at: moment))
+            }
+        }
+        let outcome: Outcome
+        do {
+            outcome = try await replica.propose(commands)[0]
+        } catch {
+            await controller.releaseRoom(of: submission.id)
+            throw error
+        }
+        // A repetition found the job that it made before; this one's identity is not used.
+        if outcome.acceptance?.submitted != submission.id { await controller.releaseRoom(of: submission.id) }
+        guard let id = outcome.acceptance?.submitted else {
+            throw outcome.refusal ?? Refusal(.conflict, "Not accepted.")
+        }
+        if id == submission.id {
+            metrics.jobsSubmitted.increment()
+        } else {
+            try await secrets.requireSameValues(specification, as: id)
+        }
+        var reply = WireJobSubmitReply()
+        reply.id = id.rawValue
+        reply.name = specification.name
+        reply.admission = admission.wire
+        reply.sizeWarning = controller.sizeWarning(specification, await replica.state) ?? ""
+        if let record = await replica.state.job(id) {
+            reply.node = (record.assignedNode ?? record.node)?.rawValue ?? ""
+            // What keeps it from running stands first in what was said of it.
+            if reply.node.isEmpty, forecast.isWaiting || !forecast.prospect.needsPass {
+                reply.waitsFor = forecast.isWaiting ? admission.reason : record.message
+            }
+            if reply.node.isEmpty, id == submission.id, let estimate = forecast.prospect.estimate {
+                reply.estimate = estimate.wire
+                await controller.estimator.note(estimate, for: id)
+            }
+        }
+        return reply
+    }
+
+    func plan(_ request: WireJobPlanRequest, _ call: RPCCall) async throws -> WireJobPlanReply {
+        let work = try DocumentShell().work(request.document)
+        guard let job = work.single else { return try await plan(work, call) }
+        let specification = try await checks.settled(job, call)
+        let maySubmit = (try? call.require(.submit)) != nil
+        let account = maySubmit ? try await checks.admit(specification, call) : nil
+        let moment = now()
+        var trial = submitter.submission(of: specification, by: call.user)
+        (trial.flow, trial.account) = (nil, account)
+        let remark = try await checks.dryRun([trial], mayBeSubmitted: maySubmit)
+        let forecast = await forecaster.forecast(for: specification, by: call.user, at: moment, isThorough: true)
+        var admission = forecast.admission
+        if let start = forecast.prospect.start, !start.reason.isEmpty { admission.reason += " " + start.reason }
+        if admission.verdict == .infeasible { admission.reason = Placement.refusal(for: admission.reason) }
+        if await replica.state.nodes.isEmpty, let impossible = await controller.impossibility(specification) {
+            admission.verdict = .infeasible
+            admission.reason = "It can never run here: \(impossible)."
+        }
+        var reply = WireJobPlanReply()
+        reply.name = specification.name
+        reply.node = forecast.node?.rawValue ?? ""
+        if let estimate = forecast.prospect.estimate { reply.estimate = estimate.wire }
+        // Who may submit nothing learns nothing of this node's files.
+        if maySubmit, account == nil, let lack = await lack(specification, on: forecast.node) {
+            (admission.verdict, admission.reason) = (.infeasible, lack)
+        }
+        admission.reason += remark
+        reply.admission = admission.wire
+        reply.sizeWarning = controller.sizeWarning(specification, await replica.state) ?? ""
+        return reply
+    }
+
+    /// What keeps a job from starting on its node and is missing there, as a sentence.
+    private func lack(_ specification: JobSpecification, on place: NodeID?) async -> String? {
+        guard let place, let missing = await missingPath(specification, on: place.rawValue) else { return nil }
+        return "There is no \(missing) on node \(place), and the job cannot start without it."
+    }
+
+    /// A path that a job needs where it begins and that is not there; nil when nothing is, and for other nodes: what
+    /// they have is found out there.
+    private func missingPath(_ specification: JobSpecification, on place: String) async -> String? {
+        guard place == node.node.rawValue else { return nil }
+        return await controller.host.missing(of: specification.pathsOnNode)
+    }
+
+    /// The answer to a submission that repeats one whose job has ended; the state may not know that any more.
+    func repetition(
+        of specification: JobSpecification,
+        key: String,
+        by user: UserID
+    ) async throws -> WireJobSubmitReply? {
+        guard !key.isEmpty, let record = try await replica.job(submittedBy: user, withKey: key), record.state.isFinal
+        else { return nil }
+        var wanted = specification.withoutValues()
+        // `job update` and other defaults change these.
+        wanted.terms = record.specification.terms
+        guard record.specification.withoutValues() == wanted else {
+            throw Refusal(
+                .conflict,
+                "The idempotency key '\(key)' was used for job '\(record.specification.name)' with another "
+                    + "specification. Use a new key for a new job."
+            )
+        }
+        try await secrets.requireSameValues(specification, as: record.id)
+        return .with { reply in
+            (reply.id, reply.name, reply.node) = (record.id.rawValue, specification.name, record.node?.rawValue ?? "")
+            if let admission = record.admission { reply.admission = admission.wire }
+        }
+    }
+}

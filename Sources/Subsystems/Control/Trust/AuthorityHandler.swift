@@ -1,0 +1,162 @@
+import Certificates
+import ClusterState
+import ControlMessages
+import JobModel
+import Methods
+import Replication
+import SubsystemCore
+import TLS
+import Transport
+
+/// Answers `ca trust`: adds, removes and lists certificate authorities.
+struct AuthorityHandler: Sendable {
+    let node: OwnNode
+    let replica: Replica
+    let trust: TrustView?
+    let now: @Sendable () -> Timestamp
+
+    var routes: [Route] {
+        [
+            Route(.authorityAdd, addAuthority), Route(.authorityList, authorities),
+            Route(.authorityRemove, removeAuthority),
+        ]
+    }
+
+    /// Trusts an authority besides those in the agents' identity files.
+    func addAuthority(_ request: WireAuthorityAddRequest, _ call: RPCCall) async throws -> WireAuthorityAddReply {
+        let certificates: [Certificate]
+        do {
+            certificates = try readAuthorities(pem: Array(request.pem.utf8), place: "the file")
+        } catch let error as TLSError {
+            throw RPCFailure(.invalid, error.message)
+        }
+        guard let certificate = certificates.first, certificates.count == 1 else {
+            throw RPCFailure(.invalid, "the file holds \(certificates.count) authorities; add one after the other")
+        }
+        guard certificate.authorityCluster == node.cluster, certificate.delegation == nil else {
+            throw RPCFailure(
+                .invalid,
+                "\(certificate.subject) is not an authority of cluster \(node.cluster): make one for a site with `godwit ca init --cluster "
+                    + "\(node.cluster) --folder ...`; a delegate is trusted by itself"
+            )
+        }
+        guard certificate.notAfter > now() else {
+            throw RPCFailure(.invalid, "\(certificate.subject) expired at \(certificate.notAfter)")
+        }
+        let authority = TrustedAuthority(
+            site: request.site.isEmpty ? nil : SiteID(rawValue: request.site),
+            fingerprint: certificate.fingerprintDigits,
+            pem: try certificate.pem,
+            by: call.user,
+            time: now()
+        )
+        if let site = authority.site, !isLabel(site.rawValue) {
+            throw RPCFailure(
+                .invalid,
+                "'\(site)' cannot name a site: use 1 to 63 of a-z, 0-9 and -, not - at either end"
+            )
+        }
+        if authority.site != nil, trust?.tls.bundle.ownAuthority?.fingerprintDigits == authority.fingerprint {
+            throw RPCFailure(
+                .conflict,
+                "the agent that answers lives on this authority: bound to a site it would shut others out"
+            )
+        }
+        _ = try await replica.commit(.trust(.trust(authority)))
+        var reply = WireAuthorityAddReply()
+        reply.authority = try wire(authority)
+        return reply
+    }
+
+    /// A node is without a connection for a moment when its way changes, but asks for its right to run every second.
+    private func nodes(livingOn authority: String) async throws -> [NodeID] {
+        guard let trust, await replica.state.nodes.count > 1 else { return [] }
+        let end = ContinuousClock.now + .seconds(3)
+        while true {
+            let nodes = trust.nodes(of: authority)
+            guard nodes.isEmpty, .now < end else { return nodes }
+            try await Task.sleep(for: .milliseconds(100))
+        }
+    }
+
+    /// Trusts an authority no longer; the leader answers.
+    func removeAuthority(
+        _ request: WireAuthorityRemoveRequest,
+        _ call: RPCCall
+    ) async throws -> WireAuthorityRemoveReply {
+        let digits = request.fingerprint.lowercased().filter { $0 != ":" }
+        guard digits.count >= 8 else {
+            throw RPCFailure(
+                .invalid,
+                "name the authority by at least 8 digits of its fingerprint; `godwit ca trust list` shows them"
+            )
+        }
+        let found = await replica.state.authorities.filter { $0.fingerprint.hasPrefix(digits) }
+        guard let authority = found.first, found.count == 1 else {
+            let inFile = trust?.tls.bundle.authorities.contains { $0.fingerprintDigits.hasPrefix(digits) } ?? false
+            throw RPCFailure(
+                found.isEmpty ? .notFound : .invalid,
+                !found.isEmpty
+                    ? "\(found.count) authorities begin with \(digits): write more digits"
+                    : inFile
+                        ? "that authority is trusted because it is in the agents' identity files: it goes when they are replaced by files without it"
+                        : "no authority that was added begins with \(digits); `godwit ca trust list` shows them"
+            )
+        }
+        let nodes = request.force ? [] : try await nodes(livingOn: authority.fingerprint)
+        if let objection = TrustView.objection(
+            toRemoving: authority.fingerprint,
+            own: trust?.tls.bundle.ownAuthority?.fingerprintDigits,
+            nodes: nodes,
+            isForced: request.force
+        ) {
+            throw RPCFailure(.conflict, objection)
+        }
+        var reply = WireAuthorityRemoveReply()
+        reply.authority = try wire(authority)
+        // A full list must not keep an authority from going.
+        if authority.site != nil, await replica.state.revocations.count < TrustRecords.revocationLimit {
+            let removal = ClusterState::Revocation(.authority(authority.fingerprint), by: call.user, time: now())
+            _ = try await replica.commit(.trust(.revoke(removal)))
+        }
+        _ = try await replica.commit(.trust(.distrust(fingerprint: authority.fingerprint, by: call.user, time: now())))
+        return reply
+    }
+
+    /// Whom the agents trust: those in this agent's file first.
+    func authorities(_ request: WireAuthorityListRequest, _ call: RPCCall) async throws -> WireAuthorityListReply {
+        let added = await replica.state.authorities
+        var reply = WireAuthorityListReply()
+        for certificate in trust?.tls.bundle.authorities ?? []
+        where !added.contains(where: { $0.fingerprint == certificate.fingerprintDigits }) {
+            var wire = wire(certificate)
+            wire.isInFile = true
+            reply.authorities.append(wire)
+        }
+        for authority in added { reply.authorities.append(try wire(authority)) }
+        return reply
+    }
+
+    private func wire(_ certificate: Certificate) -> WireAuthority {
+        var wire = WireAuthority()
+        wire.fingerprint = certificate.fingerprintDigits
+        wire.subject = certificate.subject
+        wire.expiresUnixSeconds = certificate.notAfter.seconds
+        wire.nodes = trust?.nodes(of: wire.fingerprint).map(\.rawValue) ?? []
+        return wire
+    }
+
+    private func wire(_ authority: TrustedAuthority) throws -> WireAuthority {
+        var wire = WireAuthority()
+        if let certificate = try readAuthorities(pem: Array(authority.pem.utf8), place: "an authority").first {
+            wire = self.wire(certificate)
+        }
+        wire.site = authority.site?.rawValue ?? ""
+        wire.isReplicated = true
+        wire.isInFile =
+            trust?.tls.bundle.authorities.contains { $0.fingerprintDigits == authority.fingerprint } ?? false
+        wire.timeUnixSeconds = authority.time.seconds
+        wire.by = authority.by.rawValue
+        return wire
+    }
+}

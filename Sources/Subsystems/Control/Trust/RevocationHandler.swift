@@ -1,0 +1,101 @@
+import Certificates
+import ClusterState
+import ControlMessages
+import JobModel
+import Methods
+import Replication
+import SubsystemCore
+import TLS
+import Transport
+
+/// Revokes certificates and lists the revocations.
+struct RevocationHandler: Sendable {
+    let replica: Replica
+    let trust: TrustView?
+    let leader: Leadership?
+    let now: @Sendable () -> Timestamp
+
+    var routes: [Route] {
+        [Route(.certificateRevoke, revoke), Route(.revocationList, revocations)]
+    }
+
+    func revoke(_ request: WireCertificateRevokeRequest, _ call: RPCCall) async throws -> WireCertificateRevokeReply {
+        let subject: ClusterState::Revocation.Subject
+        switch (request.identity.isEmpty, request.serial.isEmpty) {
+        case (false, true): subject = .identity(request.identity)
+        case (true, false): subject = .certificate(serial: request.serial.lowercased(), issuer: "")
+        default: throw RPCFailure(.invalid, "name either an identity or a serial number")
+        }
+        let voter: NodeID? =
+            switch subject {
+            case .identity(let identity): PeerIdentity.node(inURI: identity)
+            case .certificate(let serial, _): trust?.node(ofSerial: serial)
+            }
+        if let voter { try await takeVote(of: voter, isForced: request.force) }
+        let revocation = ClusterState::Revocation(
+            subject,
+            by: call.user,
+            time: now(),
+            reason: request.reason.isEmpty ? nil : request.reason
+        )
+        _ = try await replica.commit(.trust(.revoke(revocation)))
+        var reply = WireCertificateRevokeReply()
+        reply.revocation = wire(revocation)
+        // After the revocation, so that the user adds no more. The role is no part of the name.
+        if case .user(let cluster, let owner, _) = try? PeerIdentity(uri: request.identity, organizationalUnit: "read"),
+            cluster == call.peer.cluster, await replica.state.objection(toVersion: 9) == nil
+        {
+            let (held, runningCount) = try await holdJobs(of: owner, call)
+            (reply.heldCount, reply.held) = (UInt32(held.count), Array(held.prefix(20)))
+            reply.runningCount = UInt32(runningCount)
+        }
+        return reply
+    }
+
+    /// Takes the vote of a node that is about to be shut out, so that no quorum counts on a vote that nobody listens
+    /// to.
+    ///
+    /// - Throws: `RPCFailure` when the others cannot decide without that vote, unless that is what is wanted.
+    func takeVote(of node: NodeID, isForced: Bool) async throws {
+        guard let leader, await !leader.takeVote(of: node), !isForced else { return }
+        throw RPCFailure(
+            .conflict,
+            "node \(node) votes, and without its vote those that answer are no majority: bring back or remove what does not answer "
+                + "(`godwit cluster voters`) first, or use --force and `godwitd recover`"
+        )
+    }
+
+    func revocations(_ request: WireRevocationListRequest, _ call: RPCCall) async throws -> WireRevocationListReply {
+        var reply = WireRevocationListReply()
+        reply.revocations = await replica.state.revocations.map { wire($0) }
+        return reply
+    }
+
+    private func wire(_ revocation: ClusterState::Revocation) -> WireRevocation {
+        var wire = WireRevocation()
+        switch revocation.subject {
+        case .identity(let identity): wire.identity = identity
+        case .certificate(let serial, _): wire.serial = serial
+        }
+        wire.timeUnixSeconds = revocation.time.seconds
+        wire.by = revocation.by.rawValue
+        wire.reason = revocation.reason ?? ""
+        return wire
+    }
+
+    /// Holds all of a user's jobs that have no container; returns their names, and how many jobs keep running.
+    func holdJobs(of owner: UserID, _ call: RPCCall) async throws -> (held: [String], runningCount: Int) {
+        let jobs = await replica.state.jobs(in: .live).filter { $0.submitter == owner }
+        let ids = Set(jobs.map(\.id))
+        // A parent takes its children along.
+        let waiting = jobs.filter { !$0.state.mayHaveContainer && $0.parent.map(ids.contains) != true }
+        let hold = JobControl(.hold, by: call.user, isAdministrator: true, time: now())
+        // It is refused when all of them have begun or ended meanwhile.
+        do {
+            _ = try await replica.commit(each: JobControlHandler.commands(hold, for: waiting.map(\.id)))
+        } catch is Refusal {}
+        let state = await replica.state
+        let held = waiting.filter { state.job($0.id)?.hold != nil }.map(\.specification.name)
+        return (held, jobs.count { state.job($0.id)?.state.mayHaveContainer == true })
+    }
+}
