@@ -220,8 +220,8 @@ let layers: [[Target]] = [
             module(
                 "ControlAPI",
                 [
-                    "LinuxSystem", "TLS", "Transport", "ControlMessages", "Methods", "Reports", "JobClient", nio,
-                    protobuf,
+                    "LinuxSystem", "TLS", "Transport", "ControlMessages", "Methods", "ForeignJobs", "Reports",
+                    "JobClient", nio, protobuf,
                 ]
             ),
         ]

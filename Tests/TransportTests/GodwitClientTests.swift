@@ -2,6 +2,7 @@ import ClusterModel
 import ControlAPI
 import ControlMessages
 import Foundation
+import NIO
 import SwiftProtobuf
 import TLS
 import Testing
@@ -58,6 +59,62 @@ struct GodwitClientTests {
             #expect(job.forecast.verdict == .infeasible)
             #expect(job.forecast.deadline == Date(timeIntervalSince1970: 9))
             #expect(job.forecast.node == nil && job.forecast.predictedEnd == nil)
+        }
+    }
+
+    @Test func `A Slurm script is refused for a difference until that is accepted`() async throws {
+        try await withAgent { call in
+            guard call.method == .jobSubmit else {
+                #expect(call.method == .jobList)
+                return call.reply(try WireJobListReply(textFormatString: "jobs { name: 'fit' }"))
+            }
+            let text = String(decoding: try call.decode(WireJobSubmitRequest.self).document.content, as: UTF8.self)
+            for part in ["fit-2", "1234:99", "from-ada", "/home/ada"] { #expect(text.contains(part), "\(text)") }
+            call.reply(WireJobSubmitReply.with { $0.id = "a1" })
+        } body: { connect in
+            let client = try await connect()
+            let script = JobDocument("#!/bin/sh\n#SBATCH -J fit\n#SBATCH --nodes=2\necho $WORD\n", folder: "/home/ada")
+            let ada = JobSubmitter(name: "ada", uid: 1234, gid: 99, environment: ["WORD": "from-ada"])
+            var options = JobConversionOptions(image: "alpine")
+            let refused = await refusal { _ = try await client.submit(script, from: ada, converting: options) }
+            #expect(refused?.code == .conflict && refused?.wasNotBegun == true)
+            #expect(refused?.notes.filter { $0.difference == "nodes" }.map(\.line) == [3])
+            options.accepted = ["node"]
+            let misspelled = await refusal { _ = try await client.submit(script, from: ada, converting: options) }
+            #expect(misspelled?.code == .invalid)
+            options.accepted = ["nodes"]
+            let job = try await client.submit(script, from: ada, converting: options)
+            #expect(job.id == "a1" && job.forecast.notes == refused?.notes)
+        }
+    }
+
+    @Test func `An upload resumes at the agent's offset, and only the submitter's files are read`() async throws {
+        let digest = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
+        let uploaded = Signal<Data>()
+        try await withAgent { call in
+            if call.method == .fileUpload {
+                #expect(try call.decode(WireFileUploadRequest.self).sha256 == digest)
+                try await call.send(WireFileUploadReply.with { $0.offsetBytes = 1 })
+                var rest = Data()
+                for try await piece in call.incoming {
+                    rest += try WireFileUploadRequest(serializedBytes: Array(piece.readableBytesView)).data
+                }
+                uploaded.give(rest)
+                return try await call.send(WireFileUploadReply.with { $0.isComplete = true })
+            }
+            let attached = try call.decode(WireJobSubmitRequest.self).document.enclosures
+            #expect(attached.map(\.path) == ["/home/ada/data"] && attached.map(\.sha256) == [digest])
+            call.reply(WireJobSubmitReply.with { $0.id = "a1" })
+        } body: { connect in
+            let client = try await connect()
+            let ada = JobSubmitter(name: "ada", uid: 1, gid: 1, files: ["/home/ada/data": Array("abc".utf8)])
+            func job(_ path: String) -> JobDocument {
+                JobDocument("name: gull\nimage: alpine\nfiles: [{from: '\(path)', to: /in}]", folder: "/home/ada")
+            }
+            try #require(try await client.submit(job("./data"), from: ada).id == "a1")
+            #expect(try await uploaded.wait() == Data("bc".utf8))
+            let refused = await refusal { _ = try await client.submit(job(#filePath), from: ada) }
+            #expect(refused?.code == .invalid && refused?.message.contains("no file or folder") == true)
         }
     }
 

@@ -8,7 +8,7 @@ struct OtherSystemsFiles: Scenario {
     static let promise =
         "a Slurm array and a Kubernetes job find their variables and output files; a second submission gets the next "
         + "name; what differs is refused until it is accepted or mended; at its time limit all processes of a script "
-        + "are told, and it fails"
+        + "are told, and it fails; a program converts and uploads through ControlAPI"
 
     /// Its tasks stay until the file `go` is there.
     private static let script = """
@@ -124,5 +124,42 @@ struct OtherSystemsFiles: Scenario {
             let expected = ["first", "second"].map { "train \(index) \(place) \($0)" }
             try expect(lines == expected, "the files of task \(index) hold \(lines)")
         }
+        try await submitAsProgram(to: cluster, in: folder)
+    }
+
+    private func submitAsProgram(to cluster: AgentCluster, in folder: String) async throws {
+        let words = try cluster.words(asking: cluster.agents[0])
+        let client = try await GodwitClient.connect(identityFile: words[1], agents: [words[3]], timeout: .seconds(30))
+        func output(of job: SubmittedJob) async throws -> String {
+            for try await _ in client.watch(job.id, every: .milliseconds(100)) {}
+            return try await client.logs(job.id).reduce("") { $0 + $1.text }
+        }
+
+        try FileSystem.replace(
+            folder + "/program.sbatch",
+            with: "#!/bin/sh\n#SBATCH -N 2 -o program.out\necho \"$1\"\n"
+        )
+        let script = try JobDocument(file: folder + "/program.sbatch")
+        let options = JobConversionOptions(image: folder + "/root", arguments: ["converted"], accepted: ["nodes"])
+        var submitter = JobSubmitter.current
+        submitter.folder = folder
+        let converted = try await client.submit(script, from: submitter, converting: options)
+        let notes = converted.forecast.notes
+        try expect(notes.contains { $0.difference == "nodes" }, "the conversion has noted \(notes)")
+        _ = try await output(of: converted)
+        let written = try FileSystem.readText(folder + "/program.out")
+        try expect(written.contains("converted"), "the program's script has written '\(written)'")
+
+        try FileSystem.createFolder(folder + "/input")
+        try FileSystem.replace(folder + "/input/word", with: "uploaded\n", mode: 0o644)
+        let text = """
+            name: reader
+            image: {rootfs: ./root}
+            command: [/bin/sh, -c, 'read A </in/word; echo "$A"']
+            files: [{from: ./input, to: /in}]
+            """
+        let printed = try await output(of: client.submit(JobDocument(text, folder: folder), from: .current))
+        try expect(printed.contains("uploaded"), "the job with a local folder has printed '\(printed)'")
+        await client.close()
     }
 }

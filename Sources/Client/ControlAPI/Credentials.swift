@@ -1,3 +1,4 @@
+import ClusterModel
 import Glibc
 package import TLS
 import Transport
@@ -89,4 +90,11 @@ package func environmentVariable(_ name: String) -> String? {
     guard let value = unsafe getenv(name) else { return nil }
     let text = unsafe String(cString: value)
     return text.isEmpty ? nil : text
+}
+
+extension Credentials {
+    /// The user that the certificate names; nil for the certificate of a node.
+    package var userName: String? {
+        if case .user(_, let user, _) = identity.identity { user.rawValue } else { nil }
+    }
 }

@@ -95,7 +95,7 @@ package struct Conversion: Sendable {
         submitter.image = image.map { text in
             guard text == "." || ["/", "./", "../"].contains(where: { text.hasPrefix($0) }) else { return .named(text) }
             let path = absolute(text)
-            return files.isRootFolder(path) ? .rootFolder(path) : .named(path)
+            return path == "/" || files.isRootFolder(path) ? .rootFolder(path) : .named(path)
         }
         return submitter
     }

@@ -34,12 +34,11 @@ struct ControlConnection: AgentConnection {
                 )
             }
         }
-        let user: String? = if case .user(_, let user, _) = credentials.identity.identity { user.rawValue } else { nil }
         return ControlConnection(
             client: client,
             timeout: request.timeout,
             revocations: credentials.revocations,
-            user: user
+            user: credentials.userName
         )
     }
 

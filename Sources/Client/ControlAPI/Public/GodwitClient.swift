@@ -7,7 +7,9 @@ import Methods
 /// A job is named by its name, its identity, or an unambiguous beginning of that. Every method throws ``GodwitError``,
 /// or `CancellationError` when its task was cancelled. A connection that was lost is not made anew.
 public struct GodwitClient: Sendable {
-    private let control: ControlClient
+    let control: ControlClient
+    /// The name in the certificate; nil for that of a node.
+    let user: String?
 
     /// Connects to the first agent that answers; what is not named is looked for where `godwit` looks.
     ///
@@ -25,7 +27,10 @@ public struct GodwitClient: Sendable {
         try await withPublicErrors {
             let credentials = try Credentials.load(identityPath: identityFile, agents: agents)
             let software = "ControlAPI \(productVersion)"
-            return GodwitClient(control: try await .connect(credentials, software: software, connectTimeout: timeout))
+            return GodwitClient(
+                control: try await .connect(credentials, software: software, connectTimeout: timeout),
+                user: credentials.userName
+            )
         }
     }
 
@@ -40,7 +45,7 @@ public struct GodwitClient: Sendable {
         return JobForecast(reply.admission, node: reply.node)
     }
 
-    /// Submits a job.
+    /// Submits a job file of Godwit as it is, without reading any local file.
     ///
     /// - Parameters:
     ///   - document: What to run.

@@ -49,11 +49,15 @@ public struct GodwitError: Error, Sendable, Hashable, CustomStringConvertible {
     public let reason: GodwitReason
     /// The mistakes of a document that was refused as `invalid`.
     public private(set) var problems: [Problem] = []
+    /// What the conversion of the document had changed, or would have to change.
+    public internal(set) var notes: [JobNote] = []
     /// True when the cluster is known to have done nothing; false says nothing.
     public private(set) var wasNotBegun = true
 
-    /// The message, and each problem in a line of its own.
-    public var description: String { ([message] + problems.map(\.description)).joined(separator: "\n") }
+    /// The message, and each problem and note in a line of its own.
+    public var description: String {
+        ([message] + problems.map(\.description) + notes.map(\.description)).joined(separator: "\n")
+    }
 
     /// Of a call that never left this process.
     init(_ code: Code, _ message: String) {

@@ -1,9 +1,11 @@
 import ControlMessages
 import FoundationEssentials
 
-/// A job in YAML or JSON, with the keys that `godwit help job-file` lists; the agent reads and checks it.
+/// A job in YAML or JSON, with the keys that `godwit help job-file` lists, or a job file of another system.
 public struct JobDocument: Sendable {
     private(set) var wire = WireDocument()
+    /// The path that it was read from.
+    private(set) var file: String?
 
     /// From a text; relative paths in it start at `folder`, by default the working directory.
     public init(_ text: String, folder: String = ".") {
@@ -18,7 +20,7 @@ public struct JobDocument: Sendable {
         guard let content = try? Data(contentsOf: file) else {
             throw GodwitError(.invalid, "cannot read \(path): check that it is a file, and that this user may read it")
         }
-        wire.name = path
+        (wire.name, self.file) = (path, path)
         wire.content = content
         wire.workingDirectory = file.deletingLastPathComponent().path
     }

@@ -31,8 +31,11 @@ public struct JobForecast: Sendable, Hashable {
     public let requiredCPUs: Double
     /// The vCPUs that there are for it.
     public let availableCPUs: Double
+    /// What the conversion of the document has changed.
+    public let notes: [JobNote]
 
-    init(_ wire: WireAdmission, node: String) {
+    init(_ wire: WireAdmission, node: String, notes: [JobNote] = []) {
+        self.notes = notes
         verdict =
             switch wire.verdict {
             case .feasible: .feasible
@@ -59,8 +62,8 @@ public struct SubmittedJob: Sendable, Hashable, Identifiable {
     /// Why no node begins it yet, in one sentence; nil when one does.
     public let waitsFor: String?
 
-    init(_ wire: WireJobSubmitReply) {
+    init(_ wire: WireJobSubmitReply, notes: [JobNote] = []) {
         (id, name, waitsFor) = (wire.id, wire.name, wire.waitsFor.unlessEmpty)
-        forecast = JobForecast(wire.admission, node: wire.node)
+        forecast = JobForecast(wire.admission, node: wire.node, notes: notes)
     }
 }
