@@ -2570,9 +2570,21 @@ package nonisolated struct WireFailedTasks: Sendable {
 
   package var count: UInt32 = 0
 
+  /// `end` for programs; agents up to 0.4.0 send none
+  package var reason: WireReason {
+    get {_reason ?? WireReason()}
+    set {_reason = newValue}
+  }
+  /// Returns true if `reason` has been explicitly set.
+  package var hasReason: Bool {self._reason != nil}
+  /// Clears the value of `reason`. Subsequent reads from it will return its default value.
+  package mutating func clearReason() {self._reason = nil}
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
+
+  fileprivate var _reason: WireReason? = nil
 }
 
 package nonisolated struct WireJobShowRequest: Sendable {
@@ -8264,7 +8276,7 @@ nonisolated extension WireJobCounts: SwiftProtobuf.Message, SwiftProtobuf._Messa
 
 nonisolated extension WireFailedTasks: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".FailedTasks"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}indices\0\u{1}end\0\u{1}count\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}indices\0\u{1}end\0\u{1}count\0\u{1}reason\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -8275,12 +8287,17 @@ nonisolated extension WireFailedTasks: SwiftProtobuf.Message, SwiftProtobuf._Mes
       case 1: try { try decoder.decodeSingularStringField(value: &self.indices) }()
       case 2: try { try decoder.decodeSingularStringField(value: &self.end) }()
       case 3: try { try decoder.decodeSingularUInt32Field(value: &self.count) }()
+      case 4: try { try decoder.decodeSingularMessageField(value: &self._reason) }()
       default: break
       }
     }
   }
 
   package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
     if !self.indices.isEmpty {
       try visitor.visitSingularStringField(value: self.indices, fieldNumber: 1)
     }
@@ -8290,6 +8307,9 @@ nonisolated extension WireFailedTasks: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if self.count != 0 {
       try visitor.visitSingularUInt32Field(value: self.count, fieldNumber: 3)
     }
+    try { if let v = self._reason {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -8297,6 +8317,7 @@ nonisolated extension WireFailedTasks: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if lhs.indices != rhs.indices {return false}
     if lhs.end != rhs.end {return false}
     if lhs.count != rhs.count {return false}
+    if lhs._reason != rhs._reason {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

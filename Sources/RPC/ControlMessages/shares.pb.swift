@@ -534,6 +534,9 @@ package nonisolated struct WireJobSteerReply: Sendable {
   /// the first 20 whose nodes have not paused or resumed them yet
   package var pending: [String] = []
 
+  /// one for each of `refusals`; agents up to 0.4.0 send none
+  package var refusalReasons: [WireReason] = []
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -1253,7 +1256,7 @@ nonisolated extension WireJobSteerRequest: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension WireJobSteerReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobSteerReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}changed_count\0\u{3}unchanged_count\0\u{3}refused_count\0\u{1}changed\0\u{1}refusals\0\u{1}pending\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}changed_count\0\u{3}unchanged_count\0\u{3}refused_count\0\u{1}changed\0\u{1}refusals\0\u{1}pending\0\u{3}refusal_reasons\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1267,6 +1270,7 @@ nonisolated extension WireJobSteerReply: SwiftProtobuf.Message, SwiftProtobuf._M
       case 4: try { try decoder.decodeRepeatedStringField(value: &self.changed) }()
       case 5: try { try decoder.decodeRepeatedStringField(value: &self.refusals) }()
       case 6: try { try decoder.decodeRepeatedStringField(value: &self.pending) }()
+      case 7: try { try decoder.decodeRepeatedMessageField(value: &self.refusalReasons) }()
       default: break
       }
     }
@@ -1291,6 +1295,9 @@ nonisolated extension WireJobSteerReply: SwiftProtobuf.Message, SwiftProtobuf._M
     if !self.pending.isEmpty {
       try visitor.visitRepeatedStringField(value: self.pending, fieldNumber: 6)
     }
+    if !self.refusalReasons.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.refusalReasons, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1301,6 +1308,7 @@ nonisolated extension WireJobSteerReply: SwiftProtobuf.Message, SwiftProtobuf._M
     if lhs.changed != rhs.changed {return false}
     if lhs.refusals != rhs.refusals {return false}
     if lhs.pending != rhs.pending {return false}
+    if lhs.refusalReasons != rhs.refusalReasons {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

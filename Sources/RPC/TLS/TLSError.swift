@@ -50,9 +50,6 @@ package struct TLSError: Error, Sendable, Equatable, CustomStringConvertible {
 }
 
 extension TLSError {
-    /// What the message says when the other side's certificate has expired, wherever it was passed on since.
-    package static let expiryWords = "has expired: "
-
     /// The oldest error in libcrypto's queue of this thread, which holds the cause; empties the queue.
     static func library(_ doing: String) -> TLSError {
         let code = ERR_get_error()
@@ -85,7 +82,7 @@ extension TLSError {
         case X509_V_ERR_CERT_HAS_EXPIRED:
             return TLSError(
                 .certificateExpired,
-                "\(who) \(expiryWords)issue a new one with `godwit ca issue`, or correct this machine's clock",
+                "\(who) has expired: issue a new one with `godwit ca issue`, or correct this machine's clock",
                 reason: Reason(.certificateExpired)
             )
         case X509_V_ERR_CERT_NOT_YET_VALID:

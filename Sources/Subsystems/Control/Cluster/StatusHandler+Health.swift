@@ -32,7 +32,7 @@ extension StatusHandler {
         /// Nodes that nobody lets in because their certificates have expired, by name.
         var expired: [NodeID] {
             words.filter { _, word in
-                [word.silence, word.reserve].contains { $0?.message.contains(TLSError.expiryWords) == true }
+                [word.silence, word.reserve].contains { $0?.reason.code == .certificateExpired }
                     || word.status?.health.expiringCertificates.isEmpty == false
             }.keys.sorted()
         }

@@ -92,7 +92,8 @@ struct StatusHandler: Sendable {
     func problems(_ state: ClusterState, _ survey: Survey) async -> [String] {
         let expired = Set(survey.expired)
         // What shuts a node out is told with its name and the remedy; what follows from it is not told again.
-        func isKnown(_ line: String) -> Bool { !expired.isEmpty && line.contains(TLSError.expiryWords) }
+        func code(_ line: String) -> Reason.Code? { LegacyMessages.reason(ofProblem: line)?.code }
+        func isKnown(_ line: String) -> Bool { !expired.isEmpty && code(line) == .certificateExpired }
         var lines = await agentProblems.lines().filter { !isKnown($0) }
         // The others tell of them as well.
         let draining = state.nodes.filter { $0.state.isLive && $0.isDraining }
@@ -104,14 +105,14 @@ struct StatusHandler: Sendable {
                 !lines.contains($0) && !drains.contains($0) && !isKnown($0)
             }
             for line in news {
-                if expired.contains(node), line.hasPrefix("The certificate of ") || line.hasPrefix("Node ") { continue }
+                if expired.contains(node), [.ownCertificateExpiring, .peerRefused].contains(code(line)) { continue }
                 if told[line] == nil { order.append(line) }
                 told[line, default: []].append(node.rawValue)
             }
         }
         for line in order {
             // A job is the same from everywhere.
-            let nodes = line.hasPrefix("Job '") ? "" : (told[line] ?? []).joined(separator: ", ") + ": "
+            let nodes = code(line) == .jobProblem ? "" : (told[line] ?? []).joined(separator: ", ") + ": "
             lines.append(nodes + line)
         }
         lines += drains

@@ -2,6 +2,7 @@ import ClusterState
 import ControlMessages
 import JobModel
 import Methods
+import Peers
 import Replication
 import SwiftProtobuf
 import TLS
@@ -44,6 +45,9 @@ struct JobControlHandler: Sendable {
                 guard reply.refusals.count < Self.toldLimit else { continue }
                 let name = "'\(job.specification.name)'"
                 reply.refusals.append(error.message.contains(name) ? error.message : "Job \(name): \(error.message)")
+                var reason = RPCFailure(error).reason
+                reason.job = job.id
+                reply.refusalReasons.append(reason.wire)
             }
         }
         let changed = try await carryOut(steering, for: jobs.map(\.id))

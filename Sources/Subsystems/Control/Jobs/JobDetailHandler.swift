@@ -66,6 +66,7 @@ struct JobDetailHandler: Sendable {
         }
         reply.failedTasks = record.wireFailedTasks
         reply.exit = record.lastExit?.sentence ?? ""
+        if let exit = record.lastExit { reply.exitReason = exit.reason(on: nil).wire }
         if let speed = standing?.speed {
             reply.speed.fixedSeconds = speed.fixedSeconds
             reply.speed.divisibleCpuSeconds = speed.divisibleSeconds

@@ -58,6 +58,7 @@ struct ResizeHandler: Sendable {
         reply.allocationVcpus = (await controller.standing(of: record.id)?.allocation ?? after.allocation).rawValue
         reply.seconds = took.inSeconds
         reply.message = acceptance.decisions.map(\.decision.sentence).joined(separator: " ")
+        reply.change = acceptance.decisions.compactMap { $0.decision.reason?.names["change"] }.joined(separator: " ")
         return reply
     }
 

@@ -2,6 +2,7 @@ import JobModel
 import ClusterState
 import ControlMessages
 import SwiftProtobuf
+import Transport
 
 extension JobRecord {
     /// Adds its parent to a summary, and how far its children have come.
@@ -27,6 +28,7 @@ extension JobRecord {
     var wireFailedTasks: [WireFailedTasks] {
         guard let tasks, tasks.counts.failed > 0, let indices = specification.array?.indices else { return [] }
         var groups: [String: [Range<Int>]] = [:]
+        var reasons: [String: Reason] = [:]
         for (positions, mark) in tasks.runs where mark.end != nil && mark.end != .completed {
             let end =
                 switch mark.exit {
@@ -35,11 +37,19 @@ extension JobRecord {
                 default: mark.end?.rawValue ?? ""
                 }
             groups[end, default: []].append(positions)
+            reasons[end] =
+                switch mark.exit {
+                case .exited, .signalled: mark.exit?.reason(on: nil)
+                default: Reason(Reason.Code(rawValue: end))
+                }
         }
         return groups.sorted { $0.key < $1.key }.map { end, runs in
             let texts = runs.prefix(1000).map { indices[$0].description } + (runs.count > 1000 ? ["..."] : [])
             let count = UInt32(runs.map(\.count).reduce(0, +))
-            return .with { ($0.end, $0.count, $0.indices) = (end, count, texts.joined(separator: ",")) }
+            return .with {
+                ($0.end, $0.count, $0.indices) = (end, count, texts.joined(separator: ","))
+                if let reason = reasons[end] { $0.reason = reason.wire }
+            }
         }
     }
 }

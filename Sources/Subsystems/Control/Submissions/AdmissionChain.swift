@@ -58,7 +58,11 @@ package struct AdmissionChain: Sendable {
         }
         if let notify = specification.notify {
             for case let refusal? in notify.ways.map({ notifyRules.refusal(of: notify, by: $0) }) {
-                throw RPCFailure(.forbidden, "job '\(specification.name)': \(refusal)")
+                throw RPCFailure(
+                    .forbidden,
+                    "job '\(specification.name)': \(refusal)",
+                    reason: Reason(.notifyForbidden)
+                )
             }
         }
         // Root among the node's own files could read the agent's keys.

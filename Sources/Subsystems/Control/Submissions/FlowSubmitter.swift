@@ -99,7 +99,11 @@ struct FlowSubmitter: Sendable {
                 awaited.append(known)
             } else {
                 do { awaited.append(try await bound(reference, on: dependency.on)) } catch let refusal as Refusal {
-                    throw Refusal(refusal.code, "'\(job.name)' cannot run after '\(reference)'. \(refusal)")
+                    throw Refusal(
+                        refusal.code,
+                        "'\(job.name)' cannot run after '\(reference)'. \(refusal)",
+                        reason: refusal.reason
+                    )
                 }
             }
         }
