@@ -10,9 +10,10 @@ import Testing
 
 @testable import Jobs
 @testable import Replication
+@testable import SubsystemCore
 @testable import Telemetry
 
-/// One node under test: the real controller and replica between twins of disk, containers and checkpoints.
+/// One node under test: the real controller, placement and replica between twins of disk, containers and checkpoints.
 ///
 /// Nothing happens by itself but what follows from changes: time stands still until `advance`, and a pass over samples,
 /// the policy and what is due runs when the test calls it.
@@ -37,6 +38,7 @@ final class Bench: Sendable {
         let replica: Replica
         let controller: NodeController
         let hub: ChangeHub
+        let leader: LeaderLoop
         let run: Task<Void, Never>
     }
 
@@ -114,12 +116,53 @@ final class Bench: Sendable {
             now: { time.now },
             steady: { time.steady }
         )
+        if await replica.state.node(Self.node) == nil { try await register(with: replica) }
+        let leader = LeaderLoop(
+            [PlacementController(controller: controller)],
+            leadership: Leadership(
+                node: Self.node,
+                replica: replica,
+                fencing: FencingConfiguration(),
+                logger: logger,
+                now: { time.now }
+            ),
+            replica: replica,
+            hub: hub,
+            logger: logger
+        )
         try await controller.open()
         if !meanwhile.isEmpty { try await replica.propose(meanwhile) }
-        let run = Task(name: "bench.run") { await controller.run() }
-        agent.withLock { $0 = RunningAgent(replica: replica, controller: controller, hub: hub, run: run) }
+        let run = Task(name: "bench.run") {
+            async let leading: Void? = try? leader.run()
+            await controller.run()
+            await leading
+        }
+        agent.withLock {
+            $0 = RunningAgent(replica: replica, controller: controller, hub: hub, leader: leader, run: run)
+        }
         // The pass that comes with the start must not fall among those of the test.
         try await Self.wait { await controller.lastControlPass != nil }
+    }
+
+    private func register(with replica: Replica) async throws {
+        var registration = NodeRegistration(
+            node: Self.node,
+            member: replica.member.rawValue,
+            site: SiteID(rawValue: "coast"),
+            address: "knot:7420",
+            vcpus: settings.capacity,
+            memory: settings.memory,
+            deviceCount: settings.devices.count,
+            takesJobs: settings.startsContainers,
+            network: settings.network,
+            labels: [NodeRecord.label(containerLimit: settings.containerLimit)]
+                + LinuxCapability.labels(allowing: settings.allowedCapabilities)
+                + (settings.disk.map { [NodeRecord.label(disk: $0)] } ?? []),
+            speaks: await replica.state.versionToRegister,
+            time: time.now
+        )
+        registration.gpus = settings.gpus
+        if let refusal = try await replica.propose(.node(.registerNode(registration))).refusal { throw refusal }
     }
 
     /// Ends the agent as a stop of the service does; containers go on.
@@ -258,6 +301,7 @@ final class Bench: Sendable {
     func advance(_ seconds: Int) async {
         for _ in 0..<seconds {
             time.advance(.seconds(1))
+            await current.leader.pass()
             await controller.tick()
         }
     }

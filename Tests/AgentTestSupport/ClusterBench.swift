@@ -235,6 +235,7 @@ final class ClusterAgent: Sendable {
             output: output,
             images: images,
             link: network.link(of: node, member: replica.member, directory: base.directory),
+            address: try PeerAddress("\(node):7420"),
             signer: PlainSigner(identity: PeersInMemoryNetwork.identity(node)),
             lease: lease,
             monitor: await ResourceMonitor(inventory: GPUInventory()),

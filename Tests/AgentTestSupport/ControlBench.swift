@@ -45,7 +45,6 @@ final class ControlBench: Sendable {
         let secrets = JobSecrets(replica: replica, keeper: nil)
         let checks = AdmissionChain(
             replica: replica,
-            controller: controller,
             secrets: secrets,
             notifyRules: NotifyRules(),
             now: now
@@ -92,7 +91,7 @@ final class ControlBench: Sendable {
             .nodes(on: facts, replica: replica, summaries: summaries, resources: resources, now: now),
             .status(on: facts, replica: replica, summaries: summaries, problems: problems, now: now),
             .trust(on: facts, replica: replica, now: now),
-            .shares(on: facts, replica: replica, controller: controller, now: now),
+            .shares(replica: replica, controller: controller, now: now),
         ]
         let identity = try authority.issueNode(
             Bench.node,

@@ -284,8 +284,21 @@ struct RequestTests {
         let cancel = JobCommand.requestCancel(job: Bench.id(1), grace: nil, by: Bench.user, time: Bench.at(5))
         #expect(JobCommand.submit(submission).requiredVersion == 9 && cancel.requiredVersion == 9)
         var bench = Bench.running { $0.container = job.container }
-        #expect(bench.state.refusal(ofCapabilitiesOf: job, alone: [])?.contains("add BPF") == true)
-        #expect(bench.state.refusal(ofCapabilitiesOf: job, alone: LinuxCapability.labels(allowing: ["BPF"])) == nil)
+        var node = NodeRegistration(
+            node: NodeID(rawValue: "knot"),
+            member: 1,
+            site: SiteID(rawValue: "coast"),
+            address: "knot:7420",
+            vcpus: 2,
+            memory: .gibibytes(4),
+            time: .epoch
+        )
+        var state = ClusterState()
+        _ = state.apply(.node(.registerNode(node)))
+        #expect(state.refusal(ofCapabilitiesOf: job)?.contains("add BPF") == true)
+        node.labels = LinuxCapability.labels(allowing: ["BPF"])
+        _ = state.apply(.node(.registerNode(node)))
+        #expect(state.refusal(ofCapabilitiesOf: job) == nil)
         bench.apply(.job(cancel))
         #expect(bench.job.task == .stop(Incarnation(rawValue: 1), grace: .seconds(90)))
     }

@@ -26,7 +26,7 @@ struct ControlPlacementTests {
             // Without a deadline it may wait for a node that is still to come.
             let reply = try await control.ask { try await $0.call(.jobSubmit, .document(text)) }
             let id = JobID(rawValue: reply.id)
-            await control.bench.controller.reconcile([id])
+            try await control.bench.until(id, "it says why") { $0.message.hasPrefix("Waits for a node") }
             #expect(try await control.bench.job(id).state == .queued)
             #expect(try await control.bench.job(id).message == "Waits for a node: \(why)")
             #expect(control.bench.host.running.isEmpty)
@@ -39,7 +39,8 @@ struct ControlPlacementTests {
             let text = ControlBench.job("picky", more)
             let plan = try await control.ask { try await $0.call(.jobPlan, .with { $0.document = .text(text) }) }
             #expect(plan.admission.verdict == .infeasible)
-            #expect(plan.admission.reason == "No node can run it: knot is not among the nodes that the job names.")
+            let why = "knot is not among the nodes that the job names. There is no node 'srv21'."
+            #expect(plan.admission.reason == "No node can run it: \(why)")
             let failure = await control.failure { _ = try await $0.call(.jobSubmit, .document(text)) }
             #expect(failure?.code == .conflict)
             #expect(failure?.message.contains(plan.admission.reason) == true)

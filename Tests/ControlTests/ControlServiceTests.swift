@@ -673,20 +673,17 @@ struct ControlServiceTests {
         try await ControlBench.with { control in
             let (bench, far) = (control.bench, NodeID(rawValue: "far"))
             let now = bench.time.now
-            // Before there are several: with those, a leader would have to place it.
             let id = try await control.running()
-            for (number, node) in [Bench.node, far].enumerated() {
-                let registration = NodeRegistration(
-                    node: node,
-                    member: UInt64(number + 1),
-                    site: SiteID(rawValue: "coast"),
-                    address: "\(node):7420",
-                    vcpus: 2,
-                    memory: .gibibytes(4),
-                    time: now
-                )
-                try await bench.propose(.node(.registerNode(registration)))
-            }
+            let registration = NodeRegistration(
+                node: far,
+                member: 2,
+                site: SiteID(rawValue: "coast"),
+                address: "far:7420",
+                vcpus: 2,
+                memory: .gibibytes(4),
+                time: now
+            )
+            try await bench.propose(.node(.registerNode(registration)))
             let record = try await bench.job(id)
             let gate = bench.disk.hold()
             defer { gate.open() }

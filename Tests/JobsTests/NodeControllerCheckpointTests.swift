@@ -638,8 +638,7 @@ struct NodeControllerCheckpointTests {
     /// The loop in which an agent tries by itself, while some node does not know jobs that wait in the queue for a
     /// cause to pass.
     @Test func noWorkIsThrownAwayWhileTheClusterIsBeingUpgraded() async throws {
-        let bench = try await Bench.started()
-        let id = try await suspended(bench)
+        let bench = Bench()
         let knot = NodeRegistration(
             node: Bench.node,
             member: 1,
@@ -650,7 +649,9 @@ struct NodeControllerCheckpointTests {
             speaks: 6,
             time: bench.time.now
         )
-        try await bench.propose(.node(.registerNode(knot)))
+        try await bench.write([.node(.registerNode(knot))])
+        try await bench.start()
+        let id = try await suspended(bench)
         #expect(await !bench.replica.state.keepsWaitingRestores)
         bench.images.failExtracting(
             .unavailable(reason: "no room in memory"),
@@ -659,7 +660,6 @@ struct NodeControllerCheckpointTests {
         try await bench.propose(
             .checkpoint(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
         )
-        try await bench.propose(.job(.assign(job: id, node: Bench.node, reason: "It has room.", time: bench.time.now)))
         let record = try await bench.until(id, "it runs on") { $0.state == .running }
         #expect(record.ledger.total == .seconds(20), "the newest checkpoint was given up for a lack of room")
         #expect(record.incarnation.rawValue == 2)

@@ -25,7 +25,7 @@ struct NodeControllerRoomTests {
         #expect(waiting.state == .queued)
         #expect(
             waiting.message
-                == "Waits for memory: it asks for 2 GiB, and 3 GiB of 4 GiB are promised to other jobs."
+                == "Waits for memory: it needs 2 GiB; knot has 1 GiB of 4 GiB free."
         )
         await bench.quiet()
         let index = await bench.replica.lastIndex
@@ -57,8 +57,8 @@ struct NodeControllerRoomTests {
         #expect(bench.host.container(bench.key(plain))?.plan.network == nil)
 
         let second = try await bench.submit(Self.own("second"))
-        let waiting = try await bench.until(second, "it says why") { $0.message.hasPrefix("Waits for an address") }
-        #expect(waiting.message.contains("all addresses of the node's range 10.42.0.7-10.42.0.7 are taken"))
+        let waiting = try await bench.until(second, "it says why") { $0.message.hasPrefix("Waits for a node") }
+        #expect(waiting.message.contains("has given away all addresses of its range 10.42.0.7-10.42.0.7"))
         #expect(await bench.controller.claims[second] == nil, "a job that waits keeps no room")
         bench.host.end(bench.key(first), .exited(code: 0))
         await bench.gone(first)
@@ -125,6 +125,28 @@ struct NodeControllerRoomTests {
         await bench.stop()
     }
 
+    @Test func `A job that is assigned to the leader's node begins in the same write`() async throws {
+        let bench = try await Bench.started()
+        let (fits, waits) = (bench.newID(), bench.newID())
+        let commands = zip([fits, waits], ["a", "b"]).flatMap { id, name in
+            [
+                bench.submission(id, Self.asking(name, memory: 3)),
+                .job(.assign(job: id, node: Bench.node, reason: "It has room.", time: bench.time.now)),
+            ]
+        }
+        let before = await bench.replica.lastIndex
+        let gate = bench.disk.hold()
+        async let outcomes = bench.controller.proposeAndBegin(commands)
+        try await Bench.wait { await bench.replica.lastIndex > before }
+        #expect(await bench.replica.lastIndex == before + 5, "only the first has room to begin")
+        gate.open()
+        #expect(try await outcomes.map(\.acceptance?.submitted) == [fits, nil, waits, nil])
+        try await bench.until(fits, "it runs") { $0.state == .running }
+        bench.host.end(bench.key(fits), .exited(code: 0))
+        try await bench.until(waits, "it runs without a tick") { $0.state == .running }
+        await bench.stop()
+    }
+
     @Test func jobsThatComeAtOnceDoNotGetTheSameRoom() async throws {
         let bench = try await Bench.started()
         let gate = bench.host.hold(.start)
@@ -150,7 +172,7 @@ struct NodeControllerRoomTests {
         try await bench.restart()
         let third = try await bench.submit(Self.asking("third", gpus: 1))
         let waiting = try await bench.until(third, "it says why") { $0.message.hasPrefix("Waits for GPUs") }
-        #expect(waiting.message == "Waits for GPUs: it asks for 1, and 0 of 2 are free.")
+        #expect(waiting.message == "Waits for GPUs: it needs 1; knot has 0 of 2 free.")
         bench.host.end(bench.key(second), .exited(code: 0))
         await bench.gone(second)
         await bench.advance(1)
@@ -197,16 +219,16 @@ struct NodeControllerRoomTests {
         let bench = try await Bench.started { $0.containerLimit = 1 }
         _ = try await bench.running(Bench.specification("first"))
         let second = try await bench.submit(Bench.specification("second"))
-        let waiting = try await bench.until(second, "it says why") { $0.message.hasPrefix("Waits:") }
-        #expect(waiting.message == "Waits: 1 job has a container here, and `limits.containers` allows no more.")
+        let waiting = try await bench.until(second, "it says why") { $0.message.hasPrefix("Waits for a node") }
+        #expect(waiting.message == "Waits for a node: knot runs as many jobs as it may.")
         await bench.stop()
     }
 
     @Test func aNodeThatStartsNoContainersSaysSo() async throws {
         let bench = try await Bench.started { $0.startsContainers = false }
         let id = try await bench.submit()
-        let waiting = try await bench.until(id, "it says why") { $0.message.hasPrefix("Waits:") }
-        #expect(waiting.message.contains("limits.schedulesJobs"))
+        let waiting = try await bench.until(id, "it says why") { $0.message.hasPrefix("Waits for a node") }
+        #expect(waiting.message.contains("takes only jobs that name it"))
         #expect(bench.host.running.isEmpty)
         await bench.stop()
     }

@@ -10,7 +10,7 @@ package enum ReservationPlan {
     /// So long before a reservation no job comes any more that would have to make way.
     static let horizon = Duration.seconds(3600)
 
-    /// What to propose now; the state must have the record of an agent that is alone.
+    /// What to propose now.
     package static func commands(_ state: ClusterState, suspects: Set<NodeID> = [], now: Timestamp) -> [Command] {
         var commands: [Command] = []
         var views: [NodeView]?

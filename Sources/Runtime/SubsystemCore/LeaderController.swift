@@ -22,6 +22,9 @@ package protocol LeaderController: Sendable {
 
     /// What is to be done now. Proposals are made together and in order, after the other steps.
     mutating func steps(_ view: LeaderView) throws -> [LeaderStep]
+
+    /// Writes the commands of the steps to the log, and returns the outcome of each.
+    func propose(_ commands: [Command], to replica: Replica, in term: Term) async throws -> [Outcome]
 }
 
 extension LeaderController {
@@ -33,6 +36,11 @@ extension LeaderController {
 
     /// Only time brings a look.
     package func isConcerned(by jobs: [JobID], in state: ClusterState) -> Bool { false }
+
+    /// Proposes them as they are.
+    package func propose(_ commands: [Command], to replica: Replica, in term: Term) async throws -> [Outcome] {
+        try await replica.propose(commands, in: term)
+    }
 }
 
 /// What a leader knows at one moment; it includes all that earlier leaders acknowledged.

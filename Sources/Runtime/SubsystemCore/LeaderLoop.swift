@@ -76,7 +76,7 @@ package actor LeaderLoop: Service {
     func concern() async -> IdleBackoff.Concern? {
         guard await replica.leadingTerm != nil else { return .cluster }
         let state = await replica.state
-        guard state.nodes.isEmpty, state.machines.classes.isEmpty else { return nil }
+        guard state.isStandalone else { return nil }
         // Jobs that run are their node's to watch.
         let allRun = state.count(of: .live) == state.jobCount(in: .running) && state.count(of: .scheduled) == 0
         return allRun && (state.shares.reservations.isEmpty || state.count(of: .live) == 0) ? .jobs : nil
@@ -127,7 +127,7 @@ package actor LeaderLoop: Service {
         var controller = slots[index].controller
         do {
             let steps = try controller.steps(view)
-            if !steps.isEmpty { try await carryOut(steps, of: controller.name, in: term) }
+            if !steps.isEmpty { try await carryOut(steps, of: controller, in: term) }
             slots[index].controller = controller
             return !steps.isEmpty
         } catch {
@@ -139,7 +139,7 @@ package actor LeaderLoop: Service {
         }
     }
 
-    private func carryOut(_ steps: [LeaderStep], of controller: String, in term: Term) async throws {
+    private func carryOut(_ steps: [LeaderStep], of controller: any LeaderController, in term: Term) async throws {
         var proposals: [(command: Command, notice: Logger.Message?, metadata: Logger.Metadata)] = []
         for step in steps {
             switch step {
@@ -149,16 +149,19 @@ package actor LeaderLoop: Service {
             case .changeMembers(let change, let reason):
                 do {
                     _ = try await replica.changeMembership(change, in: term)
-                    logger.notice("\(controller).changed", metadata: ["reason": "\(reason)"])
+                    logger.notice("\(controller.name).changed", metadata: ["reason": "\(reason)"])
                 } catch {
-                    logger.debug("\(controller).unchanged", metadata: ["reason": "\(error)"])
+                    logger.debug("\(controller.name).unchanged", metadata: ["reason": "\(error)"])
                 }
             }
         }
         guard !proposals.isEmpty else { return }
-        for (proposal, outcome) in zip(proposals, try await replica.propose(proposals.map(\.command), in: term)) {
+        let outcomes = try await controller.propose(proposals.map(\.command), to: replica, in: term)
+        for (proposal, outcome) in zip(proposals, outcomes) {
             if let refusal = outcome.refusal {
-                if refusal.code != .stale { logger.info("\(controller).refused", metadata: ["reason": "\(refusal)"]) }
+                if refusal.code != .stale {
+                    logger.info("\(controller.name).refused", metadata: ["reason": "\(refusal)"])
+                }
             } else if let notice = proposal.notice {
                 logger.notice(notice, metadata: proposal.metadata)
             }

@@ -18,6 +18,6 @@ extension ClusterState {
     /// The records that a run of a schedule is copied from: the schedule, or the jobs of its workflow.
     package func templates(of schedule: JobRecord) -> [JobRecord] { jobTable.templates(of: schedule) }
 
-    /// What an agent that is alone proposes before it relies on the rules of version 10; nil when there is no need.
-    package var versionRaise: Command? { nodeTable.all.isEmpty && version < 10 ? .flow(.raiseVersion) : nil }
+    /// What a single node proposes before it relies on the rules of version 10; nil when there is no need.
+    package var versionRaise: Command? { setsOwnVersion && version < 10 ? .flow(.raiseVersion) : nil }
 }

@@ -78,12 +78,12 @@ extension ClusterState {
         job.account.map { access.securityContext(of: job.submitter, boundTo: $0) }
     }
 
-    /// Says so when no node allows the capabilities of a job; `labels` are those of an agent that is alone.
-    package func refusal(ofCapabilitiesOf job: JobSpecification, alone labels: [Label]) -> String? {
+    /// Says so when no node allows the capabilities of a job.
+    package func refusal(ofCapabilitiesOf job: JobSpecification) -> String? {
         let wanted = job.container.furtherCapabilities
-        guard !wanted.isEmpty else { return nil }
-        let offers = nodes.isEmpty ? [labels] : nodes.map(\.labels)
-        guard offers.allSatisfy({ job.container.capability(refusedBy: $0) != nil }) else { return nil }
+        guard !wanted.isEmpty, nodes.allSatisfy({ job.container.capability(refusedBy: $0.labels) != nil }) else {
+            return nil
+        }
         return "No node allows a job to add \(wanted.joined(separator: " and ")). Ask for less in `capabilities.add`, "
             + "or ask an administrator to extend `limits.capabilities` of an agent."
     }

@@ -5,15 +5,15 @@ extension ClusterState {
     /// Every node that is known, also those lost and left, by name.
     package var nodes: [NodeRecord] { nodeTable.all }
 
-    /// The state as plans want it of an agent that is alone: with its record.
-    ///
-    /// That of a cluster stays as it is.
-    package func including(_ lone: NodeRegistration) -> ClusterState {
-        guard nodeTable.all.isEmpty else { return self }
-        var copy = self
-        copy.nodeTable = NodeTable([NodeRecord(lone)], lastMember: lone.member)
-        _ = copy.bind(lone.node)
-        return copy
+    /// Whether no second node is known, not even one that is lost or has left.
+    package var isSingleNode: Bool { nodes.count <= 1 }
+
+    /// Whether it is a single node for which autoscaling starts no others.
+    package var isStandalone: Bool { isSingleNode && machines.classes.isEmpty }
+
+    /// Whether a single node that now has this name is known under another, by its record or by its jobs.
+    package func needsRename(to node: NodeID) -> Bool {
+        isSingleNode && nodeTable[node] == nil && (!nodes.isEmpty || jobs.contains { $0.namesNode(otherThan: node) })
     }
 
     /// The record of a node.
@@ -28,6 +28,7 @@ extension ClusterState {
     mutating func accept(_ command: NodeCommand) throws(Refusal) -> Acceptance {
         switch command {
         case .registerNode(let registration): try register(registration)
+        case .renameNode(let node, let time): try rename(to: node, at: time)
         case .nodeLeft(let departure): try nodeLeft(departure)
         case .nodeLost(let node, let reason, let time): try nodeLost(node, reason: reason, at: time)
         case .cordon(let node, let user, let time): try cordon(node, by: user, at: time)
@@ -49,6 +50,15 @@ extension ClusterState {
         var acceptance = Acceptance(changing: node)
         raiseVersion()
         if wasLost { jobTable.nodeReturned(node, at: registration.time, in: context, into: &acceptance) }
+        return acceptance
+    }
+
+    private mutating func rename(to node: NodeID, at time: Timestamp) throws(Refusal) -> Acceptance {
+        guard needsRename(to: node) else { throw Refusal(.stale, "Only a single node can take a new name.") }
+        var acceptance = Acceptance()
+        acceptance.changedNodes = nodes.map(\.node)
+        nodeTable = NodeTable(lastMember: nodeTable.lastMember)
+        jobTable.renameNode(to: node, at: time, in: context, into: &acceptance)
         return acceptance
     }
 

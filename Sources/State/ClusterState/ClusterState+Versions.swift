@@ -10,8 +10,18 @@ extension ClusterState {
 
     /// Who must be upgraded before something of this version is done; nil when nobody.
     package func objection(toVersion needed: Int) -> Refusal? {
-        nodeTable.all.isEmpty || needed <= version ? nil : upgradeNeeded(to: needed)
+        setsOwnVersion || needed <= version ? nil : upgradeNeeded(to: needed)
     }
+
+    /// Whether the version rises with the first command that needs it, as a single node has nobody to wait for.
+    ///
+    /// Earlier releases did so only without any record, and their logs must give the same state.
+    var setsOwnVersion: Bool { nodes.isEmpty || isSingleNode && version >= StateVersion.previous }
+
+    /// The version that a node of this release registers with.
+    ///
+    /// A registration raises the cluster's version, so a single node holds back: the last release can still join it.
+    package var versionToRegister: Int { isSingleNode ? max(version, StateVersion.previous) : Self.newestVersion }
 
     func upgradeNeeded(to needed: Int) -> Refusal {
         let older = nodes.filter { $0.state.isLive && $0.speaks < needed }

@@ -17,8 +17,8 @@ package struct ClusterState: Sendable, Equatable {
     ///
     /// The least that the live nodes know; it never falls. See `Command.requiredVersion`.
     package internal(set) var version = oldestVersion
-    /// The version whose files every agent reads: an agent that is alone has nobody to wait for.
-    package var versionOfFiles: Int { nodes.isEmpty ? Self.newestVersion : version }
+    /// The version whose files every agent reads.
+    package var versionOfFiles: Int { setsOwnVersion ? Self.newestVersion : version }
     var spentStamps = SpentStamps()
     var jobTable = JobTable()
     var nodeTable = NodeTable()
@@ -49,8 +49,8 @@ package struct ClusterState: Sendable, Equatable {
     /// Changes the state, or refuses to.
     package mutating func apply(_ command: Command) -> Outcome {
         let (before, required) = (version, command.requiredVersion)
-        // An agent alone is all nodes that there are; from here on no older one can join.
-        if nodeTable.all.isEmpty, required >= 4 { version = max(version, required) }
+        // From here on no older agent can join.
+        if setsOwnVersion, required >= 4 { version = max(version, required) }
         // Logs hold such commands from leaders that did not ask for an objection first.
         guard required <= version else { return .refused(upgradeNeeded(to: required)) }
         do throws(Refusal) {

@@ -35,6 +35,25 @@ extension JobTable {
         }
     }
 
+    /// Makes every job and checkpoint of a single node belong to its new name.
+    package mutating func renameNode(
+        to node: NodeID,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
+        for job in jobs where job.namesNode(otherThan: node) {
+            var change = JobChange(job, at: time, in: cluster)
+            if job.node != nil { change.record.node = node }
+            change.record.assignment?.node = node
+            for index in job.catalog.indices {
+                change.record.catalog[index].node = node
+                if !job.catalog[index].holders.isEmpty { change.record.catalog[index].copies?.holders = [node] }
+            }
+            take(change, into: &acceptance)
+        }
+    }
+
     /// Refuses a departure that would take containers, or work that is nowhere else, with it.
     package func requireHarmless(_ departure: NodeDeparture, in cluster: JobContext) throws(Refusal) {
         let node = departure.node
@@ -209,6 +228,11 @@ extension JobTable {
 }
 
 extension JobRecord {
+    /// Whether it ran, is assigned or has a checkpoint on another node than this.
+    package func namesNode(otherThan other: NodeID) -> Bool {
+        ([node, assignedNode].compactMap(\.self) + catalog.flatMap(\.holders)).contains { $0 != other }
+    }
+
     /// Whether it has not begun, and has a deadline of its own that nobody has judged.
     package var awaitsAdmission: Bool {
         guard admission?.verdict == .bestEffort, admission?.deadline == nil, onlyWaits, !isTask else { return false }

@@ -5,6 +5,8 @@ import StateCore
 package enum NodeCommand: SubsystemCommand {
     /// Says who a node is and what it has; repeating it changes nothing.
     case registerNode(NodeRegistration)
+    /// Gives the jobs and checkpoints of a single node to its new name, under which it registers next; version 10.
+    case renameNode(to: NodeID, time: Timestamp)
     /// A node goes for good.
     case nodeLeft(NodeDeparture)
     /// A node has not answered for so long that nothing of the cluster can run there any more.
@@ -21,11 +23,12 @@ package enum NodeCommand: SubsystemCommand {
 
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case registerNode, nodeLeft, nodeLost, cordon, drain, undrain
+        case registerNode, nodeLeft, nodeLost, cordon, drain, undrain, renameNode
     }
 
     package var requiredVersion: Int {
         switch self {
+        case .renameNode: 10
         case .registerNode(let registration) where registration.gpus != nil: 9
         case .registerNode(let registration) where registration.platform != nil: 6
         case .registerNode(let registration) where registration.network != nil: 5
@@ -47,6 +50,7 @@ package enum NodeCommand: SubsystemCommand {
             time
         case .registerNode(let registration): registration.time
         case .nodeLeft(let departure): departure.time
+        case .renameNode(_, let time): time
         }
     }
 }

@@ -25,7 +25,16 @@ extension NodeRecord {
         .init(key: diskKey, value: disk.documentText)
     }
 
+    /// Of an agent that runs at most so many containers at once.
+    package static func label(containerLimit: Int) -> Label {
+        .init(key: containersKey, value: "\(containerLimit)")
+    }
+
     private static let (renewalKey, diskKey) = ("godwit-renewal", "godwit-disk-size")
+    private static let containersKey = "godwit-containers"
+
+    /// How many containers it runs at once; the default of `limits.containers` when it did not say.
+    package var containerLimit: Int { label(Self.containersKey).flatMap { Int($0) } ?? 1000 }
 
     /// What of its disk jobs may be promised; nil when it did not say.
     package var disk: ByteCount? { label(Self.diskKey).flatMap { try? ByteCount(text: $0) } }

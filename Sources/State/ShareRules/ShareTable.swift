@@ -9,7 +9,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
     package private(set) var queues: [JobQueue] = []
     /// By name; those that are over stay until they are pruned.
     package private(set) var reservations: [Reservation] = []
-    /// By the node's name; not in its record, since an agent that is alone has none.
+    /// By the node's name; they outlast its record.
     private var labels: [String: [Label]] = [:]
 
     /// Nothing is set.

@@ -4,6 +4,8 @@ package import ClusterModel
 package enum StateVersion {
     /// The newest that this program knows.
     package static let newest = 10
+    /// That of the last release, whose agents can still join a single node.
+    package static let previous = 9
     /// What every node of a cluster knows: before it, a cluster had one node.
     package static let oldest = 2
 }

@@ -30,7 +30,7 @@ extension AgentProgram {
         var settings = AssemblySettings(
             facts: facts,
             seeds: configuration.cluster.join,
-            controller: try nodeSettings(configuration, facts, devices: devices, network: network)
+            controller: try nodeSettings(configuration, devices: devices, network: network)
         )
         settings.snapshotInterval = configuration.limits.snapshotEntries
         settings.limits.liveJobs = configuration.limits.jobs
@@ -52,7 +52,6 @@ extension AgentProgram {
 
     static func nodeSettings(
         _ configuration: AgentConfiguration,
-        _ facts: OwnNode,
         devices: [DeviceSample],
         network: NodeNetwork?
     ) throws -> NodeControllerSettings {
@@ -75,13 +74,7 @@ extension AgentProgram {
         settings.policyMemory = PolicyMemory(path: configuration.folders.runtime + "/policy.json")
         settings.startsContainers = configuration.limits.schedulesJobs
         settings.network = network
-        (settings.site, settings.role) = (facts.site, facts.role)
-        settings.labels = NodeOffer.labels(
-            isIssuer: !configuration.identity.issuer.isEmpty,
-            mayVote: configuration.cluster.voter == .auto
-        )
         settings.allowedCapabilities = configuration.limits.capabilities
-        settings.labels += LinuxCapability.labels(allowing: settings.allowedCapabilities)
         let disk = StateDisk(folder: configuration.folders.state)
         settings.disk = configuration.limits.disk > .zero ? configuration.limits.disk : disk.room
         settings.diskProblem = { disk.problem() }

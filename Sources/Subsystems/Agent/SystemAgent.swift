@@ -75,6 +75,7 @@ struct SystemAgent: Sendable {
             output: host,
             images: images,
             link: peers,
+            address: try AgentProgram.advertisedAddress(configuration, port: configuration.listen.port),
             signer: tls.server,
             lease: LeaseFile(configuration),
             monitor: monitor,

@@ -98,7 +98,7 @@ package struct CertificateIssuer: Sendable {
 
     /// Why a node's certificate is not renewed; nil when it is.
     ///
-    /// `record` is the node as the cluster knows it; only an agent alone, which renews its own, has none.
+    /// `record` is the node as the cluster knows it; a single agent that could not register yet has none.
     static func objection(
         to identity: PeerIdentity,
         _ certificate: CertificateSummary,

@@ -55,8 +55,11 @@ extension ClusterNode: PeerDelegate {
         }
         // A newcomer's silence counts from now, not from the beginning of the reign: over a long line it asks late.
         if await replica.state.node(node)?.state.isLive != true { _ = await leadership.renew(node) }
-        // Until the first other node comes, an agent alone needs no list of nodes.
-        try await enlist()
+        // The newcomer needs this node's record, which a full disk may have kept back.
+        if await replica.state.node(facts.node) == nil { await register() }
+        guard await replica.state.node(facts.node) != nil else {
+            throw RPCFailure(.unavailable, "this agent has not registered yet; try again")
+        }
         try await accepted(
             .node(
                 .registerNode(
@@ -79,6 +82,8 @@ extension ClusterNode: PeerDelegate {
                 )
             )
         )
+        // No longer a single node, this one now says which version it knows.
+        await register()
         directory.learn(node, member: request.member, address: request.address, from: .joined)
         view.withLock { $0.isTakingIn = true }
         defer { view.withLock { $0.isTakingIn = false } }

@@ -204,7 +204,9 @@ package final class ClusterNode: CallRouting, Service {
         await repeatUntilShutdown(every: fence.configuration.period, unless: replica.idleBackoff) {
             let isPausing = await self.look()
             await self.registerInBackground()
-            return await self.replica.state.nodes.isEmpty ? .cluster : isPausing ? .jobs : nil
+            // A single node renews no lease; with a full disk it has to say soon that there is room again.
+            if await self.replica.state.isSingleNode, self.offer.hasRoom() { return .cluster }
+            return isPausing ? .jobs : nil
         }
         inboxEntry.finish()
     }
@@ -325,21 +327,23 @@ package final class ClusterNode: CallRouting, Service {
         }
     }
 
-    /// Gives an agent that is alone the record of a node, as the first one that joins would; only a leader may ask.
-    package func enlist() async throws {
-        let state = await replica.state
-        guard state.node(facts.node) == nil else { return }
-        let command = Command.node(.registerNode(registration(isReady: true, version: state.version)))
-        if let refusal = try await replica.propose(command).refusal { throw RPCFailure(refusal) }
+    /// Registers an agent that is the whole cluster before it listens; a write that fails is repeated by ``run()``.
+    ///
+    /// - Parameter expected: where it is going to listen; a port that the kernel chooses is registered later.
+    package func registerAlone(at expected: PeerAddress) async {
+        view.withLock { $0.address = expected }
+        await register()
+        view.withLock { $0.address = nil }
     }
 
     /// What this node has, when the cluster does not know it so: after a join, a move, or having been declared lost.
     private func dueRegistration() async -> NodeRegistration? {
         guard fence.mayRun else { return nil }
         let state = await replica.state
-        let wanted = registration(isReady: true, version: state.version)
+        let wanted = registration(in: state)
         if let record = state.node(facts.node), record.state == .active, record.member == wanted.member,
-            record.address == wanted.address, record.vcpus == wanted.vcpus, record.memory == wanted.memory,
+            record.address == wanted.address, record.site == wanted.site, record.role == wanted.role,
+            record.vcpus == wanted.vcpus, record.memory == wanted.memory,
             record.deviceCount == wanted.deviceCount, record.version == wanted.version, record.speaks == wanted.speaks,
             record.takesJobs == wanted.takesJobs, record.labels == wanted.labels, record.gpus == wanted.gpus,
             record.network == wanted.network ?? state.network.offer(of: facts.node), record.platform == wanted.platform
@@ -348,13 +352,16 @@ package final class ClusterNode: CallRouting, Service {
         }
         // A node that left does not come back as the same member: the agent ends.
         if let record = state.node(facts.node), record.state == .left, record.member == wanted.member { return nil }
-        return state.nodes.isEmpty ? nil : wanted
+        return wanted
     }
 
-    private func register() async {
+    /// Brings this node's record up to date.
+    func register() async {
         guard let wanted = await dueRegistration() else { return }
         do {
-            if let refusal = try await replica.propose(.node(.registerNode(wanted))).refusal {
+            let isRenamed = await replica.state.needsRename(to: facts.node)
+            let rename: [Command] = isRenamed ? [.node(.renameNode(to: facts.node, time: now()))] : []
+            if let refusal = try await replica.propose(rename + [.node(.registerNode(wanted))]).last?.refusal {
                 logger.error("node.registration.refused", metadata: ["reason": "\(refusal)"])
             }
         } catch {
@@ -362,8 +369,8 @@ package final class ClusterNode: CallRouting, Service {
         }
     }
 
-    /// `version` is that of the cluster: what its oldest member could not read is left out until that is upgraded.
-    func registration(isReady: Bool, version: Int) -> NodeRegistration {
+    /// What the cluster's oldest member could not read is left out until that is upgraded.
+    private func registration(in state: ClusterState) -> NodeRegistration {
         var registration = NodeRegistration(
             node: facts.node,
             member: replica.member.rawValue,
@@ -377,11 +384,11 @@ package final class ClusterNode: CallRouting, Service {
             network: offer.network,
             platform: offer.platform,
             labels: offer.labels,
-            isReady: isReady,
+            speaks: state.versionToRegister,
             time: now()
         )
         registration.gpus = offer.gpus
-        return registration.reduced(to: version)
+        return registration.reduced(to: state.versionOfFiles)
     }
 
     // MARK: Where a call belongs

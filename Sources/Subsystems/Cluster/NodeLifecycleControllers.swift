@@ -1,13 +1,13 @@
 import SubsystemCore
 import ClusterState
 
-/// Tells the audit once in a reign who leads; an agent alone always does, and says nothing.
+/// Tells the audit log once per term who leads, unless there is only one node.
 struct AnnouncementController: LeaderController {
     let name = "leader.announcement"
     private var isTold = false
 
     mutating func steps(_ view: LeaderView) -> [LeaderStep] {
-        guard !isTold, !view.state.nodes.isEmpty else { return [] }
+        guard !isTold, !view.state.isSingleNode else { return [] }
         isTold = true
         let sentence = "Node \(view.node) leads the cluster."
         return [.propose(.trust(.auditEntry(by: "node:\(view.node)", what: sentence, time: view.now)))]

@@ -209,11 +209,10 @@ extension Subsystem {
 
     /// Manages accounts, queues, reservations and node labels.
     package static func shares(
-        on node: OwnNode,
         replica: Replica,
         controller: NodeController,
         now: @escaping @Sendable () -> Timestamp
     ) -> Subsystem {
-        Subsystem("shares", routes: ShareHandler(node: node, replica: replica, controller: controller, now: now).routes)
+        Subsystem("shares", routes: ShareHandler(replica: replica, controller: controller, now: now).routes)
     }
 }

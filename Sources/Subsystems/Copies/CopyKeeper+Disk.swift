@@ -31,7 +31,7 @@ extension CopyKeeper {
         let isFull = await images.isNearlyFull()
         full.withLock { $0 = isFull }
         let state = await replica.state
-        guard !state.nodes.isEmpty, await images.absence() == nil else { return }
+        guard state.keepsCopies, await images.absence() == nil else { return }
         let here = Set(stored.map { Key(job: $0.job, generation: $0.generation) })
         scrub.follow(here.map { "\($0.job)/\($0.generation)" }, now: .now)
         await deleteStrays(here, state)

@@ -52,7 +52,7 @@ package final class FileService: Service {
             var (nextCollection, watch) = (ContinuousClock.now + .seconds(60), UploadWatch())
             while (try? await replica.idleBackoff.wait(.seconds(2), minding: .jobs)) != nil {
                 let (state, isDue) = (await replica.state, nextCollection <= .now)
-                let votes = await replica.votes(node) || state.nodes.isEmpty
+                let votes = await replica.votes(node) || state.isSingleNode
                 // Starting over also finds a file that was deleted from the store.
                 if isDue || !votes { watch = UploadWatch() }
                 if votes { watch.retry(await copyUploads(of: watch.jobsToCheck(in: state, now: .now)), now: .now) }

@@ -19,7 +19,8 @@ struct KeyringController: LeaderController {
     private let revocationDelay: Duration = .seconds(3)
 
     func steps(_ view: LeaderView) throws -> [LeaderStep] {
-        guard !view.state.nodes.isEmpty,
+        // Without a keyring no gossip runs, and a single node needs none.
+        guard !view.state.isSingleNode || view.state.keyring != nil,
             let keyring = try next(view.state.keyring, view.state.revocations, now: view.now, secret: view.secret)
         else { return [] }
         let version = (view.state.keyring?.version ?? 0) + 1

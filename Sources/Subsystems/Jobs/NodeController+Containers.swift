@@ -165,8 +165,7 @@ extension NodeController {
         await noteLateEnd(of: key.job)
         await discard(key)
         await decideNow()
-        // Those that were given to this node before its room was free would wait for the next pass.
-        await reconcile([key.job] + newestState.activeJobs(on: node).filter { $0.state == .queued }.map(\.id))
+        await reconcile([key.job])
     }
 
     /// Deletes what is left of a container that has ended.

@@ -5,15 +5,64 @@ import Replication
 
 // Giving jobs their room on this node, and saying why there is none.
 extension NodeController {
+    /// Proposes commands, and begins in the same write the jobs that they assign to this node.
+    ///
+    /// A job that has no room here yet is only assigned, and begins when it has.
+    ///
+    /// - Returns: the outcomes of `commands`.
+    package func proposeAndBegin(_ commands: [Command], in term: Term? = nil) async throws -> [Outcome] {
+        let state = await newestState
+        var submitted: [JobID: JobSpecification] = [:]
+        var (batch, positions, begun) = ([Command](), [Int](), [JobID]())
+        for command in commands {
+            positions.append(batch.count)
+            batch.append(command)
+            if case .job(.submit(let submission)) = command { submitted[submission.id] = submission.specification }
+            guard case .job(.assign(let job, node, _, let time)) = command, mayBegin, !isStopping,
+                operations[job] == nil, containers[job] == nil
+            else { continue }
+            let record = state.job(job) ?? state.unborn(job)
+            guard let specification = record?.specification ?? submitted[job], record?.state ?? .queued == .queued,
+                claimRoom(
+                    for: job,
+                    specification,
+                    memoryLimit: record.map(\.memoryLimit) ?? specification.resources.memory
+                ) == nil
+            else { continue }
+            // Keeps the claim while the record does not show the start yet.
+            operations[job] = Operation(kind: .report)
+            batch.append(beginning(job, specification, at: time))
+            begun.append(job)
+        }
+        defer {
+            for job in begun { operations[job] = nil }
+            // Starts them, or frees their room. Detached, so that nothing of it is attributed to the submitter.
+            if !begun.isEmpty { Task.detached(name: "job.begin") { [begun] in await self.reconcile(begun) } }
+        }
+        let outcomes = try await replica.propose(batch, in: term)
+        return positions.map { outcomes[$0] }
+    }
+
+    /// Begins the jobs that were assigned to this node before their room was free.
+    func beginAssigned(_ state: ClusterState) {
+        guard state.jobCount(in: .queued) > 0 else { return }
+        for record in state.jobs(in: .on(node)) where record.state == .queued {
+            if operations[record.id] == nil, containers[record.id] == nil { beginIfRoom(record, state) }
+        }
+    }
+
     /// Begins a queued job when the node has room for it, and says why it waits when not.
     ///
     /// What has been said already is not said again: each pass comes by here, and the end of each operation begins one.
     func beginIfRoom(_ record: JobRecord, _ state: ClusterState) {
-        guard mayBegin, !record.isOnHold, speaks(of: record, state) else { return }
+        guard mayBegin, !record.isOnHold, record.assignedNode == node else { return }
         let moment = now()
         if let notBefore = record.notBefore, moment < notBefore { return }
         if let obstacle = obstacle(toBeginning: record, state) {
-            return tell(record, waitsFor: obstacle)
+            // The room of a container that has ended is free in a moment, which is not worth a write.
+            let isFreeSoon = containers.contains { $1.exit != nil && state.job($0)?.state.mayHaveContainer != true }
+            if !isFreeSoon { tell(record, waitsFor: obstacle) }
+            return
         }
         claim(record.id, record.specification, memoryLimit: record.memoryLimit)
         operate(.report, on: record.id) { [self] in
@@ -35,31 +84,29 @@ extension NodeController {
 
     /// Why a queued job does not begin now; nil when it does.
     func obstacle(toBeginning record: JobRecord, _ state: ClusterState) -> String? {
-        if state.nodes.isEmpty, let obstacle = constraintObstacle(record.specification, state) { return obstacle }
         if let obstacle = roomObstacle(record.specification, memoryLimit: record.memoryLimit) { return obstacle }
         // Who has which address is known where the job begins; asked here for the words.
-        guard state.nodes.isEmpty || record.assignedNode == node else { return nil }
         return state.addressObstacle(to: record, on: settings.network ?? state.network.offer(of: node)).map {
             "Waits for an address: \($0)."
         }
     }
 
     /// What begins a job on this node.
-    package nonisolated func beginning(_ job: JobID, _ specification: JobSpecification, at time: Timestamp) -> Command {
+    private func beginning(_ job: JobID, _ specification: JobSpecification, at time: Timestamp) -> Command {
         .job(.begin(job: job, node: node, time: time, network: specification.network == nil ? nil : settings.network))
     }
 
     /// Promises a job what it asks for, or says why that cannot be.
     ///
     /// The promise is made before anything is written, so that two jobs that come at once do not get the same room.
-    package func claimRoom(for job: JobID, _ specification: JobSpecification, memoryLimit: ByteCount?) -> String? {
+    func claimRoom(for job: JobID, _ specification: JobSpecification, memoryLimit: ByteCount?) -> String? {
         if let obstacle = roomObstacle(specification, memoryLimit: memoryLimit) { return obstacle }
         claim(job, specification, memoryLimit: memoryLimit)
         return nil
     }
 
     /// Takes a promise back that was made for a job that was not accepted.
-    package func releaseRoom(of job: JobID) { claims[job] = nil }
+    private func releaseRoom(of job: JobID) { claims[job] = nil }
 
     @discardableResult
     func claim(_ job: JobID, _ specification: JobSpecification, memoryLimit: ByteCount?) -> Claim {
@@ -73,7 +120,7 @@ extension NodeController {
     }
 
     /// Why a job cannot begin now; nil when it can.
-    package func roomObstacle(_ specification: JobSpecification, memoryLimit: ByteCount?) -> String? {
+    private func roomObstacle(_ specification: JobSpecification, memoryLimit: ByteCount?) -> String? {
         guard settings.startsContainers else {
             return "Waits: this node starts no containers (limits.schedulesJobs), and there is no other."
         }
@@ -102,8 +149,10 @@ extension NodeController {
         return nil
     }
 
-    /// Why a job can never run on this node; nil when it can.
+    /// Why a job can never run on a standalone agent; nil when it can, and in a cluster, where it waits for a node.
     package func impossibility(_ specification: JobSpecification) async -> String? {
+        let state = await newestState
+        guard state.isStandalone else { return nil }
         if let memory = specification.resources.memory, memory > settings.memory {
             return "it asks for \(memory) of memory, and the node has \(settings.memory) for jobs; ask for less"
         }
@@ -119,8 +168,7 @@ extension NodeController {
                 + "`godwit node show` lists them"
         }
         if let network = specification.network {
-            let routed = await newestState.network.offer(of: node)
-            guard let offered = settings.network ?? routed else {
+            guard let offered = settings.network ?? state.network.offer(of: node) else {
                 return
                     "it asks for an address of its own, and the node has no bridge for that; run `godwit network enable`, "
                     + "or set network.bridge and network.subnet"

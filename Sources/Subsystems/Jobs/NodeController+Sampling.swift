@@ -146,7 +146,7 @@ extension NodeController {
     /// The live jobs that this node looks at by the clock: its own, and the first of those that no node has.
     func jobsOfConcern(_ state: ClusterState) -> [JobRecord] {
         let own = state.activeJobs(on: node)
-        let others = Self.unplacedGroups(state).flatMap { state.jobs(in: $0).prefix(Self.waitingLimit) }
+        let others = Self.unplacedGroups.flatMap { state.jobs(in: $0).prefix(Self.waitingLimit) }
         // Each group is in order, and records are dear to move.
         guard !others.isEmpty else { return own }
         var seen: Set<JobID> = []
@@ -154,9 +154,7 @@ extension NodeController {
     }
 
     /// Where the jobs are that no node has and that every node looks at.
-    static func unplacedGroups(_ state: ClusterState) -> [JobGroup] {
-        state.nodes.isEmpty ? [.interrupted, .waitingDeadline, .waiting] : [.interrupted, .waitingDeadline]
-    }
+    static let unplacedGroups: [JobGroup] = [.interrupted, .waitingDeadline]
 
     private static let waitingLimit = 256
 
@@ -188,7 +186,7 @@ extension NodeController {
             updateRuntimeStatus(record, allocation)
             let isNew = abs(allocation.allocation.rawValue - record.allocation.rawValue) >= 0.05
             // That a deadline has passed is told once, whoever sees it first.
-            let isOwn = speaks(of: record, state)
+            let isOwn = speaks(of: record)
             let decisions = allocation.decisions.filter { isOwn || $0.kind == .deadlineMissed }
             for decision in decisions {
                 policyKept = nil

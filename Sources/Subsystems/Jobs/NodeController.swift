@@ -6,7 +6,6 @@ import CoreMetrics
 import ImageStore
 package import Logging
 import Metrics
-import Placement
 package import QoS
 package import Replication
 import ResourceSamples
@@ -50,8 +49,6 @@ package actor NodeController {
 
     /// When waiting jobs will start.
     package nonisolated let estimator: StartEstimator
-    /// The order of the jobs of an agent that is alone.
-    var scheduler: Scheduler?
     var qos: QoSController
     /// `QoS.JobView.width` of jobs that the policy has not seen yet.
     var widths: [JobID: VCPUCount] = [:]
@@ -141,7 +138,7 @@ package actor NodeController {
         (self.link, self.endpoint) = (link, endpoint)
         self.qos = settings.policyMemory.recall(with: qos) ?? QoSController(configuration: qos)
         subscription = hub.subscribe()
-        estimator = StartEstimator(node: node, replica: replica, hub: hub, settings: settings, now: now)
+        estimator = StartEstimator(replica: replica, hub: hub, now: now)
         self.metrics = metrics
         self.settings = settings
         self.fence = fence
@@ -195,7 +192,7 @@ package actor NodeController {
     private func isIdle() async -> Bool {
         guard containers.isEmpty, operations.isEmpty else { return false }
         let state = await newestState
-        return ([.on(node)] + Self.unplacedGroups(state)).allSatisfy { state.count(of: $0) == 0 }
+        return ([.on(node)] + Self.unplacedGroups).allSatisfy { state.count(of: $0) == 0 }
     }
 
     /// Enforces the lease and the time limits.
@@ -222,6 +219,7 @@ package actor NodeController {
     /// Looks at jobs and does what is to be done for each, unless something is being done for it already.
     func reconcile(_ jobs: [JobID]) async {
         let state = await newestState
+        let claimCount = claims.count
         for job in jobs {
             guard !isStopping else { return }
             let record = state.job(job)
@@ -254,7 +252,7 @@ package actor NodeController {
             if containers[job] == nil, !record.state.mayHaveContainer { claims[job] = nil }
             carryOut(record, state)
         }
-        beginInOrder(state)
+        if claims.count < claimCount { beginAssigned(state) }
         collecting.continuation.yield()
     }
 
@@ -270,8 +268,8 @@ package actor NodeController {
     /// Whether it is for this node to say how things are with a job.
     ///
     /// One that waits without a node is the leader's to speak of: each node would know another reason.
-    func speaks(of record: JobRecord, _ state: ClusterState) -> Bool {
-        state.nodes.isEmpty || record.state.mayHaveContainer || record.assignedNode == node
+    func speaks(of record: JobRecord) -> Bool {
+        record.state.mayHaveContainer || record.assignedNode == node
     }
 
     private func carryOut(_ record: JobRecord, _ state: ClusterState) {
@@ -299,7 +297,7 @@ package actor NodeController {
         case .wait:
             if let status {
                 if status.exit == nil { end(status.key, grace: .zero) }
-            } else if !state.nodes.isEmpty {
+            } else {
                 beginIfRoom(record, state)
             }
         case .start(let incarnation):

@@ -39,11 +39,6 @@ package struct NodeControllerSettings: Sendable {
     package var processorTimes: @Sendable () -> ProcessorTimes? = { nil }
     /// Jobs that may have a container at once.
     package var containerLimit = 1000
-    /// Where the node is and what it is for, which constraints of jobs may ask for.
-    package var site = SiteID(rawValue: "")
-    package var role = NodeRole.worker
-    /// What it is called by, beside its name.
-    package var labels: [Label] = []
     /// Checkpoints that may be taken at once.
     package var checkpointLimit = 2
     /// Whether jobs that give no interval get one by what checkpoints cost.

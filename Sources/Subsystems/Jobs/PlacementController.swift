@@ -2,9 +2,10 @@ import SubsystemCore
 import JobModel
 import ClusterState
 import Placement
+import Replication
 import Synchronization
 
-/// Gives queued jobs to nodes; an agent alone starts its own.
+/// Assigns queued jobs to nodes.
 struct PlacementController: LeaderController {
     /// Changed in place, because a duty is copied for each look.
     ///
@@ -15,12 +16,16 @@ struct PlacementController: LeaderController {
     }
 
     let name = "job.placement"
+    /// The leader's own node, whose jobs begin in the write that assigns them.
+    private let controller: NodeController
     private var memory: Memory?
 
-    func isConcerned(by jobs: [JobID], in state: ClusterState) -> Bool { !state.nodes.isEmpty }
+    init(controller: NodeController) { self.controller = controller }
+
+    func isConcerned(by jobs: [JobID], in state: ClusterState) -> Bool { state.jobCount(in: .queued) > 0 }
 
     mutating func steps(_ view: LeaderView) -> [LeaderStep] {
-        guard !view.state.nodes.isEmpty, view.state.jobCount(in: .queued) > 0 else { return [] }
+        guard view.state.jobCount(in: .queued) > 0 else { return [] }
         let memory = memory ?? Memory()
         self.memory = memory
         return memory.scheduler.withLock {
@@ -28,16 +33,18 @@ struct PlacementController: LeaderController {
             return $0.plan()
         }.map { .propose($0) }
     }
+
+    func propose(_ commands: [Command], to replica: Replica, in term: Term) async throws -> [Outcome] {
+        try await controller.proposeAndBegin(commands, in: term)
+    }
 }
 
 /// Clears reserved room, by `ReservationPlan`.
 struct ReservationController: LeaderController {
     let name = "reservation.clear"
-    let settings: NodeControllerSettings
 
     func steps(_ view: LeaderView) -> [LeaderStep] {
         guard !view.state.shares.reservations.isEmpty else { return [] }
-        let state = view.state.including(settings.registration(of: view.node, in: view.state))
-        return ReservationPlan.commands(state, suspects: view.doubted, now: view.now).map { .propose($0) }
+        return ReservationPlan.commands(view.state, suspects: view.doubted, now: view.now).map { .propose($0) }
     }
 }

@@ -15,10 +15,8 @@ package actor StartEstimator: Service {
     /// Up to so many waiting jobs a forecast costs too little to be kept.
     private static let shortLine = 200
 
-    private let node: NodeID
     private let replica: Replica
     private let hub: ChangeHub
-    private let settings: NodeControllerSettings
     private let now: @Sendable () -> Timestamp
     private var scheduler = Scheduler()
     private var suspects: Set<NodeID> = []
@@ -30,14 +28,8 @@ package actor StartEstimator: Service {
     /// Until when the rehearsals for submissions have used up their twentieth of the time.
     private var spentUntil = ContinuousClock.now
 
-    init(
-        node: NodeID,
-        replica: Replica,
-        hub: ChangeHub,
-        settings: NodeControllerSettings,
-        now: @escaping @Sendable () -> Timestamp
-    ) {
-        (self.node, self.replica, self.hub, self.settings, self.now) = (node, replica, hub, settings, now)
+    init(replica: Replica, hub: ChangeHub, now: @escaping @Sendable () -> Timestamp) {
+        (self.replica, self.hub, self.now) = (replica, hub, now)
     }
 
     /// Keeps a forecast ready while this member leads and jobs wait.
@@ -146,7 +138,7 @@ package actor StartEstimator: Service {
 
     private func look() async {
         let state = await replica.state
-        scheduler.look(at: state, suspects: suspects, lone: settings.lone(node, in: state), now: now())
+        scheduler.look(at: state, suspects: suspects, now: now())
     }
 
     private func refresh(after age: Duration) async {

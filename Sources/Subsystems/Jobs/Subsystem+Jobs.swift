@@ -6,7 +6,7 @@ extension Subsystem {
     package static func jobs(controller: NodeController) -> Subsystem {
         Subsystem(
             "jobs",
-            controllers: [PlacementController(), ReservationController(settings: controller.settings)],
+            controllers: [PlacementController(controller: controller), ReservationController()],
             services: [ControllerService(controller: controller), controller.estimator]
         )
     }

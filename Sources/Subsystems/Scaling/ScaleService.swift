@@ -13,7 +13,6 @@ import Transport
 struct ScaleService: Sendable {
     let means: ScalingMeans
     let endpoint: ScalingEndpoint
-    let enlist: @Sendable () async throws -> Void
 
     func show(_ request: WireScaleShowRequest, _ call: RPCCall) async throws -> WireScaleReply {
         let state = await means.replica.state
@@ -32,7 +31,6 @@ struct ScaleService: Sendable {
     func set(_ request: WireScaleSetRequest, _ call: RPCCall) async throws -> WireScaleReply {
         let (name, user) = (request.settings.name, UserID(rawValue: call.peer.commonName))
         if request.remove { return try await change(.removeClass(name, by: user, time: means.now()), call) }
-        try await enlist()
         let state = await means.replica.state
         let old = state.machines.settings(name)
         var new = try (old ?? ClassSettings(name: name, site: means.facts.site)).changed(by: request)

@@ -41,14 +41,10 @@ package struct ScalingMeans: Sendable {
 extension Subsystem {
     /// Starts and stops machines.
     ///
-    /// `notice` says whether this agent's own machine is taken back; `enlist` gives an agent that is alone its record.
-    package static func scaling(
-        _ means: ScalingMeans,
-        notice: (@Sendable () async throws -> Bool)?,
-        enlist: @escaping @Sendable () async throws -> Void
-    ) -> Subsystem {
+    /// `notice` says whether this agent's own machine is taken back.
+    package static func scaling(_ means: ScalingMeans, notice: (@Sendable () async throws -> Bool)?) -> Subsystem {
         let (endpoint, certifier, calls) = (ScalingEndpoint(), Certifier(means), ProviderCalls(means))
-        let control = ScaleService(means: means, endpoint: endpoint, enlist: enlist)
+        let control = ScaleService(means: means, endpoint: endpoint)
         let errands = ProviderOperationService(means, endpoint: endpoint)
         return Subsystem(
             "scaling",

@@ -15,9 +15,9 @@ extension SiteService {
     /// Short enough for an agent that asks this one for its problems.
     private static let patience = Duration.seconds(1)
 
-    /// An agent alone has no list of nodes.
     private func stations() async -> [Station] {
         let members = await replica.state.nodes.filter { $0.state != .left }.map(Station.init)
+        // A full disk can keep a single node from registering.
         return members.isEmpty ? [own] : members
     }
 

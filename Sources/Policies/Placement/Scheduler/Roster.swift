@@ -26,9 +26,6 @@ struct Roster: Sendable {
         var checkpoint: [String]?
     }
 
-    /// Jobs that a node is given at once: the default of `limits.containers`.
-    private static let containerLimit = 1000
-
     private(set) var records: [NodeRecord] = []
     private(set) var suspects: Set<NodeID> = []
     private(set) var mostVCPUs = 1.0
@@ -45,7 +42,6 @@ struct Roster: Sendable {
     private var partNumbers: [Part: Int] = [:]
     private var pools: [Wish: (number: Int, job: PlacementCandidate)] = [:]
     private var shares = ShareTable()
-    private var isLone = false
 
     /// Behind a reference, because a candidate is large.
     private final class Guest: Sendable {
@@ -57,11 +53,10 @@ struct Roster: Sendable {
         _ nodes: [NodeRecord],
         suspects: Set<NodeID>,
         shares: ShareTable,
-        lone: Scheduler.Lone?,
         line: inout Line,
         now: Timestamp
     ) {
-        (records, self.suspects, self.shares, isLone) = (nodes, suspects, shares, lone != nil)
+        (records, self.suspects, self.shares) = (nodes, suspects, shares)
         self.shares.prune(at: now)
         (present, line.capacity) = ([], Room())
         mostVCPUs = max(0.01, nodes.map(\.vcpus.rawValue).max() ?? 1)
@@ -78,7 +73,7 @@ struct Roster: Sendable {
             views[number] = view
             present.append(number)
             var all = Room(record.amounts)
-            all.jobs = Int64(lone?.containerLimit ?? Self.containerLimit)
+            all.jobs = Int64(record.containerLimit)
             if record.state.isLive { line.capacity += all }
             setParts(of: number, all, line: &line, now: now)
         }
@@ -149,8 +144,6 @@ struct Roster: Sendable {
         guard wish.queue.flatMap(shares.queue)?.isStopped != true else { return [] }
         return present.filter { view in
             guard views[view].record.deviceCount >= wish.gpus else { return false }
-            // An agent alone has what its checkpoints and addresses need, or says itself what is missing.
-            if isLone { return UnschedulableReason.constraint(of: job.specification, on: views[view].record) == nil }
             switch UnschedulableReason.first(to: job, on: views[view]) {
             case nil, .memory, .devices, .addresses: return views[view].means.isOpen
             case .disk(_, let total, let wanted): return wanted <= total && views[view].means.isOpen

@@ -52,13 +52,6 @@ extension Scheduler {
         return commands
     }
 
-    /// Lets an agent alone begin the jobs whose turn it is; `begin` says whether it could.
-    ///
-    /// - Returns: jobs that wait, where the reason may be news.
-    package mutating func planAlone(begin: (JobRecord) -> Bool) -> [(record: JobRecord, reason: String)] {
-        reasons(pass(limit: .max, accepts: begin).booked)
-    }
-
     mutating func pass(
         limit: Int,
         accepts: (JobRecord) -> Bool = { _ in true }
@@ -109,12 +102,9 @@ extension Scheduler {
         beside booked: [Pass.Booked],
         budget: inout Int
     ) -> Start? {
-        let alone = lone.map { Start(job: record.id, node: $0.registration.node, reason: "") }
-        if let alone, record.heldAllocation == nil { return alone }
         let (job, offered) = (PlacementCandidate(record, now: now), offer.nodes.map { roster.parts[$0].view })
         roster.refresh(job.spread == .sites ? roster.present : offered, for: job, state, now: now)
         let views = job.pinned == nil ? offered : offered.filter { !isInTheWayOfPromises(job, on: $0, booked) }
-        if let alone { return views.isEmpty ? nil : alone }
         let selection = Placement.select(job, among: roster.views, only: views, exactBudget: &budget)
         if record.awaitsMachine, selection?.keepsDeadline == false { return nil }
         if selection?.keepsDeadline == false, awaitsAdmission(record) { unkept.insert(record.id) }

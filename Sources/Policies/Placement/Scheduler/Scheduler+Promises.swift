@@ -49,9 +49,7 @@ extension Scheduler {
 
     /// The earliest of these deadlines on a node that has less for them than before.
     private func running(_ promises: [JobRecord], lateIn new: ClusterState) -> (JobRecord, NodeID)? {
-        func views(of state: ClusterState) -> [NodeView] {
-            NodeView.all(of: lone.map { state.including($0.registration) } ?? state, suspects: [], now: now)
-        }
+        func views(of state: ClusterState) -> [NodeView] { NodeView.all(of: state, suspects: [], now: now) }
         for (before, after) in zip(views(of: state), views(of: new)) where after.breaksPromises(since: before) {
             let there = promises.filter { occupiedNodes($0).contains(after.record.node) }
             if let promise = there.min(by: { $0.deadline ?? now < $1.deadline ?? now }) {
@@ -70,7 +68,7 @@ extension Scheduler {
         let waiting = promises.filter { !$0.isTask && line.waiting($0.id)?.isPromised == true }
         guard let weight = waiting.map(\.specification.weight).min() else { return nil }
         var (before, after) = (self, self)
-        after.look(at: new, suspects: roster.suspects, lone: lone, now: now)
+        after.look(at: new, suspects: roster.suspects, now: now)
         for record in changed where line.isRunning(record.id) {
             guard let old = state.job(record.id) else { continue }
             if makesWay(record, for: weight) {
@@ -86,7 +84,7 @@ extension Scheduler {
     /// Whether `RescuePlan` takes a job out of the way of a deadline of this weight; it frees no quota.
     private func makesWay(_ record: JobRecord, for weight: Double) -> Bool {
         let job = record.specification
-        return lone == nil && record.deadline == nil && record.pinnedAllocation == nil && job.weight <= weight
+        return record.deadline == nil && record.pinnedAllocation == nil && job.weight <= weight
             && job.checkpoint.recovery == .restore && job.resources.gpus == 0 && job.terms.reservation == nil
             && Room(state.shares.rules(of: record.shareAccount).quota) == .unlimited
     }

@@ -7,24 +7,11 @@ import Queueing
 ///
 /// It remembers only to be fast: a look costs what has changed since the last one.
 package struct Scheduler: Sendable {
-    /// An agent that is alone, of which the state has no record.
-    package struct Lone: Sendable {
-        package var registration: NodeRegistration
-        var containerLimit: Int
-        /// Jobs that have room there, whatever their records say so far or by now.
-        var claimed: Set<JobID>
-
-        package init(_ registration: NodeRegistration, containerLimit: Int, claimed: Set<JobID> = []) {
-            (self.registration, self.containerLimit, self.claimed) = (registration, containerLimit, claimed)
-        }
-    }
-
     /// Waiting jobs whose stories say why, which costs a look at every node; others are told when somebody asks.
     private var explainedLimit: Int { min(64, 1 + 4000 / max(1, roster.present.count)) }
 
     @Boxed private(set) var state = ClusterState()
     private(set) var now = Timestamp.epoch
-    @Rare private(set) var lone: Lone?
     var line = Line()
     var roster = Roster()
     /// A job that is only tried.
@@ -63,29 +50,20 @@ package struct Scheduler: Sendable {
     /// - Parameters:
     ///   - new: any state; it should have what was proposed of the last plan.
     ///   - suspects: nodes that gossip suspects or that the leader does not hear from.
-    ///   - lone: the agent, if the state has no nodes.
     ///   - moment: the present.
-    package mutating func look(
-        at new: ClusterState,
-        suspects: Set<NodeID> = [],
-        lone: Lone? = nil,
-        now moment: Timestamp
-    ) {
-        let isAnew =
-            new.shares != state.shares || moment >= validUntil || line.isCluttered
-            || (lone == nil) != (self.lone == nil)
+    package mutating func look(at new: ClusterState, suspects: Set<NodeID> = [], now moment: Timestamp) {
+        let isAnew = new.shares != state.shares || moment >= validUntil || line.isCluttered
         if isAnew {
             self = Scheduler()
             let moments = new.shares.reservations.flatMap { [$0.start - ReservationPlan.horizon, $0.end] }
             validUntil = moments.filter { $0 > moment }.min() ?? Timestamp(rawValue: .max)
         }
         let old = state
-        (state, now, self.lone) = (new, moment, lone)
+        (state, now) = (new, moment)
         var changed = new.changedJobs(since: old) + unsettled
         unsettled = []
-        let nodes = lone.map { new.including($0.registration).nodes } ?? new.nodes
-        if suspects != roster.suspects || nodes != roster.records {
-            roster.update(nodes, suspects: suspects, shares: new.shares, lone: lone, line: &line, now: now)
+        if suspects != roster.suspects || new.nodes != roster.records {
+            roster.update(new.nodes, suspects: suspects, shares: new.shares, line: &line, now: now)
             if !isAnew {
                 changed += new.jobs(in: .active).lazy.filter { $0.state == .queued }.map(\.id) + explained.sorted()
             }
@@ -114,12 +92,7 @@ package struct Scheduler: Sendable {
     }
 
     mutating func read(_ id: JobID, _ record: JobRecord?) {
-        var nodes = record.map(occupiedNodes) ?? []
-        if let lone, nodes.isEmpty, lone.claimed.contains(id) {
-            unsettled.append(id)
-            guard !line.isRunning(id) else { return }
-            nodes = [lone.registration.node]
-        }
+        let nodes = record.map(occupiedNodes) ?? []
         let before = line.waiting(id)
         line.remove(id)
         roster.remove(id)
@@ -171,7 +144,6 @@ package struct Scheduler: Sendable {
 
     /// What a job holds where it has not begun and cannot stay counts against nobody.
     func occupiedNodes(_ job: JobRecord) -> [NodeID] {
-        if let lone { return job.state.mayHaveContainer ? [lone.registration.node] : [] }
         guard job.state == .queued else { return job.state.mayHaveContainer ? job.occupiedNodes : [] }
         guard let node = job.assignedNode, !roster.suspects.contains(node), let record = state.node(node),
             record.acceptsAssignments, !UnschedulableReason.isRefused(job.specification, by: record),

@@ -11,7 +11,7 @@ package enum FlowCommand: SubsystemCommand {
     case cancelRange(job: JobID, range: TaskIndices, grace: Duration?, by: UserID, time: Timestamp)
     /// Starts a run of a schedule now.
     case trigger(job: JobID, by: UserID, time: Timestamp)
-    /// Changes nothing but the version of an agent that is alone, which marks in its log where newer rules begin.
+    /// Changes nothing but the version of a single node, which marks in its log where newer rules begin.
     case raiseVersion
     /// Takes the turn that is `due`, unless another leader has; only the leader reads calendars, so it says the `next`.
     case takeTurn(job: JobID, due: Timestamp, next: Timestamp?, time: Timestamp)

@@ -20,6 +20,8 @@ struct AgentDependencies: Sendable {
     var output: any LogSource
     var images: any CheckpointStore
     var link: any PeerLink
+    /// Where others are going to reach this agent, as far as that is known before it listens.
+    var address: PeerAddress
     var signer: any Signer
     var lease: LeaseFile
     var monitor: ResourceMonitor

@@ -36,7 +36,7 @@ struct Assembly: Sendable {
 
     /// Makes the parts; none of their services runs yet.
     ///
-    /// An agent that is alone takes over its containers here and lets users in. One among others has to find them
+    /// An agent that is alone registers, takes over its containers here and lets users in. One among others has to find them
     /// first.
     init(_ base: AgentBase, _ dependencies: AgentDependencies) async throws {
         let (parts, settings) = (Parts(base, dependencies), base.settings)
@@ -62,7 +62,7 @@ struct Assembly: Sendable {
 
         let listed: [Subsystem?] = [
             .jobs(controller: controller),
-            .migrations(endpoint: endpoint, settings: controller.settings),
+            .migrations(endpoint: endpoint),
             .secrets(parts.secrets, store: base.store, logger: base.logger, now: base.now),
             .files(files),
             .copies(keeper: keeper, sender: parts.sender()),
@@ -84,7 +84,7 @@ struct Assembly: Sendable {
             ),
             parts.upkeep(),
             trust.map(parts.certificates),
-            parts.scaling(cluster),
+            parts.scaling(),
             .access(of: base.node, replica: base.replica, now: base.now),
             .ports(
                 of: base.node,
@@ -139,6 +139,7 @@ struct Assembly: Sendable {
             PeerRaftLink(peers: dependencies.link) { [directory = base.directory] in directory.node(of: $0) }
         )
         guard base.isAlone else { return }
+        await cluster.registerAlone(at: dependencies.address)
         await network.prepare()
         try await controller.open()
         gate.open()

@@ -138,6 +138,7 @@ struct Parts: Sendable {
             isIssuer: settings.issuerFolder != nil,
             passingLabels: {
                 keeper.labels + machineLabels + LinuxCapability.labels(allowing: node.allowedCapabilities)
+                    + [NodeRecord.label(containerLimit: node.containerLimit)]
                     + (node.disk.map { [NodeRecord.label(disk: $0)] } ?? [])
                     + (dependencies.systemHost?.keptOutputProblem == nil ? [] : [NodeRecord.keptOutputLabel])
             }
@@ -166,7 +167,7 @@ struct Parts: Sendable {
         return offered + [NodeRecord.label(renewal: certificate.issued + certificate.lifetime * 0.6)]
     }
 
-    func scaling(_ cluster: ClusterNode) -> Subsystem {
+    func scaling() -> Subsystem {
         var means = ScalingMeans(
             facts: settings.facts,
             replica: base.replica,
@@ -176,7 +177,7 @@ struct Parts: Sendable {
         )
         (means.providers, means.output) = (dependencies.providers, dependencies.outputFolders)
         (means.tls, means.issuerFolder) = (dependencies.tls?.context, settings.issuerFolder)
-        return .scaling(means, notice: dependencies.reclaimNotice, enlist: { try await cluster.enlist() })
+        return .scaling(means, notice: dependencies.reclaimNotice)
     }
 
     func sites() -> SiteService {
@@ -267,7 +268,6 @@ struct Parts: Sendable {
         let secrets = JobSecrets(replica: replica, keeper: secrets)
         let checks = AdmissionChain(
             replica: replica,
-            controller: controller,
             secrets: secrets,
             notifyRules: settings.notify,
             now: now
@@ -322,7 +322,7 @@ struct Parts: Sendable {
             ),
             .status(on: node, replica: replica, summaries: summaries, problems: problems, trust: trust, now: now),
             .trust(on: node, replica: replica, view: trust, leader: leadership, now: now),
-            .shares(on: node, replica: replica, controller: controller, now: now),
+            .shares(replica: replica, controller: controller, now: now),
         ]
     }
 }

@@ -44,7 +44,7 @@ struct CheckpointHandler: Sendable {
         let state = await replica.state
         let jobs =
             request.hasJob ? [try await replica.resolve(request.job.nameOrID)] : Array(state.jobs(in: .checkpointed))
-        if !request.node.isEmpty, !state.nodes.isEmpty, state.node(NodeID(rawValue: request.node)) == nil {
+        if !request.node.isEmpty, state.node(NodeID(rawValue: request.node)) == nil {
             throw RPCFailure.noNode(request.node, state)
         }
         var reply = WireCheckpointListReply()

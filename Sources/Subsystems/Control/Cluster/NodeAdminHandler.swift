@@ -110,7 +110,7 @@ struct NodeAdminHandler: Sendable {
     /// Lets this node leave; its own agent answers, and ends after that.
     func leave(_ request: WireNodeLeaveRequest, _ call: RPCCall) async throws -> WireNodeLeaveReply {
         let state = await replica.state
-        if !state.nodes.isEmpty, state.node(NodeID(rawValue: request.node)) == nil {
+        if state.node(NodeID(rawValue: request.node)) == nil {
             throw RPCFailure.noNode(request.node, state)
         }
         guard request.node == node.node.rawValue, let departure else {

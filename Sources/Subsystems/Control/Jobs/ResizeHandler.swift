@@ -88,12 +88,9 @@ struct ResizeHandler: Sendable {
         let state = await replica.state
         let settings = controller.settings
         try requireSavedMemory(for: resize, of: record)
-        let isElsewhere = state.nodes.isEmpty && controller.constraintObstacle(record.specification, state) != nil
-        // It waits for a node that is still to come.
-        if isElsewhere, !record.state.mayHaveContainer { return }
         var (memory, vcpus) = ((settings.memory, "the node has"), (settings.capacity, "the node has"))
         let holder = record.state.mayHaveContainer ? record.node : nil
-        if !state.nodes.isEmpty, holder != node.node {
+        if holder != node.node {
             let able = state.nodes.filter {
                 $0.state.isLive && (holder == nil || $0.node == holder)
                     && UnschedulableReason.constraint(of: record.specification, on: $0) == nil
@@ -104,7 +101,9 @@ struct ResizeHandler: Sendable {
                 let widest = able.max(by: { $0.vcpus < $1.vcpus })
             else { return }
             func words(_ record: NodeRecord) -> String {
-                able.count == 1 ? "node \(record.node) has" : "the largest node that may run it, \(record.node), has"
+                if state.isSingleNode { return "the node has" }
+                return able.count == 1
+                    ? "node \(record.node) has" : "the largest node that may run it, \(record.node), has"
             }
             (memory, vcpus) = ((roomiest.memory, words(roomiest)), (widest.vcpus, words(widest)))
         }

@@ -92,7 +92,6 @@ package struct Liveness: Sendable {
     /// hear.
     func unsure(of records: [JobRecord]) async -> [JobID: String] {
         let state = await replica.state
-        guard !state.nodes.isEmpty else { return [:] }
         let status = await replica.status
         let moment = replica.clock()
         let leaderless = status.isLeader ? .zero : status.lastLeaderContact?.duration(to: moment) ?? .zero

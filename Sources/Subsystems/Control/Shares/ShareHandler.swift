@@ -11,7 +11,6 @@ import Transport
 
 /// Shows and changes accounts, queues, reservations and node labels.
 struct ShareHandler: Sendable {
-    let node: OwnNode
     let replica: Replica
     let controller: NodeController
     let now: @Sendable () -> Timestamp
@@ -125,17 +124,8 @@ struct ShareHandler: Sendable {
         return WireSharesReply(state, rooms: Array(rooms(state).values), at: now())
     }
 
-    /// Of all nodes; an agent that is alone has no record.
     private func rooms(_ state: ClusterState) -> [NodeID: NodeRoom] {
-        let own = controller.settings
-        var rooms = [
-            node.node: NodeRoom(
-                own.capacity,
-                own.memory,
-                own.devices.count,
-                state.shares.labels(of: node.node) + own.labels
-            )
-        ]
+        var rooms: [NodeID: NodeRoom] = [:]
         for record in state.nodes where record.state != .left {
             rooms[record.node] = NodeRoom(record.vcpus, record.memory, record.deviceCount, record.allLabels)
         }

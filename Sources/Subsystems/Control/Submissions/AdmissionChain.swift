@@ -1,7 +1,6 @@
 import ClusterState
 import ControlMessages
 package import JobModel
-package import Jobs
 package import Replication
 import TLS
 import Transport
@@ -9,20 +8,17 @@ import Transport
 /// The checks that a job passes before it enters the cluster.
 package struct AdmissionChain: Sendable {
     let replica: Replica
-    let controller: NodeController
     let secrets: JobSecrets
     let notifyRules: NotifyRules
     let now: @Sendable () -> Timestamp
 
     package init(
         replica: Replica,
-        controller: NodeController,
         secrets: JobSecrets,
         notifyRules: NotifyRules,
         now: @escaping @Sendable () -> Timestamp
     ) {
         self.replica = replica
-        self.controller = controller
         self.secrets = secrets
         self.notifyRules = notifyRules
         self.now = now
@@ -52,8 +48,7 @@ package struct AdmissionChain: Sendable {
         if let lack = await replica.state.secrets.lack(of: specification, owner: owner) {
             throw RPCFailure(.conflict, "job '\(specification.name)': \(lack)")
         }
-        if let refusal = await replica.state.refusal(ofCapabilitiesOf: specification, alone: controller.settings.labels)
-        {
+        if let refusal = await replica.state.refusal(ofCapabilitiesOf: specification) {
             throw RPCFailure(.forbidden, refusal)
         }
         if let notify = specification.notify {

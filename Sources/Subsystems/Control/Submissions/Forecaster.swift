@@ -35,15 +35,9 @@ struct Forecaster: Sendable {
         let place = (prospect.start?.node ?? prospect.later).flatMap(state.node)
         let admission = await controller.admission(of: job, on: place, beside: prospect.rivals, at: moment)
         var forecast = SubmissionForecast(admission, prospect)
-        guard state.nodes.isEmpty else { return await controller.estimator.completed(forecast, for: job, by: user) }
-        if let obstacle = controller.constraintObstacle(job, state) {
-            forecast.wait(because: obstacle, mayPass: false)
-            return forecast
-        }
-        forecast.node = node.node
-        let obstacle = await controller.roomObstacle(job, memoryLimit: job.resources.memory)
-        if obstacle != nil || forecast.isWaiting { forecast.wait(because: obstacle ?? prospect.reason, mayPass: true) }
-        return forecast
+        // A job that waits can only get this node, so its files are checked here.
+        if state.isStandalone { forecast.node = place?.node }
+        return await controller.estimator.completed(forecast, for: job, by: user)
     }
 
     /// When the first task of an array would start that waits for nothing but room; nil when at once.

@@ -111,7 +111,7 @@ extension SubmitHandler {
         let state = await replica.state
         for submission in submissions where submission.flow?.steps == nil && submission.flow?.templates == nil {
             let job = submission.specification
-            if state.nodes.isEmpty, let impossible = await controller.impossibility(job) {
+            if let impossible = await controller.impossibility(job) {
                 return "'\(job.name)' can never run here: \(impossible)."
             }
             // What runs later may need what is made meanwhile; and the search is root's.

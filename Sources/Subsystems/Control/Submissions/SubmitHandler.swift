@@ -33,7 +33,7 @@ struct SubmitHandler: Sendable {
         guard let job = work.single else { return try await submit(work, request, call) }
         let specification = try await checks.settled(job, call)
         let account = try await checks.admit(specification, call)
-        if await replica.state.nodes.isEmpty, let impossible = await controller.impossibility(specification) {
+        if let impossible = await controller.impossibility(specification) {
             throw RPCFailure(.invalid, "job '\(specification.name)' can never run here: \(impossible)")
         }
         // A job without an objective is promised nothing, so nobody needs to see it first, and many share one write.
@@ -91,23 +91,10 @@ struct SubmitHandler: Sendable {
         )
         // Submission and first start are one write to the disk when there is room at once.
         var commands: [Command] = [.job(.submit(try await secrets.sealed(submission)))]
-        let memory = specification.resources.memory
         if let start = forecast.prospect.start, !forecast.prospect.needsPass {
-            if await !replica.state.nodes.isEmpty {
-                commands.append(.job(.assign(job: submission.id, node: start.node, reason: start.reason, time: moment)))
-            } else if await controller.claimRoom(for: submission.id, specification, memoryLimit: memory) == nil {
-                commands.append(controller.beginning(submission.id, specification, at: moment))
-            }
+            commands.append(.job(.assign(job: submission.id, node: start.node, reason: start.reason, time: moment)))
         }
-        let outcome: Outcome
-        do {
-            outcome = try await replica.propose(commands)[0]
-        } catch {
-            await controller.releaseRoom(of: submission.id)
-            throw error
-        }
-        // A repetition found the job that it made before; this one's identity is not used.
-        if outcome.acceptance?.submitted != submission.id { await controller.releaseRoom(of: submission.id) }
+        let outcome = try await controller.proposeAndBegin(commands)[0]
         guard let id = outcome.acceptance?.submitted else {
             throw outcome.refusal ?? Refusal(.conflict, "Not accepted.")
         }
@@ -149,7 +136,7 @@ struct SubmitHandler: Sendable {
         var admission = forecast.admission
         if let start = forecast.prospect.start, !start.reason.isEmpty { admission.reason += " " + start.reason }
         if admission.verdict == .infeasible { admission.reason = Placement.refusal(for: admission.reason) }
-        if await replica.state.nodes.isEmpty, let impossible = await controller.impossibility(specification) {
+        if let impossible = await controller.impossibility(specification) {
             admission.verdict = .infeasible
             admission.reason = "It can never run here: \(impossible)."
         }

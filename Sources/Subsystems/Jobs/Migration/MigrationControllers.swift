@@ -27,15 +27,13 @@ struct RescueController: LeaderController {
     let name = "deadline.rescue"
     /// What is done here takes seconds, and is not worth a look at every change.
     let period = Duration.seconds(1)
-    let settings: NodeControllerSettings
     var plan = RescuePlan()
 
     mutating func steps(_ view: LeaderView) -> [LeaderStep] {
         guard view.state.knowsMigrations else { return [] }
-        // Alone, nothing can be done but to make way.
-        guard !view.state.nodes.isEmpty || view.state.jobCount(in: .queued) > 0 else { return [] }
-        let state = view.state.including(settings.registration(of: view.node, in: view.state))
-        let steps = plan.steps(state, suspects: view.suspects, now: view.now)
+        // A single node can only preempt jobs for those that wait.
+        guard !view.state.isSingleNode || view.state.jobCount(in: .queued) > 0 else { return [] }
+        let steps = plan.steps(view.state, suspects: view.suspects, now: view.now)
         return RescuePlan.commands(steps, now: view.now).map { command in
             switch command {
             case .migration(.beginMigration(let order)):

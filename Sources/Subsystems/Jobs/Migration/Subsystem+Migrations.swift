@@ -7,7 +7,7 @@ import Transport
 
 extension Subsystem {
     /// Moves running jobs between nodes: by order, to drain a node, and to save deadlines.
-    package static func migrations(endpoint: MigrationEndpoint, settings: NodeControllerSettings) -> Subsystem {
+    package static func migrations(endpoint: MigrationEndpoint) -> Subsystem {
         Subsystem(
             "migrations",
             routes: [
@@ -24,7 +24,7 @@ extension Subsystem {
                     PagesReply.wire(try await endpoint.pages(PagesRequest(request), to: call.request.callingNode()))
                 },
             ],
-            controllers: [DrainController(), RescueController(settings: settings)]
+            controllers: [DrainController(), RescueController()]
         )
     }
 }
