@@ -15,7 +15,7 @@ struct SubmissionTests {
 
     @Test func theKeysOfBatchScriptsWaitForNodesThatKnowThem() {
         var bench = Bench()
-        bench.apply(.node(.registerNode(Bench.registration(1) { $0.speaks = 9 })))
+        for number in 1...2 { bench.apply(.node(.registerNode(Bench.registration(number) { $0.speaks = 9 }))) }
         let changes: [(inout JobSpecification) -> Void] = [
             { $0.container.stopsAllProcesses = true }, { $0.container.stopsAtTimeLimit = true },
             { $0.container.requiresCPUs = true }, { $0.container.logFile = "/out" },

@@ -107,7 +107,7 @@ struct CheckpointControlTests {
             #expect(await agent.replica.state.job(JobID(rawValue: reply.jobID))?.state == .suspended)
             let added = try await Self.importing(tar, to: agent) { $0.into = Self.reference(job) }
             #expect(added.generation == entry.generation.rawValue + 1)
-            #expect(await agent.replica.state.nodes.isEmpty, "it has company already")
+            #expect(await agent.replica.state.isSingleNode, "it has company already")
         } catch {
             await bench.end()
             throw error

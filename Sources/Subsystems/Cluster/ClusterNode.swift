@@ -359,7 +359,8 @@ package final class ClusterNode: CallRouting, Service {
     func register() async {
         guard let wanted = await dueRegistration() else { return }
         do {
-            let isRenamed = await replica.state.needsRename(to: facts.node)
+            let state = await replica.state
+            let isRenamed = state.nodes.allSatisfy { $0.member == wanted.member } && state.needsRename(to: facts.node)
             let rename: [Command] = isRenamed ? [.node(.renameNode(to: facts.node, time: now()))] : []
             if let refusal = try await replica.propose(rename + [.node(.registerNode(wanted))]).last?.refusal {
                 logger.error("node.registration.refused", metadata: ["reason": "\(refusal)"])
