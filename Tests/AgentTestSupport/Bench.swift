@@ -92,6 +92,8 @@ final class Bench: Sendable {
     func start(
         meanwhile: [Command] = [],
         link: any MigrationLink = NoMigrations(),
+        host otherHost: (any ContainerHost)? = nil,
+        hooks: [any JobHook] = NodeController.standardHooks,
         unsealed: @escaping @Sendable (JobRecord) async throws -> JobSpecification = { $0.specification }
     ) async throws {
         // However long a test holds the disk, the node goes on leading.
@@ -104,7 +106,7 @@ final class Bench: Sendable {
         let controller = NodeController(
             node: Self.node,
             replica: replica,
-            host: host,
+            host: otherHost ?? host,
             images: images,
             qos: QoSConfiguration(),
             hub: hub,
@@ -112,6 +114,7 @@ final class Bench: Sendable {
             settings: settings,
             unsealed: unsealed,
             link: link,
+            hooks: hooks,
             logger: logger,
             now: { time.now },
             steady: { time.steady }
@@ -281,7 +284,7 @@ final class Bench: Sendable {
 
     /// Waits until nothing is being done any more.
     func quiet() async {
-        while await !controller.operations.isEmpty, !Task.isCancelled { await Task.yield() }
+        while await !controller.isQuiet, !Task.isCancelled { await Task.yield() }
     }
 
     /// Waits until a job's container is known to be gone and nothing is being done for it.
@@ -291,18 +294,19 @@ final class Bench: Sendable {
 
     /// Waits until the room that was kept for a job is free again, which the next pass sees to at the latest.
     func released(_ id: JobID) async {
-        while await controller.claims[id] != nil, !Task.isCancelled {
+        while await controller.runners[id]?.claim != nil, !Task.isCancelled {
             await controller.tick()
             await Task.yield()
         }
     }
 
-    /// Moves time second by second, with a pass after each.
+    /// Moves time second by second, with a pass after each, and waits for what the pass writes.
     func advance(_ seconds: Int) async {
         for _ in 0..<seconds {
             time.advance(.seconds(1))
             await current.leader.pass()
             await controller.tick()
+            await controller.writer.drain()
         }
     }
 
@@ -390,6 +394,12 @@ extension NodeController {
     /// Whether a job has a container here, something is being done for it, or its end is not counted yet.
     func isBusy(with job: JobID) async -> Bool {
         let hasEnded = await newestState.job(job)?.state.isFinal == true
-        return containers[job] != nil || operations[job] != nil || (hasEnded && standings[job] != nil)
+        guard let runner = runners[job] else { return false }
+        return runner.container != nil || runner.operation != nil || (hasEnded && runner.runtimeStatus != nil)
     }
+
+    /// Whether no operation and no write is under way.
+    var isQuiet: Bool { !writer.isWriting && runners.values.allSatisfy { $0.operation == nil } }
+
+    var jobsWithClaims: [JobID] { runners.values.filter { $0.claim != nil }.map(\.job) }
 }

@@ -3,6 +3,7 @@ import JobModel
 import ClusterState
 import struct Containers.ContainerAlarm
 import struct Containers.HeldFrames
+import struct Containers.PreparedImage
 import ImageStore
 import LinuxSystem
 import ResourceSamples
@@ -16,7 +17,7 @@ import Synchronization
 ///
 /// Every step can be made to fail, once or always, or be held until the test lets it go on; what was done is kept in
 /// order.
-final class SimulatedContainerHost: ContainerHost {
+final class SimulatedContainerHost: MigrationHost, NetworkHost {
     /// What can be done with a container.
     enum Step: String, Sendable, CaseIterable {
         case adopt, start, restore, stop, remove, forget, setAllocation, setCPULimit, setMemoryLimit
@@ -445,8 +446,10 @@ extension SimulatedContainerHost.Container {
 }
 
 // Simulated containers have no network, and no memory that could follow them.
-extension ContainerHost {
-    func lockNetwork(_ key: ContainerKey) async throws {}
+extension SimulatedContainerHost {
+    func image(for plan: ContainerPlan) async throws -> PreparedImage? { nil }
+    func supplies(for plan: ContainerPlan) async throws -> JobSupplies { ([], plan.specification.environment) }
+
     func handOverNetwork(_ key: ContainerKey) async throws -> HeldFrames { HeldFrames() }
     func cutNetwork(_ key: ContainerKey) async throws {}
     func inject(_ held: HeldFrames, into key: ContainerKey) async throws {}
@@ -480,9 +483,6 @@ extension ContainerHost {
 
     /// Containers in memory have no agent that comes after.
     func markHeld(_ folders: CheckpointFolders, move: UInt64) throws {}
-
-    /// Nothing was left.
-    func heldFolders(_ key: ContainerKey) -> CheckpointFolders? { nil }
 
     /// No archive.
     func hasLayer(_ folders: CheckpointFolders) -> Bool { false }

@@ -49,7 +49,7 @@ struct ClusterPromisesTests {
             let away = try #require(agents.last { $0.node != leader.node && !$0.host.running.isEmpty })
             let moving = away.host.running.map(\.job)
             // Whoever's start is not reported yet is ended by its shim, and there is none here.
-            try await ClusterBench.until { await away.controller.operations.isEmpty }
+            try await ClusterBench.until { await away.controller.isQuiet }
             let rest = agents.filter { $0.node != away.node }
             Self.cut(bench, away, from: agents)
             let began = bench.clock.now
@@ -136,7 +136,7 @@ struct ClusterPromisesTests {
             let away = try #require(agents.last { $0.node != leader.node })
             let job = try await leader.submit("silent", on: away.node)
             try await ClusterBench.until { Self.isRunning(job, on: away) }
-            try await ClusterBench.until { await away.controller.operations.isEmpty }
+            try await ClusterBench.until { await away.controller.isQuiet }
             Self.cut(bench, away, from: agents)
             let cancelling = Task {
                 try await leader.ask(.jobCancel, WireJobCancelRequest.with { $0.job = .named(job.rawValue) })

@@ -113,7 +113,7 @@ struct ControlServiceTests {
             try await control.bench.until(JobID(rawValue: first.id), "it runs") { $0.state == .running }
             let second = try await control.ask { try await $0.call(.jobSubmit, request) }
             #expect(first.id == second.id)
-            #expect(await control.bench.controller.claims.keys.map(\.rawValue) == [first.id])
+            #expect(await control.bench.controller.jobsWithClaims.map(\.rawValue) == [first.id])
             #expect(control.bench.registry.render().contains("godwit_jobs_submitted_total 1.0\n"))
         }
     }
@@ -408,7 +408,7 @@ struct ControlServiceTests {
             }
             #expect(try await limit(64 << 20) == .mebibytes(64))
             #expect(try await limit(-1) == nil)
-            #expect(await control.bench.controller.claims[id]?.memory == .zero)
+            #expect(await control.bench.controller.runners[id]?.claim?.memory == .zero)
         }
     }
 
@@ -434,7 +434,7 @@ struct ControlServiceTests {
             #expect(
                 failure?.message.hasSuffix("It keeps its memory limit of 1 GiB") == (step == .setMemoryLimit)
             )
-            let claim = await control.bench.controller.claims[id]?.memory
+            let claim = await control.bench.controller.runners[id]?.claim?.memory
             #expect(claim == (step == .setMemoryLimit ? .gibibytes(1) : .mebibytes(64)))
             // A warning for each refusal, not for each try.
             await control.bench.advance(3)
@@ -446,7 +446,7 @@ struct ControlServiceTests {
             #expect(container.weight == 0.5)
             #expect(container.quota == 0.75)
             #expect(container.memoryLimit == .mebibytes(64))
-            #expect(await control.bench.controller.claims[id]?.memory == .mebibytes(64))
+            #expect(await control.bench.controller.runners[id]?.claim?.memory == .mebibytes(64))
         }
     }
 
@@ -688,7 +688,7 @@ struct ControlServiceTests {
             let gate = bench.disk.hold()
             defer { gate.open() }
             let before = await bench.replica.lastIndex
-            await bench.controller.checkpoint(record, bench.key(id))
+            await bench.controller.runners[id]?.checkpoint(record, bench.key(id))
             try await Bench.wait { await bench.replica.lastIndex > before }
             // In the log the move comes after the checkpoint, which nobody could see who asked for it.
             async let opened: Void = {

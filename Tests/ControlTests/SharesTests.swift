@@ -166,7 +166,7 @@ struct SharesTests {
             }
         } _: { control in
             let id = try await control.running(ControlBench.job("a", "resources: {gpus: {memory: 20GiB}}"))
-            #expect(await control.bench.controller.claims[id]?.devices == [2])
+            #expect(await control.bench.controller.runners[id]?.claim?.devices == [2])
             try await control.submit("ada", "name: b, resources: {gpus: {model: H100}}", "too few GPUs of model H100")
         }
     }

@@ -61,7 +61,7 @@ struct NodeControllerAdoptionTests {
         #expect(record.incarnation.rawValue == 1)
         #expect(try await bench.sentences(id, .adopted).count == 1)
         #expect(!bench.host.journal.contains { $0.hasPrefix("start") })
-        #expect(await bench.controller.claims[id]?.memory == .gibibytes(1))
+        #expect(await bench.controller.runners[id]?.claim?.memory == .gibibytes(1))
         await bench.advance(6)
         // Every other pass writes it down.
         let total = try await bench.job(id).ledger.total
@@ -250,6 +250,15 @@ struct NodeControllerAdoptionTests {
         try await bench.start(link: Source())
         try await bench.until(id, "its move is prepared") { $0.migration?.phase == .prepared }
         #expect(await bench.controller.view(try await bench.job(id)).width == 0.25)
+        await bench.stop()
+    }
+
+    @Test func `A host without live migration declines a job, which stays where it is`() async throws {
+        let (bench, id) = try await beforeArrival()
+        try await bench.start(link: Source(), host: BareHost(bench.host))
+        let record = try await bench.until(id, "its migration is declined") { $0.migration == nil }
+        #expect(record.state == .running && record.node != Bench.node)
+        #expect(record.failedMigrations?.reason == "\(MissingAbility.migration)")
         await bench.stop()
     }
 

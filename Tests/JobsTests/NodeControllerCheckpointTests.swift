@@ -200,7 +200,7 @@ struct NodeControllerCheckpointTests {
         try await bench.untilTold(id, .warned)
         let controller = bench.controller
         await bench.stop()
-        while await controller.operations[id] != nil {
+        while await controller.runners[id]?.operation != nil {
             try Task.checkCancellation()
             await Task.yield()
         }

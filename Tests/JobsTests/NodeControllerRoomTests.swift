@@ -59,7 +59,7 @@ struct NodeControllerRoomTests {
         let second = try await bench.submit(Self.own("second"))
         let waiting = try await bench.until(second, "it says why") { $0.message.hasPrefix("Waits for a node") }
         #expect(waiting.message.contains("has given away all addresses of its range 10.42.0.7-10.42.0.7"))
-        #expect(await bench.controller.claims[second] == nil, "a job that waits keeps no room")
+        #expect(await bench.controller.runners[second]?.claim == nil, "a job that waits keeps no room")
         bench.host.end(bench.key(first), .exited(code: 0))
         await bench.gone(first)
         await bench.advance(1)

@@ -423,7 +423,7 @@ struct NodeControllerTests {
         #expect(bench.host.container(bench.key(id))?.quota == 0.75)
         #expect(bench.host.container(bench.key(id))?.memoryLimit == .gibibytes(2))
         // The promise to the job grows with its limit.
-        #expect(await bench.controller.claims[id]?.memory == .gibibytes(2))
+        #expect(await bench.controller.runners[id]?.claim?.memory == .gibibytes(2))
         try await bench.restart()
         #expect(bench.host.container(bench.key(id))?.quota == 0.75)
         await bench.stop()
@@ -521,10 +521,10 @@ struct NodeControllerTests {
         let bench = try await Bench.started()
         let id = try await bench.running()
         await bench.quiet()
-        let watch = try #require(await bench.controller.containers[id]?.watch)
+        let watch = try #require(await bench.controller.runners[id]?.container?.watch)
         bench.store.fail(with: Array(repeating: StorageError(.full, "no space left on the disk"), count: 100_000))
         bench.host.end(bench.key(id), .exited(code: 0))
-        try await Bench.wait { await bench.controller.containers[id]?.exit != nil }
+        try await Bench.wait { await bench.controller.runners[id]?.container?.exit != nil }
         await bench.stop()
         await watch.value
         #expect(bench.host.container(bench.key(id)) != nil)

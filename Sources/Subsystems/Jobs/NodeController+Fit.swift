@@ -24,7 +24,7 @@ extension NodeController {
     /// The smallest first, so that larger ones stay for who needs them.
     func freeDevices(for specification: JobSpecification) -> [Int] {
         guard specification.resources.gpus > 0 else { return [] }
-        let used = Set(claims.values.flatMap(\.devices))
+        let used = Set(claims.flatMap(\.devices))
         func rank(_ index: Int) -> (ByteCount, Int) { (settings.deviceKinds[index]?.memory ?? .zero, index) }
         return devices(of: specification.resources.gpuKind ?? GPUKind()).filter { !used.contains($0) }.sorted {
             rank($0) < rank($1)

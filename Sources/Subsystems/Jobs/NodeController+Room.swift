@@ -19,7 +19,7 @@ extension NodeController {
             batch.append(command)
             if case .job(.submit(let submission)) = command { submitted[submission.id] = submission.specification }
             guard case .job(.assign(let job, node, _, let time)) = command, mayBegin, !isStopping,
-                operations[job] == nil, containers[job] == nil
+                runners[job]?.operation == nil, runners[job]?.container == nil
             else { continue }
             let record = state.job(job) ?? state.unborn(job)
             guard let specification = record?.specification ?? submitted[job], record?.state ?? .queued == .queued,
@@ -30,12 +30,12 @@ extension NodeController {
                 ) == nil
             else { continue }
             // Keeps the claim while the record does not show the start yet.
-            operations[job] = Operation(kind: .report)
+            runner(for: job).operation = .init(kind: .report)
             batch.append(beginning(job, specification, at: time))
             begun.append(job)
         }
         defer {
-            for job in begun { operations[job] = nil }
+            for job in begun { runners[job]?.operation = nil }
             // Starts them, or frees their room. Detached, so that nothing of it is attributed to the submitter.
             if !begun.isEmpty { Task.detached(name: "job.begin") { [begun] in await self.reconcile(begun) } }
         }
@@ -47,7 +47,8 @@ extension NodeController {
     func beginAssigned(_ state: ClusterState) {
         guard state.jobCount(in: .queued) > 0 else { return }
         for record in state.jobs(in: .on(node)) where record.state == .queued {
-            if operations[record.id] == nil, containers[record.id] == nil { beginIfRoom(record, state) }
+            let runner = runners[record.id]
+            if runner?.operation == nil, runner?.container == nil { beginIfRoom(record, state) }
         }
     }
 
@@ -60,16 +61,19 @@ extension NodeController {
         if let notBefore = record.notBefore, moment < notBefore { return }
         if let obstacle = obstacle(toBeginning: record, state) {
             // The room of a container that has ended is free in a moment, which is not worth a write.
-            let isFreeSoon = containers.contains { $1.exit != nil && state.job($0)?.state.mayHaveContainer != true }
+            let isFreeSoon = containers.contains {
+                $0.exit != nil && state.job($0.key.job)?.state.mayHaveContainer != true
+            }
             if !isFreeSoon { tell(record, waitsFor: obstacle) }
             return
         }
         claim(record.id, record.specification, memoryLimit: record.memoryLimit)
-        operate(.report, on: record.id) { [self] in
-            let outcomes = await report([beginning(record.id, record.specification, at: moment)])
+        let runner = runner(for: record.id)
+        runner.operate(.report) { [self] in
+            let outcomes = await runner.report([beginning(record.id, record.specification, at: moment)])
             guard outcomes.contains(where: { $0.refusal != nil }) else { return }
             // Somebody was faster, and this node's state will soon say so.
-            await releaseRoom(of: record.id)
+            runner.claim = nil
             try? await Task.sleep(for: settings.writeRetry.first)
         }
     }
@@ -77,8 +81,9 @@ extension NodeController {
     /// Puts into a job's story why it waits, unless that is known.
     func tell(_ record: JobRecord, waitsFor reason: String) {
         guard !Placement.isSameReason(record.message, reason) else { return }
-        operate(.report, on: record.id) { [self] in
-            await report([.job(.waiting(job: record.id, reason: reason, time: now()))])
+        let runner = runner(for: record.id)
+        runner.operate(.report) { [self] in
+            await runner.report([.job(.waiting(job: record.id, reason: reason, time: now()))])
         }
     }
 
@@ -105,17 +110,17 @@ extension NodeController {
         return nil
     }
 
-    /// Takes a promise back that was made for a job that was not accepted.
-    private func releaseRoom(of job: JobID) { claims[job] = nil }
+    /// What the jobs of this node hold.
+    var claims: [JobRunner.Claim] { runners.values.compactMap { $0.claim } }
 
     @discardableResult
-    func claim(_ job: JobID, _ specification: JobSpecification, memoryLimit: ByteCount?) -> Claim {
-        let claim = Claim(
+    func claim(_ job: JobID, _ specification: JobSpecification, memoryLimit: ByteCount?) -> JobRunner.Claim {
+        let claim = JobRunner.Claim(
             memory: memoryLimit ?? .zero,
             devices: Array(freeDevices(for: specification).prefix(specification.resources.gpus)),
             disk: specification.container.disk
         )
-        claims[job] = claim
+        runner(for: job).claim = claim
         return claim
     }
 
@@ -125,18 +130,19 @@ extension NodeController {
             return "Waits: this node starts no containers (limits.schedulesJobs), and there is no other."
         }
         if let problem = settings.diskProblem() { return "Waits for room on the disk. \(problem)" }
+        let claims = claims
         guard claims.count < settings.containerLimit else {
             let others = claims.count == 1 ? "1 job has a container" : "\(claims.count) jobs have containers"
             return "Waits: \(others) here, and `limits.containers` allows no more."
         }
-        let promised = claims.values.reduce(ByteCount.zero) { $0 + $1.memory }
+        let promised = claims.reduce(ByteCount.zero) { $0 + $1.memory }
         let wanted = memoryLimit ?? .zero
         guard promised + wanted <= settings.memory else {
             return
                 "Waits for memory: it asks for \(wanted), and \(promised) of \(settings.memory) are promised to other jobs."
         }
         if let wanted = specification.container.disk, let total = settings.disk {
-            let promised = claims.values.reduce(ByteCount.zero) { $0 + ($1.disk ?? .zero) }
+            let promised = claims.reduce(ByteCount.zero) { $0 + ($1.disk ?? .zero) }
             guard promised + wanted <= total else {
                 return "Waits for disk: it asks for \(wanted), and \(promised) of \(total) are promised to other jobs."
             }

@@ -1,4 +1,3 @@
-import Checkpointing
 package import JobModel
 package import ClusterState
 import CoreMetrics
@@ -6,55 +5,53 @@ import Logging
 import Metrics
 import Placement
 import QoS
-import Replication
 import ResourceSamples
 import Telemetry
 
 // Reading the counters, deciding allocations, and writing both down.
 extension NodeController {
-    /// One pass: reads every container, decides, carries out, and looks at what waits.
+    /// One pass: samples every container, allocates the CPUs, and starts what is due; it never waits for a write.
     func tick() async {
         let moment = now()
         let began = ContinuousClock.now
-        sample(at: moment)
+        sample()
         metrics.samplingPass.record(duration: began.duration(to: .now))
         let state = await newestState
-        tellMemoryKills(state)
+        for runner in runners.values { runner.reportMemoryKills(state) }
         let records = jobsOfConcern(state)
         var changes: [AllocationChange] = []
         if isDue(lastControlPass, every: settings.controlPeriod) {
             lastControlPass = steady()
             changes = decide(state, among: records)
         } else {
-            for record in records { measure(record, from: standings[record.id]) }
+            for record in records { runners[record.id]?.measure(record) }
         }
         remember(records, at: moment)
-        await propose(changes, for: records, at: moment)
+        write(changes, for: records, at: moment)
         var looked: [JobID] = []
-        for record in records where operations[record.id] == nil {
-            if let due = checkpointDue(record, moment), due <= moment, let status = containers[record.id],
-                status.exit == nil, record.request == nil, record.node == node
-            {
-                checkpoint(record, status.key)
-            } else if record.state == .queued || (containers[record.id] == nil && record.node == node)
-                || record.migration != nil
-            {
+        for record in records {
+            let runner = runners[record.id]
+            guard runner?.operation == nil, runner?.checkpointIfDue(record, at: moment) != true else { continue }
+            if record.state == .queued || (runner?.container == nil && record.node == node) || record.migration != nil {
                 looked.append(record.id)
             }
         }
+        dropEmptyRunners()
         if !looked.isEmpty { await reconcile(looked) }
     }
 
-    /// When the next automatic checkpoint is due, by the interval that the job gives or else by what one costs.
-    private func checkpointDue(_ record: JobRecord, _ moment: Timestamp) -> Timestamp? {
-        guard settings.intervalByCost, record.specification.checkpoint.interval == nil else {
-            return record.nextCheckpointDue(now: moment)
+    private func sample() {
+        for runner in runners.values {
+            guard let key = runner.container?.key, runner.container?.exit == nil, let sample = host.sample(key)
+            else { continue }
+            runner.container?.take(sample)
         }
-        let memory = containers[record.id]?.recent.last?.memory
-        return record.nextCheckpointDue(
-            now: moment,
-            everyNow: record.costInterval(memory: memory, now: moment)?.interval
-        )
+        let used = use.vcpus.rawValue
+        measureOutside(used)
+        let idle = max(0, settings.capacity.rawValue - used)
+        for runner in runners.values where runner.container?.exit == nil {
+            runner.container?.countAvailable(idle: idle)
+        }
     }
 
     /// Whether a period has passed; half a reading early counts, since ticks do not come to the nanosecond.
@@ -78,18 +75,6 @@ extension NodeController {
         return told
     }
 
-    private func sample(at moment: Timestamp) {
-        // Going through the dictionary while it changes would copy all of it.
-        let running = containers.values.indices.filter { containers.values[$0].exit == nil }
-        for index in running {
-            if let sample = host.sample(containers.values[index].key) { containers.values[index].take(sample) }
-        }
-        let used = containers.values.reduce(0) { $0 + ($1.usage?.rawValue ?? 0) }
-        measureOutside(used)
-        let idle = max(0, settings.capacity.rawValue - used)
-        for index in running { containers.values[index].countAvailable(idle: idle) }
-    }
-
     /// Takes note of what the processors did that no container did.
     private func measureOutside(_ used: Double) {
         guard let times = settings.processorTimes() else { return }
@@ -110,19 +95,20 @@ extension NodeController {
             record.specification.objective != nil && [.infeasible, .bestEffort].contains($0.verdict)
         }
         view.started = record.firstStarted
-        view.width = widths[record.id]
-        view.consumed = consumed(record)
+        let runner = runners[record.id]
+        view.width = runner?.width
+        view.consumed = runner?.consumed(record) ?? record.ledger.total
         view.completedIterations = record.completedIterations
         view.iterations = record.measuredIterations.map {
             MeasuredIteration(duration: $0.duration, vcpus: $0.vcpus, consumed: $0.consumed)
         }
         if record.specification.kind == .iterative, let started = record.incarnationStarted {
             view.iterationStarted = started
-            view.iterationConsumed = max(.zero, consumed(record) - record.iterationBase)
+            view.iterationConsumed = max(.zero, view.consumed - record.iterationBase)
         }
-        guard let status = containers[record.id], status.exit == nil else {
+        guard let status = runner?.container, status.exit == nil else {
             // A container that is being made will want its share within milliseconds.
-            let kind = operations[record.id]?.kind
+            let kind = runner?.operation?.kind
             view.isRunning = kind == .start || kind == .restore || kind == .migrate
             return view
         }
@@ -133,14 +119,6 @@ extension NodeController {
         view.cpuPressure = status.recent.last?.cpuPressure.map { $0.some.tenSeconds / 100 }
         view.allocation = status.allocation > .zero ? status.allocation : nil
         return view
-    }
-
-    /// The ledger with the newest reading of the present container.
-    func consumed(_ record: JobRecord) -> Duration {
-        guard let status = containers[record.id], status.key.incarnation == record.incarnation,
-            let reading = status.recent.last?.cpuTime
-        else { return record.ledger.total }
-        return record.ledger.settled + max(reading, record.ledger.current)
     }
 
     /// The live jobs that this node looks at by the clock: its own, and the first of those that no node has.
@@ -178,12 +156,9 @@ extension NodeController {
             now: policyMoment()
         )
         metrics.controlPass.record(duration: began.duration(to: .now))
-        // It knows them from now on.
-        for record in records { widths[record.id] = nil }
         var changes: [AllocationChange] = []
         for (record, allocation) in zip(records, allocations) {
-            carryOut(allocation, decidedAt: began)
-            updateRuntimeStatus(record, allocation)
+            runner(for: record.id).apply(allocation, to: record, decidedAt: began)
             let isNew = abs(allocation.allocation.rawValue - record.allocation.rawValue) >= 0.05
             // That a deadline has passed is told once, whoever sees it first.
             let isOwn = speaks(of: record)
@@ -205,84 +180,15 @@ extension NodeController {
         return changes
     }
 
-    private func carryOut(_ allocation: JobAllocation, decidedAt began: ContinuousClock.Instant) {
-        guard let status = containers[allocation.job], status.exit == nil else { return }
-        guard status.allocation != allocation.allocation else {
-            containers[allocation.job]?.allocationProblem = nil
-            return
-        }
-        do {
-            try host.setAllocation(allocation.allocation, of: status.key)
-            containers[allocation.job]?.allocation = allocation.allocation
-            containers[allocation.job]?.allocationProblem = nil
-            metrics.resize.record(duration: began.duration(to: .now))
-        } catch {
-            containers[allocation.job]?.allocationProblem = "\(error)"
-            logger.warning("job.resize.failed", metadata: ["container": "\(status.key)", "error": "\(error)"])
-        }
-    }
-
-    private func updateRuntimeStatus(_ record: JobRecord, _ allocation: JobAllocation) {
-        var standing = standings[record.id] ?? JobRuntimeStatus()
-        standing.allocation = allocation.allocation
-        standing.condition = allocation.condition?.rawValue ?? ""
-        standing.desired = allocation.desired
-        standing.predictedEnd = allocation.predictedEnd
-        if let speed = allocation.speed, record.specification.kind == .iterative {
-            standing.speed = (speed.fixed, speed.divisible, record.measuredIterations.count)
-        }
-        measure(record, from: standing)
-    }
-
-    /// Takes the newest readings into what is known of a job.
-    private func measure(_ record: JobRecord, from standing: JobRuntimeStatus?) {
-        guard var standing else { return }
-        standing.consumed = consumed(record)
-        standing.usage = .zero
-        standing.memory = .zero
-        standing.cpuPressure = nil
-        if let status = containers[record.id], let last = status.recent.last {
-            if let first = status.recent.first, status.recent.count >= 2 {
-                standing.usage = last.usage(since: first) ?? .zero
-            }
-            standing.memory = last.memory
-            standing.memoryPeak = last.memoryPeak ?? last.memory
-            standing.throttled = last.throttledTime
-            standing.cpuPressure = last.cpuPressure.map { $0.some.tenSeconds / 100 }
-        }
-        standings[record.id] = standing
-        metrics.setJob(
-            name: record.specification.name,
-            allocation: standing.allocation,
-            usage: standing.usage,
-            consumed: standing.consumed ?? .zero,
-            memory: standing.memory,
-            checkpointAge: record.newestSafeCheckpoint.map { max(.zero, now() - $0.taken) }
-        )
-    }
-
-    /// Decides about all jobs now, since one more is about to run or has just ended.
+    /// Allocates the CPUs now, since a container is about to run or has just ended.
     func decideNow() async {
-        let state = await newestState
-        let changes = decide(state)
-        guard !changes.isEmpty else { return }
-        await write([.job(.allocate(changes: changes, time: now()))])
+        let changes = decide(await newestState)
+        writer.add(changes, at: now())
+        if !changes.isEmpty { writer.flush() }
     }
 
     /// The same without a write of its own, which would be one in five of a short job's.
-    func decideForStart() async {
-        let changes = decide(await newestState)
-        unwrittenChanges += changes
-    }
-
-    /// The weight that a container is made with: never less than one vCPU's.
-    ///
-    /// The runtime's last steps and the program's first ones run inside the cgroup; with the weight of a best-effort
-    /// job beside busy neighbours they would take seconds. The policy's own allocation follows as soon as the container
-    /// runs.
-    func startAllocation(_ record: JobRecord) -> VCPUCount {
-        max(standings[record.id]?.allocation ?? .zero, min(settings.capacity, 1))
-    }
+    func decideForStart() async { writer.add(decide(await newestState), at: now()) }
 
     // MARK: History
 
@@ -295,56 +201,21 @@ extension NodeController {
         guard isDue(lastHistoryPoint, every: settings.recordPeriod) else { return }
         lastHistoryPoint = steady()
         // One that has ended has its last point, however long it takes to go.
-        for record in records where containers[record.id].map({ $0.exit == nil }) == true {
-            remember(record.id, at: moment)
+        for record in records where runners[record.id]?.isRunning == true {
+            runners[record.id]?.recordSample(at: moment)
         }
     }
 
-    /// Keeps the last point of a container's history, so that it reaches to the end; `reading` is the CPU time of the
-    /// container.
-    func rememberEnd(of key: ContainerKey, reading: Duration?, at moment: Timestamp) async {
-        if let reading, let settled = await newestState.job(key.job)?.ledger.settled {
-            standings[key.job]?.consumed = settled + reading
-        }
-        remember(key.job, at: moment)
-    }
-
-    private func remember(_ job: JobID, at moment: Timestamp) {
-        guard let standing = standings[job] else { return }
-        unwrittenSamples.append(
-            JobSample(
-                job: job,
-                time: moment,
-                consumed: standing.consumed ?? .zero,
-                desired: standing.desired ?? .zero,
-                allocation: standing.allocation,
-                usage: containers[job]?.usage ?? .zero,
-                memory: standing.memory
-            )
-        )
-        // While nothing can be written, the oldest points go first.
-        unwrittenSamples.removeFirst(max(0, unwrittenSamples.count - 100_000))
-    }
-
-    private func propose(_ changes: [AllocationChange], for records: [JobRecord], at moment: Timestamp) async {
-        var commands: [Command] = changes.isEmpty ? [] : [.job(.allocate(changes: changes, time: moment))]
+    /// Hands the changes, and the ledger readings that are due, to the writer.
+    private func write(_ changes: [AllocationChange], for records: [JobRecord], at moment: Timestamp) {
         let isDue = isHistoryDue
-        var readings: [LedgerReading] = []
-        for record in records where isDue || isGrantNews(record) {
-            guard let status = containers[record.id], status.exit == nil, let reading = status.recent.last?.cpuTime,
-                record.incarnationStarted != nil, reading > record.ledger.current
-            else { continue }
-            readings.append(
-                LedgerReading(job: record.id, incarnation: status.key.incarnation, consumed: reading)
-            )
-        }
-        if !readings.isEmpty { commands.append(.job(.ledger(readings: readings, time: moment))) }
-        guard isDue || !commands.isEmpty || !unwrittenChanges.isEmpty else { return }
+        writer.add(changes, at: moment)
+        writer.add(records.compactMap { runners[$0.id]?.ledgerReading($0, isDue: isDue) }, at: moment)
         if isDue {
             lastHistoryWrite = steady()
             keepPolicyIfDue()
         }
-        await write(commands)
+        if isDue || writer.hasBacklog { writer.flush() }
     }
 
     private func keepPolicyIfDue() {
@@ -353,41 +224,12 @@ extension NodeController {
         settings.policyMemory.keep(qos)
     }
 
-    /// Whether a job has just consumed what its objective grants: told at once, since the moment counts.
-    private func isGrantNews(_ record: JobRecord) -> Bool {
-        guard case .cpuTime(let amount, _) = record.specification.objective, consumed(record) >= amount else {
-            return false
-        }
-        return grantsReported.insert(record.id).inserted
-    }
-
-    /// The command for ``unwrittenChanges``, to be proposed before any newer one.
-    func takeUnwrittenChanges() -> [Command] {
-        defer { unwrittenChanges = [] }
-        return unwrittenChanges.isEmpty ? [] : [.job(.allocate(changes: unwrittenChanges, time: now()))]
-    }
-
-    private func write(_ commands: [Command]) async {
-        let commands = takeUnwrittenChanges() + commands
-        let samples = unwrittenSamples
-        guard !commands.isEmpty || !samples.isEmpty else { return }
-        unwrittenSamples = []
-        do {
-            try await replica.propose(commands, samples: samples)
-            noteStorageProblem(nil)
-        } catch {
-            unwrittenSamples = samples + unwrittenSamples
-            // That no majority answers is said without it.
-            noteStorageProblem(error is ReplicationError ? nil : "State cannot be written: \(error)")
-            logger.error("state.write.failed", metadata: ["error": "\(error)"])
-        }
-    }
-
     /// Writes what is in memory: at the end of the agent.
     func writeHistory(at moment: Timestamp) async {
         let state = await newestState
         (lastHistoryWrite, policyKept) = (nil, nil)
-        await propose([], for: jobsOfConcern(state), at: moment)
+        write([], for: jobsOfConcern(state), at: moment)
+        await writer.drain()
     }
 
     // MARK: Asked by the control plane
@@ -418,14 +260,17 @@ extension NodeController {
     }
 
     /// What is known of a job beyond its record.
-    package func standing(of job: JobID) -> JobRuntimeStatus? { standings[job] }
+    package func standing(of job: JobID) -> JobRuntimeStatus? { runners[job]?.runtimeStatus }
 
     /// What is known of all jobs beyond their records.
-    package var allRuntimeStatuses: [JobID: JobRuntimeStatus] { standings }
+    package var allRuntimeStatuses: [JobID: JobRuntimeStatus] { runners.compactMapValues { $0.runtimeStatus } }
+
+    /// The points of the jobs' histories that are not in the store yet.
+    package var unwrittenSamples: [JobSample] { writer.unwrittenSamples }
 
     /// vCPUs and memory that the containers of this node use.
     package var use: (vcpus: VCPUCount, memory: ByteCount) {
-        containers.values.reduce(into: (.zero, .zero)) { sum, status in
+        containers.reduce(into: (.zero, .zero)) { sum, status in
             sum.vcpus += status.usage ?? .zero
             sum.memory = sum.memory + (status.recent.last?.memory ?? .zero)
         }
@@ -433,7 +278,7 @@ extension NodeController {
 
     /// Containers that run, and the vCPUs that are promised to them.
     package var running: (count: Int, allocated: VCPUCount) {
-        containers.values.reduce(into: (0, .zero)) { sum, status in
+        containers.reduce(into: (0, .zero)) { sum, status in
             guard status.exit == nil else { return }
             sum.count += 1
             sum.allocated += status.allocation
@@ -449,7 +294,7 @@ extension NodeController {
     package func applyNow(_ job: JobID, memory: ByteCount? = nil) async -> (duration: Duration, problem: String?) {
         // A container that is just being made gets its limits when it is there; whoever asked wants to see them.
         let patience = ContinuousClock.now + .seconds(5)
-        while let operation = operations[job], operation.kind == .start || operation.kind == .restore,
+        while let operation = runners[job]?.operation, operation.kind == .start || operation.kind == .restore,
             ContinuousClock.now < patience
         {
             try? await Task.sleep(for: .milliseconds(5))
@@ -457,32 +302,14 @@ extension NodeController {
         let state = await newestState
         let began = ContinuousClock.now
         let changes = decide(state)
-        if let record = state.job(job) { applyLimits(record) }
+        if let record = state.job(job) { runners[job]?.applyLimits(record) }
         let duration = began.duration(to: .now)
-        let status = containers[job]
+        let status = runners[job]?.container
         let refused = status?.refusedMemory.flatMap { $0.limit == memory ? $0.problem : nil }
-        if !changes.isEmpty { await write([.job(.allocate(changes: changes, time: now()))]) }
+        // The cgroup is resized already; this only lets the caller read the decisions afterwards.
+        writer.add(changes, at: now())
+        if !changes.isEmpty { await writer.flushAndWait() }
         await status?.telling?.value
         return (duration, status?.limitsProblem ?? refused ?? status?.allocationProblem)
-    }
-}
-
-extension NodeController.ContainerStatus {
-    /// vCPUs that it used between its last two samples.
-    fileprivate var usage: VCPUCount? {
-        recent.count < 2 ? nil : recent[recent.count - 1].usage(since: recent[recent.count - 2])
-    }
-
-    fileprivate mutating func take(_ sample: CgroupSample) {
-        watchedSeconds += max(0, recent.last.map { (sample.time - $0.time).inSeconds } ?? 0)
-        if recent.count >= 6 { recent.removeFirst() }
-        recent.append(sample)
-    }
-
-    /// Counts what it could have had between its last two samples, when the node had so many vCPUs left.
-    fileprivate mutating func countAvailable(idle: Double) {
-        guard recent.count >= 2 else { return }
-        let period = max(0, (recent[recent.count - 1].time - recent[recent.count - 2].time).inSeconds)
-        availableSeconds += max(allocation.rawValue, (usage?.rawValue ?? 0) + idle) * period
     }
 }

@@ -1,13 +1,12 @@
 import JobModel
 import ClusterState
 import Logging
-import Replication
 import ResourceSamples
 
-// Saving the node's jobs when its machine shuts down.
+// Saving the node's jobs when its machine shuts down, and winding up their operations when the agent stops.
 extension NodeController {
     /// Whether a shutdown would stop a container here.
-    package var hasContainers: Bool { !containers.isEmpty }
+    package var hasContainers: Bool { runners.values.contains { $0.container != nil } }
 
     /// Stops each job with a checkpoint, and waits until other nodes have their copies; returns within the time limit.
     ///
@@ -20,25 +19,28 @@ extension NodeController {
         logger.notice("shutdown.began", metadata: ["containers": "\(containers.count)", "limit": "\(limit.text)"])
         while ContinuousClock.now < end, !Task.isCancelled {
             let state = await newestState
-            let waiting = containers.values.filter { !tried.contains($0.key.job) && isWorthSaving($0, state) }
+            let waiting = containers.filter { !tried.contains($0.key.job) && isWorthSaving($0, state) }
             // The smallest first, so that the most jobs are saved in the time.
-            for status in waiting.sorted(by: { $0.memory < $1.memory }) where operations[status.key.job] == nil {
-                guard let record = state.job(status.key.job), record.state == .running else { continue }
-                checkpoint(record, status.key)
-                if operations[record.id] != nil { tried.insert(record.id) }
+            for status in waiting.sorted(by: { $0.recent.last?.memory ?? .zero < $1.recent.last?.memory ?? .zero }) {
+                guard let runner = runners[status.key.job], runner.operation == nil,
+                    let record = state.job(status.key.job), record.state == .running
+                else { continue }
+                runner.checkpoint(record, status.key)
+                if runner.operation != nil { tried.insert(record.id) }
             }
             let isBusy = tried.contains { job in
-                operations[job] != nil || containers[job]?.isStoppedForShutdown == true || awaitsCopies(job, state)
+                runners[job]?.operation != nil || runners[job]?.container?.isStoppedForShutdown == true
+                    || awaitsCopies(job, state)
             }
             // Without a lease there is no leader to record a checkpoint.
             if waiting.isEmpty && !isBusy || fence.hasExpired { break }
             try? await Task.sleep(for: .milliseconds(50))
         }
-        logger.notice("shutdown.ended", metadata: ["unsaved": "\(containers.values.count { $0.exit == nil })"])
+        logger.notice("shutdown.ended", metadata: ["unsaved": "\(containers.count { $0.exit == nil })"])
     }
 
     private func isWorthSaving(_ status: ContainerStatus, _ state: ClusterState) -> Bool {
-        guard status.exit == nil, let record = state.job(status.key.job) else { return false }
+        guard host.checkpoints != nil, status.exit == nil, let record = state.job(status.key.job) else { return false }
         return record.specification.checkpoint.recovery == .restore && record.state != .stopping
     }
 
@@ -51,8 +53,60 @@ extension NodeController {
         let mayBeChosen = state.nodes.count > 1 && now() - record.stateSince < .seconds(2)
         return mayBeChosen || entry.wantedCopies.contains { state.node($0)?.state == .active }
     }
-}
 
-extension NodeController.ContainerStatus {
-    fileprivate var memory: ByteCount { recent.last?.memory ?? .zero }
+    // MARK: The agent stops
+
+    static let stopReason = "the agent stops"
+
+    /// Calls off every checkpoint, waits until none is being taken, and sets going what still stands still.
+    ///
+    /// Nobody would thaw a container between the end of this agent and the start of the next one. A user's request
+    /// stays in the record, so that the next agent serves it.
+    func endCheckpoints() async {
+        let clock = ContinuousClock()
+        let end = clock.now + settings.checkpointTimeout
+        var nextCall = clock.now
+        while clock.now < end {
+            let open = runners(doing: .checkpoint)
+            if open.isEmpty { return }
+            if clock.now >= nextCall {
+                // Said again each second: an operation hears nothing while it thaws, and could be called off after
+                // that.
+                for runner in open { runner.operation?.giveUp?(Self.stopReason) }
+                nextCall = clock.now + .seconds(1)
+            }
+            try? await clock.sleep(for: .milliseconds(10))
+        }
+        for runner in runners(doing: .checkpoint).sorted(by: { $0.job < $1.job }) { await runner.abandonCheckpoint() }
+    }
+
+    /// Waits for memory that is still to come, when the agent stops: without it those containers would have to be
+    /// restored again.
+    func endArrivals() async {
+        let open = runners.values.compactMap { $0.postCopy }
+        guard !open.isEmpty else { return }
+        logger.info("restore.memory.awaited", metadata: ["containers": "\(open.count)"])
+        let limit = Task { try? await Task.sleep(for: settings.postCopyTimeout) }
+        let all = Task {
+            for following in open { await following.value }
+            limit.cancel()
+        }
+        await limit.value
+        all.cancel()
+    }
+
+    /// Calls off what would leave containers frozen with nobody to thaw them, and waits until none is.
+    func endMigrations() async {
+        let end = ContinuousClock.now + settings.checkpointTimeout
+        while ContinuousClock.now < end {
+            var isOpen = false
+            for operation in runners(doing: .migrate).compactMap({ $0.operation }) {
+                guard await operation.isUnsafeToLeave?() == true else { continue }
+                isOpen = true
+                operation.giveUp?(Self.stopReason)
+            }
+            if !isOpen { return }
+            try? await Task.sleep(for: .milliseconds(20))
+        }
+    }
 }

@@ -1,22 +1,24 @@
-import Checkpointing
 package import JobModel
 package import ClusterState
 package import Copies
-import CoreMetrics
-import ImageStore
 package import Logging
-import Metrics
 package import QoS
 package import Replication
 import ResourceSamples
 package import Telemetry
 
-/// Holds what should run on this node against what runs, and carries out the difference.
+/// The isolation that a node's controller, its runners and their hooks share.
 ///
-/// What should run is in the replicated state: `JobRecord.task` says what is to be done for a job. The controller does
-/// one thing for a job at a time, reports what came of it as a command, and looks again; an agent that was killed in
-/// between does the same from the records. Samples and predictions are all that it keeps for itself.
-package actor NodeController {
+/// Calls between them never suspend, so one pass sees and changes all jobs atomically.
+@globalActor package actor NodeActor {
+    /// The one instance.
+    package static let shared = NodeActor()
+}
+
+/// Runs the jobs of one node: keeps a ``JobRunner`` for each, shares the CPUs among them, and enforces the lease.
+///
+/// What should run is in the replicated state, so an agent that restarts continues from the job records.
+@NodeActor package final class NodeController {
     let node: NodeID
     let replica: Replica
     /// Runs this node's containers.
@@ -50,28 +52,11 @@ package actor NodeController {
     /// When waiting jobs will start.
     package nonisolated let estimator: StartEstimator
     var qos: QoSController
-    /// `QoS.JobView.width` of jobs that the policy has not seen yet.
-    var widths: [JobID: VCPUCount] = [:]
-    /// Containers that exist here; at most one for each job.
-    var containers: [JobID: ContainerStatus] = [:]
-    /// What is being done for a job.
-    var operations: [JobID: Operation] = [:]
-    /// What the last pass of the policy said.
-    var standings: [JobID: JobRuntimeStatus] = [:]
-    /// What jobs hold of the node: each that was given a start, until it no longer may have a container.
-    var claims: [JobID: Claim] = [:]
-    /// Jobs whose checkpoint waits for others to end.
-    var waitingCheckpoints: Set<JobID> = []
-    /// Containers that run and whose memory has not arrived in full.
-    var arrivals: [ContainerKey: PostCopy] = [:]
-    /// What went across of jobs whose move is about to be concluded.
-    var arrivedBytes: [JobID: ByteCount] = [:]
-    /// Jobs whose restore found that only this node's copy of the checkpoint is bad.
-    var damagedHere: Set<JobID> = []
-    /// Samples that are not written yet.
-    package var unwrittenSamples: [JobSample] = []
-    /// Allocations that are carried out and ride with the next write.
-    var unwrittenChanges: [AllocationChange] = []
+    /// The jobs of which this node holds anything.
+    private(set) var runners: [JobID: JobRunner] = [:]
+    /// What every runner calls at each stage of a container's life, in order.
+    let hooks: [any JobHook]
+    let writer: StateWriter
     var lastHistoryWrite: ContinuousClock.Instant?
     /// When the policy's memory was kept; nil when it has told something since, which must not be told again.
     var policyKept: ContinuousClock.Instant?
@@ -83,12 +68,8 @@ package actor NodeController {
     var outside = VCPUCount.zero
     /// What the policy was told last about the time, and when.
     var policyTime: (moment: Timestamp, at: ContinuousClock.Instant)?
-    /// Jobs whose objective was seen to be granted.
-    var grantsReported: Set<JobID> = []
-    /// Set when a change could not be made durable; nil again after one could.
-    private var writeProblem: String?
     /// Files that could not be deleted, of which people were told.
-    private var removalsFailed: Set<JobGeneration> = []
+    var removalsFailed: Set<JobGeneration> = []
     var isStopping = false
     /// Set when the machine shuts down: no container is begun any more, and a checkpoint stops its container.
     var isShuttingDown = false
@@ -112,7 +93,7 @@ package actor NodeController {
     }
 
     /// Makes a controller that has not looked at anything yet; `open` does that, `run` keeps on.
-    package init(
+    package nonisolated init(
         node: NodeID,
         replica: Replica,
         host: any ContainerHost,
@@ -126,6 +107,7 @@ package actor NodeController {
         link: any MigrationLink = NoMigrations(),
         endpoint: MigrationEndpoint = MigrationEndpoint(bytesPerSecond: 0, facts: { _ in MigrationFacts() }),
         fence: any Fence = NoFence(),
+        hooks: [any JobHook] = NodeController.standardHooks,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp,
         steady: @escaping @Sendable () -> ContinuousClock.Instant = { .now }
@@ -142,6 +124,8 @@ package actor NodeController {
         self.metrics = metrics
         self.settings = settings
         self.fence = fence
+        self.hooks = hooks
+        writer = StateWriter(replica: replica, retry: settings.writeRetry, logger: logger)
         self.logger = logger
         self.now = now
         self.steady = steady
@@ -171,7 +155,7 @@ package actor NodeController {
             _ = await (checkpoints, arrivals, migrations)
         }.value
         // Containers go on without this agent; what becomes of them is for the next one to see.
-        for status in containers.values { status.watch?.cancel() }
+        for runner in runners.values { runner.container?.watch?.cancel() }
         await writeHistory(at: now())
     }
 
@@ -190,7 +174,9 @@ package actor NodeController {
 
     /// Whether nothing is here or waits, so that only a change of the state can give this node something to do.
     private func isIdle() async -> Bool {
-        guard containers.isEmpty, operations.isEmpty else { return false }
+        guard !writer.hasBacklog, runners.values.allSatisfy({ $0.container == nil && $0.operation == nil }) else {
+            return false
+        }
         let state = await newestState
         return ([.on(node)] + Self.unplacedGroups).allSatisfy { state.count(of: $0) == 0 }
     }
@@ -201,7 +187,7 @@ package actor NodeController {
     private func fenceUntilCancelled() async {
         while !Task.isCancelled {
             await followLease()
-            endOverdue()
+            for runner in runners.values { runner.endIfOverdue() }
             let period = min(settings.period, .milliseconds(fence.isUnlimited ? 1000 : 500))
             try? await replica.idleBackoff.wait(period, minding: await isIdle() ? .jobs : nil)
         }
@@ -216,50 +202,55 @@ package actor NodeController {
         }
     }
 
-    /// Looks at jobs and does what is to be done for each, unless something is being done for it already.
+    /// Lets the runners of these jobs act on their records.
     func reconcile(_ jobs: [JobID]) async {
         let state = await newestState
-        let claimCount = claims.count
+        guard !isStopping else { return }
+        var hasFreedRoom = false
         for job in jobs {
-            guard !isStopping else { return }
-            let record = state.job(job)
-            // The policy knows it, or has not seen it yet.
-            let width = qos.width(of: job) ?? widths[job]
-            // The policy forgets who does not run here, and a suspended one comes back.
-            if record?.state == .suspended { widths[job] = width }
-            // Before all else: the destination asks as soon as it knows.
-            endpoint.learn(record?.migration.flatMap { $0.source == node ? $0 : nil }, of: job, width: width)
-            if let record { setAlarm(record) }
-            if case .cancel = record?.request { containers[job]?.abandonOutput?() }
-            if let operation = operations[job] {
-                operation.recordChanged?(record)
-                // Whoever wants the job ended does not wait for its images.
-                if record?.state == .stopping { operation.giveUp?("the job is being stopped") }
-                continue
-            }
-            guard let record else {
-                // Archived or forgotten: nothing of it may stay.
-                if standings[job] != nil {
-                    Task(name: "job.forget") {
-                        if let record = try? await replica.job(job) { forgetRuntimeStatus(record) }
-                        standings[job] = nil
-                    }
-                }
-                (claims[job], widths[job]) = (nil, nil)
-                if let status = containers[job] { end(status.key, grace: .zero) }
-                continue
-            }
-            if containers[job] == nil, !record.state.mayHaveContainer { claims[job] = nil }
-            carryOut(record, state)
+            let runner = runner(for: job)
+            let hadClaim = runner.claim != nil
+            runner.reconcile(state)
+            if hadClaim, runner.claim == nil { hasFreedRoom = true }
+            if runner.isEmpty { runners[job] = nil }
         }
-        if claims.count < claimCount { beginAssigned(state) }
+        if hasFreedRoom { beginAssigned(state) }
         collecting.continuation.yield()
+    }
+
+    /// The runner of a job, made if there is none.
+    ///
+    /// An empty runner is dropped by the next pass, so callers give it something to hold before they suspend.
+    func runner(for job: JobID) -> JobRunner {
+        if let runner = runners[job] { return runner }
+        let runner = JobRunner(job: job, controller: self)
+        runners[job] = runner
+        return runner
+    }
+
+    func dropEmptyRunners() {
+        for runner in runners.values.filter({ $0.isEmpty }) { runners[runner.job] = nil }
+    }
+
+    /// The containers that exist here; at most one for each job.
+    var containers: [ContainerStatus] { runners.values.compactMap { $0.container } }
+
+    /// The runners whose operation is of this kind.
+    func runners(doing kind: JobRunner.Operation.Kind) -> [JobRunner] {
+        runners.values.filter { $0.operation?.kind == kind }
+    }
+
+    /// The jobs whose checkpoint waited for a free slot; they ask again when they are reconciled.
+    func takeWaitingCheckpoints() -> [JobID] {
+        let waiting = runners.values.filter { $0.isCheckpointWaiting }
+        for runner in waiting { runner.isCheckpointWaiting = false }
+        return waiting.map(\.job).sorted()
     }
 
     /// Whether what is to be done for a job is to be done here.
     func isHere(_ record: JobRecord) -> Bool {
         switch record.task {
-        case .none: containers[record.id] != nil || record.node == node || record.node == nil
+        case .none: runners[record.id]?.container != nil || record.node == node || record.node == nil
         case .wait: record.assignedNode == nil || record.assignedNode == node
         case .start, .restore, .receive, .run, .checkpoint, .stop: record.node == node
         }
@@ -272,157 +263,12 @@ package actor NodeController {
         record.state.mayHaveContainer || record.assignedNode == node
     }
 
-    private func carryOut(_ record: JobRecord, _ state: ClusterState) {
-        if carryOutPause(record) { return }
-        let status = containers[record.id]
-        if let migration = record.migration, let task = record.migrationTask(on: node),
-            carryOut(task, record, migration)
-        {
-            return
-        }
-        guard isHere(record) else {
-            // Another node's now: what is left of it here has no right to run.
-            if let status {
-                if status.exit == nil { end(status.key, grace: .zero) }
-            } else {
-                claims[record.id] = nil
-            }
-            if standings.removeValue(forKey: record.id) != nil { metrics.removeJob(name: record.specification.name) }
-            return
-        }
-        switch record.task {
-        case .none:
-            if let status, status.exit == nil { end(status.key, grace: .zero) }
-            if record.state.isFinal { forgetRuntimeStatus(record) }
-        case .wait:
-            if let status {
-                if status.exit == nil { end(status.key, grace: .zero) }
-            } else {
-                beginIfRoom(record, state)
-            }
-        case .start(let incarnation):
-            if let status {
-                // An older incarnation must be gone before the next one starts.
-                if status.exit == nil { end(status.key, grace: .zero) }
-            } else if mayBegin {
-                start(record, ContainerKey(job: record.id, incarnation: incarnation))
-            }
-        case .restore(let incarnation, let generation):
-            if let status {
-                if status.exit == nil { end(status.key, grace: .zero) }
-            } else if mayBegin {
-                restore(record, ContainerKey(job: record.id, incarnation: incarnation), from: generation)
-            }
-        case .receive: break
-        case .run(let incarnation):
-            guard let status, status.key.incarnation == incarnation else {
-                return reportLost(ContainerKey(job: record.id, incarnation: incarnation))
-            }
-            applyLimits(record)
-        case .checkpoint(let incarnation, _):
-            guard let status, status.key.incarnation == incarnation else {
-                return reportLost(ContainerKey(job: record.id, incarnation: incarnation))
-            }
-            if status.exit == nil { checkpoint(record, status.key) }
-        case .stop(let incarnation, let grace):
-            guard let status, status.key.incarnation == incarnation else {
-                return reportLost(ContainerKey(job: record.id, incarnation: incarnation))
-            }
-            if status.exit == nil { end(status.key, grace: grace) }
-        }
-    }
-
-    /// Runs the body as the one operation of a job, then looks at the job again.
-    func operate(_ kind: Operation.Kind, on job: JobID, _ body: @escaping @Sendable () async -> Void) {
-        operations[job] = Operation(kind: kind)
-        Task(name: "job.\(kind.rawValue)") {
-            await body()
-            operations[job] = nil
-            var next = [job]
-            if kind == .checkpoint {
-                next += waitingCheckpoints.sorted()
-                waitingCheckpoints = []
-            }
-            await reconcile(next)
-        }
-    }
-
-    /// Proposes until it is durable: for what has happened and cannot be taken back.
-    ///
-    /// A disk that is full or broken keeps this waiting; what happened is also on record in the container's folder, so
-    /// that an agent that is restarted finds it. Gives no outcomes when it is cancelled before that.
-    @discardableResult
-    func report(_ commands: [Command]) async -> [Outcome] {
-        var wait = settings.writeRetry.first
-        while true {
-            do {
-                let outcomes = try await replica.propose(commands)
-                writeProblem = nil
-                return outcomes
-            } catch {
-                // That no majority answers is said without it.
-                writeProblem = error is ReplicationError ? nil : "State cannot be written: \(error)"
-                logger.error("state.write.failed", metadata: ["error": "\(error)", "retry": "\(wait.text)"])
-            }
-            do { try await Task.sleep(for: wait) } catch { return [] }
-            wait = min(wait * 2, settings.writeRetry.maximum)
-        }
-    }
-
-    func noteStorageProblem(_ problem: String?) { writeProblem = problem }
-
     /// What is wrong with the disk: that a change could not be made durable, that no container has room, or that
     /// checkpoints are not there.
     package var storageProblem: String? {
         get async {
-            if let problem = writeProblem ?? settings.diskProblem() { return problem }
+            if let problem = writer.problem ?? settings.diskProblem() { return problem }
             return await images.absence()
-        }
-    }
-
-    private func forgetRuntimeStatus(_ record: JobRecord) {
-        guard standings.removeValue(forKey: record.id) != nil else { return }
-        grantsReported.remove(record.id)
-        metrics.removeJob(name: record.specification.name)
-        switch record.state {
-        case .completed: metrics.jobsCompleted.increment()
-        case .failed: metrics.jobsFailed.increment()
-        default: break
-        }
-        switch record.keptDeadline {
-        case true?: metrics.deadlinesMet.increment()
-        case false?: metrics.deadlinesMissed.increment()
-        case nil: break
-        }
-    }
-
-    /// Deletes the files of checkpoints that nobody wants any more; what cannot be deleted now is tried again with the
-    /// next change, and after each period.
-    func collectRetired(_ state: ClusterState) async {
-        guard !isStopping else { return }
-        let retiring = state.retiringCheckpoints
-        removalsFailed.formIntersection(retiring.map(JobGeneration.init))
-        for (job, generation) in retiring where operations[job]?.kind != .restore {
-            guard let entry = state.job(job)?.checkpoint(generation), entry.holders.contains(node) else { continue }
-            let metadata: Logger.Metadata = ["job": "\(job)", "generation": "\(generation)"]
-            do {
-                try await images.remove(job: job, generation: generation)
-                try await replica.propose(
-                    entry.copies == nil
-                        ? .checkpoint(.checkpointRetired(job: job, generation: generation))
-                        : .copy(.copyGone(job: job, generation: generation, node: node, time: now()))
-                )
-            } catch let error as ImageStoreError where error.code == .busy {
-                // Another node or a check reads it to the end: that happens every day.
-                logger.debug("checkpoint.remove.postponed", metadata: metadata)
-            } catch {
-                // Once is enough for people: it may stay so for days.
-                guard removalsFailed.insert(JobGeneration(job: job, generation: generation)).inserted else { continue }
-                logger.warning(
-                    "checkpoint.remove.failed",
-                    metadata: metadata.merging(["error": "\(error)"]) { $1 }
-                )
-            }
         }
     }
 }

@@ -8,7 +8,7 @@ import ResourceSamples
 actor CheckpointShell {
     private var core: CheckpointOperation
     private let record: CheckpointSubject
-    private let host: any ContainerHost
+    private let host: any CheckpointHost
     private let images: any CheckpointStore
     private let logger: Logger
     private let now: @Sendable () -> Timestamp
@@ -40,7 +40,7 @@ actor CheckpointShell {
         _ request: CheckpointRequest,
         of subject: CheckpointSubject,
         limits: CheckpointLimits,
-        host: any ContainerHost,
+        host: any CheckpointHost,
         images: any CheckpointStore,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp,

@@ -7,7 +7,7 @@ import Logging
 actor RestoreShell {
     private var core: RestoreOperation
     private let plan: ContainerPlan
-    private let host: any ContainerHost
+    private let host: any CheckpointHost
     private let images: any CheckpointStore
     private let logger: Logger
     private let events = OperationEvents<RestoreEvent>()
@@ -25,7 +25,7 @@ actor RestoreShell {
         _ request: RestoreRequest,
         plan: ContainerPlan,
         limits: RestoreLimits,
-        host: any ContainerHost,
+        host: any CheckpointHost,
         images: any CheckpointStore,
         logger: Logger,
         onDamage: @escaping @Sendable (CheckpointGeneration, String) async -> Void

@@ -1,11 +1,10 @@
-package import Checkpointing
 package import JobModel
 package import ClusterState
-package import struct Containers.HeldFrames
-package import Copies
 package import ResourceSamples
 
 package import struct Containers.ContainerAlarm
+package import struct Containers.ContainerFile
+package import struct Containers.PreparedImage
 
 /// One incarnation of one job: what a container on a node is known by.
 package struct ContainerKey: Hashable, Comparable, Sendable, CustomStringConvertible {
@@ -21,8 +20,8 @@ package struct ContainerKey: Hashable, Comparable, Sendable, CustomStringConvert
     package var description: String { "\(job)-\(incarnation)" }
 }
 
-/// What a container needs to start, apart from its image.
-package struct ContainerPlan: Sendable, Equatable {
+/// What a container needs to start; the prestart hooks complete it.
+package struct ContainerPlan: Sendable {
     var key: ContainerKey
     var specification: JobSpecification
     /// The guarantee to start with.
@@ -35,7 +34,7 @@ package struct ContainerPlan: Sendable, Equatable {
     var devices: [Int]
     /// The network of its own; nil means the node's.
     var network: ContainerNetwork?
-    /// Whether what arrives for a restored container goes on being held until ``ContainerHost/unlockNetwork(_:)``.
+    /// Whether what arrives for a restored container goes on being held until ``NetworkHost/unlockNetwork(_:)``.
     var staysLocked = false
     /// Whether it is frozen when the node's lease expires; see `LeaseFile`.
     var isFenced: Bool
@@ -43,6 +42,10 @@ package struct ContainerPlan: Sendable, Equatable {
     var securityContext: SecurityContext?
     /// The array that the job is a task of.
     var array: JobID?
+    /// The unpacked image; nil leaves it to the host.
+    var image: PreparedImage?
+    /// Input files and secrets that are put into the container.
+    var files: [ContainerFile] = []
 
     init(
         key: ContainerKey,
@@ -67,36 +70,6 @@ package struct ContainerPlan: Sendable, Equatable {
     }
 }
 
-/// What became of the memory that a container did not have yet when it ran.
-package struct PostCopyResult: Sendable, Equatable {
-    /// How it ended.
-    enum End: Sendable, Equatable {
-        case complete
-        /// The container ended of its own before all was there.
-        case containerEnded
-        /// The container was killed before it could see anything in its place.
-        case failed(RestoreProblem)
-    }
-
-    var end: End
-    /// What was handed out.
-    var bytes: ByteCount
-    /// From the beginning of the restore.
-    var duration: Duration
-
-    init(end: End, bytes: ByteCount, duration: Duration) {
-        (self.end, self.bytes, self.duration) = (end, bytes, duration)
-    }
-}
-
-/// The memory of a container that stands still here while its job goes on elsewhere, page by page, or is about to.
-package protocol HeldMemory: PageSource {
-    /// All of it is where the job runs: lets go of the container, which is not to run any more.
-    func complete() async throws
-    /// Lets go of the container, which is as it was and stands still until it is thawed.
-    func abort() async
-}
-
 /// A start that came to nothing because the node's lease had ended: the job's container was taken from it, and did not
 /// fail.
 struct StartFenced: Error {}
@@ -105,6 +78,9 @@ struct StartFenced: Error {}
 struct MemoryLimitRefused: Error, CustomStringConvertible {
     var description: String
 }
+
+/// The files of a container that starts, and its environment with the job's secrets.
+package typealias JobSupplies = (files: [ContainerFile], environment: [JobSpecification.EnvironmentVariable])
 
 /// What became of a container's output.
 package struct OutputReport: Sendable {
@@ -161,28 +137,27 @@ package struct FoundContainer: Sendable, Equatable {
 /// `SystemContainerHost` is the real one, `SimulatedContainerHost` (in the tests) the in-memory twin. Every call is
 /// about one container; calls about different containers may run at once. Errors say what failed, why, and what to do,
 /// in one line.
-package protocol ContainerHost: CheckpointHost, MigrationHost, NetworkHost {
+package protocol ContainerHost: Sendable {
+    /// Checkpoints and restores; nil on a host that lacks them.
+    var checkpoints: (any CheckpointHost)? { get }
+    /// Live migration; nil on a host that lacks it.
+    var migration: (any MigrationHost)? { get }
+    /// Containers with their own address; nil on a host that lacks them.
+    var network: (any NetworkHost)? { get }
+
     /// Every container that exists on the node, whoever started it; what is half-made is removed first.
     func adopt() async throws -> [FoundContainer]
     /// The first of these files and folders, of which containers are made or which they mount, that is not there; nil
     /// when all are, or when that cannot be found out soon.
     func missing(of paths: [String]) async -> String?
+    /// Fetches and unpacks the job's image; nil on a host that runs images as they are.
+    func image(for plan: ContainerPlan) async throws -> PreparedImage?
+    /// Fetches the job's input files and secrets, and checks that its output can be stored.
+    func supplies(for plan: ContainerPlan) async throws -> JobSupplies
     /// Makes and starts a container; afterwards it runs, or nothing of it exists.
     ///
     /// Throws ``StartFenced`` when the node has no right to run it for the time being.
     func start(_ plan: ContainerPlan) async throws
-    /// Makes a container from images in memory and a captured writable layer (nil: empty); all or nothing, as `start`.
-    ///
-    /// A memory limit that the container does not fit into is left out.
-    ///
-    /// With `pages` it runs before that memory is there: see ``memoryArrival(of:)``.
-    func restore(_ plan: ContainerPlan, images: String, layer: String?, pages: (any PageSource)?) async throws
-    /// Whether a container whose restore failed may have run for a moment: what it did then cannot be taken back.
-    func mayHaveRun(_ key: ContainerKey) -> Bool
-    /// Why containers cannot run before their memory is there on this node; nil when they can.
-    var lazyRestoreObstacle: String? { get }
-    /// Waits until a container's memory has arrived, or cannot; nil when it waits for none.
-    func memoryArrival(of key: ContainerKey) async -> PostCopyResult?
     /// Waits for the end of a container's first process; returns at once when it is over already.
     ///
     /// What it returns to a task that was cancelled means nothing.
@@ -229,46 +204,25 @@ package protocol ContainerHost: CheckpointHost, MigrationHost, NetworkHost {
     func thawAfterLease(_ key: ContainerKey) throws
 }
 
-/// What checkpoints and restores need of a ``ContainerHost``.
-package protocol CheckpointHost: Sendable {
-    /// Says why this container cannot be checkpointed, before anything is touched; makes the folder for the images.
-    func prepareCheckpoint(_ key: ContainerKey, specification: JobSpecification) async throws -> CheckpointFolders
-    /// Stops every process and returns when all stand still.
-    func freeze(_ key: ContainerKey) async throws
-    func thaw(_ key: ContainerKey) async throws
-    /// Writes CRIU's images of a container that is frozen when `whenReady` returns, and leaves it so. Cancelling the
-    /// task ends CRIU.
-    func dump(
-        _ key: ContainerKey,
-        into folders: CheckpointFolders,
-        specification: JobSpecification,
-        whenReady: @escaping DumpPause
-    ) async throws
-    /// Archives the writable layer of a frozen container; false when it is empty.
-    func captureLayer(_ key: ContainerKey, into folders: CheckpointFolders) async throws -> Bool
-    /// Folders for a restore's images.
-    func makeRestoreFolders(_ key: ContainerKey) async throws -> CheckpointFolders
-    /// Deletes images and archive.
-    func removeFolders(_ folders: CheckpointFolders) async
+// A host has the abilities whose protocols it adopts, unless it overrides these.
+extension ContainerHost {
+    /// The host itself, if it conforms.
+    package var checkpoints: (any CheckpointHost)? { self as? any CheckpointHost }
+    /// The host itself, if it conforms.
+    package var migration: (any MigrationHost)? { self as? any MigrationHost }
+    /// The host itself, if it conforms.
+    package var network: (any NetworkHost)? { self as? any NetworkHost }
 }
 
-/// The network of a container that has one of its own; for all others these do nothing.
-///
-/// Each may be repeated. `Containers.docc`, The network of a container, says in which order a move needs them.
-package protocol NetworkHost: Sendable {
-    /// Holds what arrives from now on; `freeze` does so by itself, and `thaw` ends it.
-    func lockNetwork(_ key: ContainerKey) async throws
-    /// Ends the part of this node in the container's network, and returns what was held.
-    func handOverNetwork(_ key: ContainerKey) async throws -> HeldFrames
-    /// Lets nothing more of the container out, so that its peers do not hear of its end.
-    func cutNetwork(_ key: ContainerKey) async throws
-    /// Gives the container what was held elsewhere.
-    func inject(_ held: HeldFrames, into key: ContainerKey) async throws
-    /// Tells everybody on the bridges that the container is here.
-    func announce(_ key: ContainerKey) async throws
-    /// Gives the container what was held here, and lets what comes reach it.
-    func unlockNetwork(_ key: ContainerKey) async throws
-}
+/// The refusal of a request that needs an ability which the node's host lacks.
+enum MissingAbility: Error, CustomStringConvertible {
+    case checkpoints, migration, network
 
-/// What a dump waits for before it needs its container frozen; an error calls the dump off.
-package typealias DumpPause = @Sendable () async throws -> Void
+    var description: String {
+        switch self {
+        case .checkpoints: "this node's container runtime does not support checkpoints"
+        case .migration: "this node's container runtime does not support live migration"
+        case .network: "this node's container runtime cannot give a container its own address"
+        }
+    }
+}

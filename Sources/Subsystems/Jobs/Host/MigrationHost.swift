@@ -3,8 +3,8 @@ package import JobModel
 package import ClusterState
 package import Copies
 
-/// What moving a container needs of its host.
-package protocol MigrationHost: Sendable {
+/// A host that can migrate running containers to and from other nodes.
+package protocol MigrationHost: CheckpointHost {
     /// As `prepareCheckpoint`, for a dump that goes to another node and outlives this agent once it is marked;
     /// `isLazy`: without the memory.
     func prepareMigration(
@@ -39,4 +39,12 @@ package protocol MigrationHost: Sendable {
         _ facts: MigrationFacts,
         under securityContext: SecurityContext?
     ) async throws
+}
+
+/// The memory of a container that stands still here while its job goes on elsewhere, page by page, or is about to.
+package protocol HeldMemory: PageSource {
+    /// All of it is where the job runs: lets go of the container, which is not to run any more.
+    func complete() async throws
+    /// Lets go of the container, which is as it was and stands still until it is thawed.
+    func abort() async
 }

@@ -25,7 +25,7 @@ actor MigrationDestinationShell {
     private let number: UInt64
     private let source: NodeID
     private let voice: Voice
-    private let host: any ContainerHost
+    private let host: any MigrationHost
     private let link: any MigrationLink
     private let mayRun: @Sendable () -> Bool
     private let logger: Logger
@@ -57,7 +57,7 @@ actor MigrationDestinationShell {
         move number: UInt64,
         from source: NodeID,
         voice: Voice,
-        host: any ContainerHost,
+        host: any MigrationHost,
         link: any MigrationLink,
         mayRun: @escaping @Sendable () -> Bool,
         logger: Logger,
@@ -103,7 +103,7 @@ actor MigrationDestinationShell {
             begin(.connecting, then: .framesTaken) { [self] in
                 let request = MigrationRequest(job: plan.key.job, number: number)
                 try await link.fetchFrames(request, from: source) { [host, logger, key = plan.key] held in
-                    try await host.inject(held, into: key)
+                    try await host.network?.inject(held, into: key)
                     logger.info(
                         "migration.frames",
                         metadata: [
@@ -114,8 +114,8 @@ actor MigrationDestinationShell {
             }
         case .connect:
             begin(.connecting, then: .connected) { [self] in
-                try await host.announce(plan.key)
-                try await host.unlockNetwork(plan.key)
+                try await host.network?.announce(plan.key)
+                try await host.network?.unlockNetwork(plan.key)
             }
         case .restoreQuota:
             do { try host.setCPULimit(plan.cpuLimit, of: plan.key) } catch {
@@ -138,13 +138,13 @@ actor MigrationDestinationShell {
         case .cleanUp:
             step?.cancel()
             begin(.cleaningUp, then: .cleanedUp) { [self] in
-                try? await host.cutNetwork(plan.key)
+                try? await host.network?.cutNetwork(plan.key)
                 try await host.remove(plan.key)
                 await removeFiles()
             }
         case .stop:
             begin(.stopping, then: .stopped) { [self] in
-                try? await host.cutNetwork(plan.key)
+                try? await host.network?.cutNetwork(plan.key)
                 try await host.stop(plan.key, grace: .zero)
             }
         case .removeWorkFiles: await removeFiles()

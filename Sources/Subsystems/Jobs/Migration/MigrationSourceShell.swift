@@ -35,7 +35,7 @@ actor MigrationSourceShell {
     private var core: MigrationSourceOperation
     private let subject: Subject
     private let voice: Voice
-    private let host: any ContainerHost
+    private let host: any MigrationHost
     private let endpoint: MigrationEndpoint
     private let logger: Logger
     private let now: @Sendable () -> Timestamp
@@ -59,7 +59,7 @@ actor MigrationSourceShell {
         _ core: MigrationSourceOperation,
         of subject: Subject,
         voice: Voice,
-        host: any ContainerHost,
+        host: any MigrationHost,
         endpoint: MigrationEndpoint,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp,
@@ -173,13 +173,15 @@ actor MigrationSourceShell {
             given = await endpoint.frames.withdraw(place)
         case .offerNetwork:
             if let destination = subject.destination {
-                endpoint.frames.offer(place, to: destination) { [host] in try await host.handOverNetwork(key) }
+                endpoint.frames.offer(place, to: destination) { [host] in
+                    try await host.network?.handOverNetwork(key) ?? HeldFrames()
+                }
             }
         case .leaveNetwork: endpoint.frames.leave(place)
         case .takeNetworkBack:
             do {
-                try await host.announce(key)
-                try await host.inject(given, into: key)
+                try await host.network?.announce(key)
+                try await host.network?.inject(given, into: key)
             } catch { warn("migration.network.failed", error) }
         case .handOver(let stoodStill):
             let handover = Migration.Handover(

@@ -26,18 +26,12 @@ extension SystemContainerHost {
             }
     }
 
-    func supply(_ request: inout StartRequest, for plan: ContainerPlan) async throws {
-        request.mounts = mounts(of: plan)
-        guard plan.specification.hasFiles else { return }
-        request.keepsMoreLogs = plan.specification.files.output != nil
-        // Better now than after hours of work.
+    /// Checks the output folder first: a failure is cheaper now than after hours of work.
+    package func supplies(for plan: ContainerPlan) async throws -> JobSupplies {
         if let folder = plan.specification.outputFolder {
             try await runtime.deliver(nil, to: folder, under: plan.securityContext)
         }
-        (request.files, request.environment) = try await supplier.supplies(
-            of: plan.key.job,
-            environment: request.environment
-        )
+        return try await supplier.supplies(of: plan.key.job, environment: plan.specification.environment)
     }
 
     func sharedFiles(of job: JobID, _ specification: JobSpecification) async throws -> [ContainerFile] {

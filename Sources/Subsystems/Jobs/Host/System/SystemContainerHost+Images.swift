@@ -1,9 +1,16 @@
 package import JobModel
-import Containers
+import ClusterState
+package import Containers
 import Logging
 
 // Which image a job runs from, and which ones may go.
 extension SystemContainerHost {
+    /// Refuses a job that its security context forbids before anything is fetched.
+    package func image(for plan: ContainerPlan) async throws -> PreparedImage? {
+        try plan.securityContext?.check(plan.specification)
+        return try await prepareImage(plan)
+    }
+
     /// The image of a checkpoint, which alone fits to it.
     func prepareImage(_ plan: ContainerPlan, pinned: PinnedImage) async throws -> PreparedImage {
         let access = await supplier.imageAccess(of: plan.key.job)

@@ -158,7 +158,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
 
     package func start(_ plan: ContainerPlan) async throws {
         try plan.securityContext?.check(plan.specification)
-        let image = try await prepareImage(plan)
+        let image = if let image = plan.image { image } else { try await prepareImage(plan) }
         var request = StartRequest(
             id: id(plan.key),
             image: image,
@@ -171,7 +171,8 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.network = plan.network
         request.isFenced = plan.isFenced
         request.securityContext = plan.securityContext
-        try await supply(&request, for: plan)
+        request.mounts = mounts(of: plan)
+        (request.files, request.keepsMoreLogs) = (plan.files, plan.specification.files.output != nil)
         do { _ = try await runtime.start(request) } catch let error as ContainerError where error.code == .fenced {
             throw StartFenced()
         }
@@ -272,7 +273,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     /// What the runtime saw, as the cluster tells it.
     ///
     /// Whom the kernel ended because the machine had no memory left did not need more than it may have: such a job was
-    /// lost, and goes on from its last checkpoint. `NodeController` counts it otherwise when a job without a limit
+    /// lost, and goes on from its last checkpoint. `JobRunner` counts it otherwise when a job without a limit
     /// filled the machine.
     static func exit(
         _ exit: Containers.ContainerExit,

@@ -1,20 +1,18 @@
 import JobModel
 import ClusterState
-import QoS
-import Replication
 import ResourceSamples
 
 // Why a container ended, as it counts for the job, and what its story says of that.
-extension NodeController {
+extension JobRunner {
     /// An end as it counts for the job.
     ///
     /// A job without a memory limit may take all that its node has. When the kernel ends it for that, its retries are
     /// used up: as a container that others took from it, it would fill the node again and again. One that had less than
     /// half of the memory was not the one that filled it.
-    func causeOfEnd(_ exit: ContainerExit, _ last: CgroupSample?, _ job: JobID) async -> ContainerExit {
-        let exit = settled(exit, last, containers[job])
+    func causeOfEnd(_ exit: ContainerExit, _ last: CgroupSample?) async -> ContainerExit {
+        let exit = settled(exit, last, container)
         guard exit == .signalled(number: 9, isOutOfMemory: false), let last, last.isMachineOutOfMemory,
-            filledNode(last, before: containers[job]?.recent.last),
+            filledNode(last, before: container?.recent.last),
             let record = await newestState.job(job), record.memoryLimit == nil, record.openCheckpoint?.stops != true
         else { return exit }
         return .signalled(number: 9, isOutOfMemory: true)
@@ -49,19 +47,13 @@ extension NodeController {
         return highest.rawValue >= settings.memory.rawValue / 2
     }
 
-    /// Tells of processes that the kernel ended for want of memory, when the container's end does not say so itself.
-    func memoryWarning(_ job: JobID, _ exit: ContainerExit, _ last: CgroupSample) async -> Decision? {
-        if case .signalled(_, isOutOfMemory: true) = exit { return nil }
-        return memoryWarning(await newestState.job(job), last)
-    }
-
-    /// Tells of such processes of which nothing was told yet.
-    private func memoryWarning(_ record: JobRecord?, _ sample: CgroupSample) -> Decision? {
-        guard let record, let told = containers[record.id]?.toldMemoryKills, sample.memoryKills > told else {
+    /// A warning about the OOM kills that were not reported yet.
+    func memoryWarning(_ record: JobRecord?, _ sample: CgroupSample) -> Decision? {
+        guard let record, let told = container?.toldMemoryKills, sample.memoryKills > told else {
             return nil
         }
-        containers[record.id]?.toldMemoryKills = sample.memoryKills
-        containers[record.id]?.memoryKillsToldAt = now()
+        container?.toldMemoryKills = sample.memoryKills
+        container?.memoryKillsToldAt = now()
         let shortage = MemoryShortage(
             killed: sample.memoryKills - told,
             node: sample.isMachineOutOfMemory ? node : nil,
@@ -70,32 +62,16 @@ extension NodeController {
         return Decision(time: now(), job: record.id, kind: .warned, sentence: shortage.sentence)
     }
 
-    /// Tells of such processes while their container runs on, since what waits for them may wait for ever.
-    func tellMemoryKills(_ state: ClusterState) {
-        for (job, status) in containers where status.exit == nil && status.recent.count > 1 {
-            // A reading ago: a container that ends with them says more itself.
-            let sample = status.recent[status.recent.count - 2]
-            guard sample.memoryKills > 0, let warning = memoryWarning(state.job(job), sample) else { continue }
-            containers[job]?.telling = Task(name: "job.note") {
-                await status.telling?.value
-                await report([.job(.note([warning]))])
-            }
+    /// Reports OOM kills while the container runs on, since its other processes may wait for the dead ones for ever.
+    func reportMemoryKills(_ state: ClusterState) {
+        guard let status = container, status.exit == nil, status.recent.count > 1 else { return }
+        // One sample ago: if the container ends with them, its exit says more.
+        let sample = status.recent[status.recent.count - 2]
+        guard sample.memoryKills > 0, let warning = memoryWarning(state.job(job), sample) else { return }
+        container?.telling = Task(name: "job.note") {
+            await status.telling?.value
+            await report([.job(.note([warning]))])
         }
-    }
-
-    /// Says why a job ended after its deadline although it was granted in time what it had declared.
-    func noteLateEnd(of job: JobID) async {
-        guard let record = await newestState.job(job), record.state == .completed,
-            let ended = record.ended, let deadline = record.deadline, ended > deadline,
-            case .cpuTime(let amount, _) = record.specification.objective,
-            // Not granted in time, it was told so at the deadline; that it needed more comes on top.
-            record.metDeadline == true || record.ledger.total.inSeconds > amount.inSeconds * 1.1
-        else { return }
-        let used = record.ledger.total.inSeconds.text(decimals: 0)
-        let sentence =
-            "The job ended \((ended - deadline).text) after its deadline: it used \(used) s of CPU time, and "
-            + "\(amount.inSeconds.text(decimals: 0)) s were declared." + qos.outsideText(job)
-        await report([.job(.note([Decision(time: now(), job: job, kind: .warned, sentence: sentence)]))])
     }
 }
 

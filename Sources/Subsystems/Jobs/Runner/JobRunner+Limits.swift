@@ -1,10 +1,9 @@
 import JobModel
 import ClusterState
 import Logging
-import Replication
 
 // Writing the limits of jobs to their containers.
-extension NodeController {
+extension JobRunner {
     /// Writes the limits of a record to its container, where they differ from what is written, and tells once what
     /// fails.
     ///
@@ -12,7 +11,7 @@ extension NodeController {
     /// into is taken back instead: it would end the job at its next start.
     func applyLimits(_ record: JobRecord) {
         guard let news = writeLimits(record) else { return }
-        containers[record.id]?.telling = Task(name: "job.note") { await tell(news) }
+        container?.telling = Task(name: "job.note") { await tell(news) }
     }
 
     /// What is to be told of a limit that was refused.
@@ -24,10 +23,10 @@ extension NodeController {
 
     /// Writes what differs; returns what is news about it, nil when all is well or was told before.
     private func writeLimits(_ record: JobRecord) -> LimitNews? {
-        guard let status = containers[record.id], status.exit == nil else { return nil }
+        guard let status = container, status.exit == nil else { return nil }
         var refused: ByteCount?
         let problem = writeLimits(record, status, refused: &refused)
-        containers[record.id]?.limitsProblem = problem
+        container?.limitsProblem = problem
         guard let problem, problem != status.limitsProblem else { return nil }
         logger.warning("container.limits.failed", metadata: ["container": "\(status.key)", "error": "\(problem)"])
         let sentence = "A new limit could not be written to its cgroup: \(problem)"
@@ -59,7 +58,7 @@ extension NodeController {
         }
         let outcomes = await report(commands)
         // The next refusal is news again, whatever it says; not so that of a limit which stays, and is tried again.
-        if news.refused != nil, outcomes.last?.refusal == nil { containers[news.warning.job]?.limitsProblem = nil }
+        if news.refused != nil, outcomes.last?.refusal == nil { container?.limitsProblem = nil }
     }
 
     /// Writes each limit by itself, so that one that is refused does not keep the other back; returns the first
@@ -69,28 +68,28 @@ extension NodeController {
         if status.cpuLimit != record.cpuLimit, !status.isFrozen {
             do {
                 try host.setCPULimit(record.cpuLimit, of: status.key)
-                containers[record.id]?.cpuLimit = record.cpuLimit
+                container?.cpuLimit = record.cpuLimit
             } catch { problem = "\(error)" }
         }
         if record.memoryLimit == nil, status.memoryLimit != nil {
             do {
                 try host.setMemoryLimit(nil, of: status.key)
-                containers[record.id]?.memoryLimit = nil
-                claims[record.id]?.memory = .zero
+                container?.memoryLimit = nil
+                claim?.memory = .zero
             } catch { problem = problem.map { "\($0); \(error)" } ?? "\(error)" }
         }
         if let limit = record.memoryLimit, limit != status.memoryLimit {
             do {
                 try host.setMemoryLimit(limit, of: status.key)
-                containers[record.id]?.memoryLimit = limit
-                containers[record.id]?.refusedMemory = nil
-                claims[record.id]?.memory = limit
+                container?.memoryLimit = limit
+                container?.refusedMemory = nil
+                claim?.memory = limit
             } catch {
                 // Together they differ from what was told of the first alone.
                 problem = problem.map { "\($0); \(error)" } ?? "\(error)"
                 if error is MemoryLimitRefused {
                     refused = limit
-                    containers[record.id]?.refusedMemory = (limit, "\(error)")
+                    container?.refusedMemory = (limit, "\(error)")
                 }
             }
         }

@@ -2,21 +2,20 @@ import Checkpointing
 import JobModel
 import ClusterState
 import Logging
-import Replication
 import ResourceSamples
 
 // Moving jobs to other nodes and taking them from there.
-extension NodeController {
+extension JobRunner {
     /// Does what a job's move asks of this node; false when the job is to be looked at as any other.
     func carryOut(_ task: MigrationTask, _ record: JobRecord, _ migration: Migration) -> Bool {
-        let status = containers[record.id]
+        let status = container
         switch task {
         case .prepare, .await:
             // Of an earlier stay; it must be gone before the job comes back.
             if let status {
                 if status.exit == nil { end(status.key, grace: .zero) }
             } else if task == .prepare {
-                if mayBegin { prepareArrival(record, migration) }
+                if controller.mayBegin { prepareArrival(record, migration) }
             } else {
                 receive(record, migration)
             }
@@ -27,7 +26,7 @@ extension NodeController {
                 return false
             }
             // One whose memory still comes from its checkpoint cannot be dumped yet.
-            if arrivals[status.key] == nil { handOver(record, status.key, migration) }
+            if postCopy == nil { handOver(record, status.key, migration) }
             return true
         case .hold(let incarnation):
             if let status, status.key.incarnation == incarnation, status.exit == nil {
@@ -41,7 +40,7 @@ extension NodeController {
                 } else if status.exit == nil {
                     // An agent before this one made it and could not tell.
                     let started = Command.job(.started(job: record.id, incarnation: incarnation, time: now()))
-                    operate(.report, on: record.id) { [self] in await report([started]) }
+                    operate(.report) { [self] in await report([started]) }
                 }
             } else if fence.mayRun {
                 receive(record, migration)
@@ -50,9 +49,9 @@ extension NodeController {
         case .drain(let incarnation):
             guard let status, status.key.incarnation == incarnation, status.exit == nil else { return false }
             // Its memory still comes: it is a job like any other until whoever follows that concludes.
-            guard arrivals[status.key] == nil else { return false }
-            let sent = arrivedBytes.removeValue(forKey: record.id) ?? migration.handover?.bytes ?? .zero
-            operate(.report, on: record.id) { [self] in
+            guard postCopy == nil else { return false }
+            let sent = migratedBytes.take() ?? migration.handover?.bytes ?? .zero
+            operate(.report) { [self] in
                 await report([
                     .migration(.migrationDrained(job: record.id, number: migration.number, sent: sent, time: now()))
                 ])
@@ -62,32 +61,45 @@ extension NodeController {
     }
 
     /// Calls a job's operation whenever its record changes, and at once.
-    private func follow(_ job: JobID, _ changed: @escaping @Sendable (JobRecord?) -> Void) async {
-        operations[job]?.recordChanged = changed
+    private func follow(_ changed: @escaping @Sendable (JobRecord?) -> Void) async {
+        operation?.recordChanged = changed
         changed(await newestState.job(job))
     }
 
     // MARK: The source
 
     private func handOver(_ record: JobRecord, _ key: ContainerKey, _ migration: Migration) {
+        guard let host = host.migration else {
+            let abort = MigrationCommand.abortMigration(
+                job: job,
+                number: migration.number,
+                reason: "\(MissingAbility.migration)",
+                declinedBy: nil,
+                time: now()
+            )
+            return operate(.migrate) { [self] in await report([.migration(abort)]) }
+        }
         // Of now: one that has just arrived had little when it was last looked at.
-        let memory = host.sample(key)?.memory ?? containers[key.job]?.recent.last?.memory ?? .zero
+        let memory = host.sample(key)?.memory ?? container?.recent.last?.memory ?? .zero
         let place = MigrationEndpoint.Key(job: key.job, number: migration.number)
         let request = MigrationSourceRequest(
             job: key.job,
             number: migration.number,
             incarnation: key.incarnation,
-            isLazy: MigrationFacts.isLazy(memory, obstacle: host.lazyRestoreObstacle) && endpoint.takesLazily(place),
+            isLazy: MigrationFacts.isLazy(memory, obstacle: host.lazyRestoreObstacle)
+                && controller.endpoint.takesLazily(place),
             hasAddress: record.address != nil,
             expectedBytes: memory
         )
         let core = MigrationSourceOperation(request, limits: settings.checkpointLimits, now: .now)
-        leave(core, key, record, to: migration.destination)
+        leave(core, key, record, to: migration.destination, host)
     }
 
     /// Goes on with a container that stands still because an agent before this one handed it over, or may have.
     func hold(_ key: ContainerKey, move number: UInt64, _ record: JobRecord?) {
-        containers[key.job]?.isFrozen = true
+        // Only a host that migrates can have handed a container over.
+        guard let host = host.migration else { return }
+        container?.isFrozen = true
         let request = MigrationSourceRequest(
             job: key.job,
             number: number,
@@ -95,19 +107,20 @@ extension NodeController {
             hasAddress: record?.address != nil
         )
         let core = MigrationSourceOperation(resuming: request, limits: settings.checkpointLimits, now: .now)
-        leave(core, key, record, to: record?.migration.flatMap { $0.number == number ? $0.destination : nil })
+        leave(core, key, record, to: record?.migration.flatMap { $0.number == number ? $0.destination : nil }, host)
     }
 
     private func leave(
         _ core: MigrationSourceOperation,
         _ key: ContainerKey,
         _ record: JobRecord?,
-        to destination: NodeID?
+        to destination: NodeID?,
+        _ host: any MigrationHost
     ) {
         let cpuLimit = record?.cpuLimit
         let number = core.request.number
         let unknown = JobSpecification(name: "forgotten", kind: .batch, image: .rootFolder(path: "/"))
-        operate(.migrate, on: key.job) { [self] in
+        operate(.migrate) { [self] in
             let shell = MigrationSourceShell(
                 core,
                 of: .init(
@@ -118,12 +131,12 @@ extension NodeController {
                 ),
                 voice: voice(of: key, move: number),
                 host: host,
-                endpoint: endpoint,
+                endpoint: controller.endpoint,
                 logger: logger,
                 now: now,
                 onFreeze: { [self] isFrozen in await setFrozen(key, isFrozen, cpuLimit: cpuLimit) }
             )
-            await lend(key.job, shell, move: number)
+            await lend(shell, move: number)
             switch await shell.run() {
             case .released: logger.info("migration.left", metadata: ["container": "\(key)", "move": "\(number)"])
             case .keptRunning(let reason):
@@ -136,13 +149,13 @@ extension NodeController {
     }
 
     /// Lets the rest of the controller speak to the source's side of a move.
-    private func lend(_ job: JobID, _ shell: MigrationSourceShell, move number: UInt64) async {
-        guard let key = containers[job]?.key else { return shell.containerEnded() }
-        operations[job]?.containerEnded = { shell.containerEnded() }
-        operations[job]?.isUnsafeToLeave = { await shell.isUnsafeToLeave }
-        await offerGivingUp(of: job) { shell.giveUp($0) }
+    private func lend(_ shell: MigrationSourceShell, move number: UInt64) async {
+        guard let key = container?.key else { return shell.containerEnded() }
+        operation?.containerEnded = { shell.containerEnded() }
+        operation?.isUnsafeToLeave = { await shell.isUnsafeToLeave }
+        await offerGivingUp { shell.giveUp($0) }
         let node = node
-        await follow(job) { record in
+        await follow { record in
             let verdict = record?.verdict(on: key.incarnation, at: node, move: number) ?? .released
             shell.stateChanged(verdict)
             // The leader, a user or the destination has given it up.
@@ -151,10 +164,10 @@ extension NodeController {
                 shell.destinationRuns()
             }
         }
-        if containers[job]?.exit != nil { shell.containerEnded() }
+        if container?.exit != nil { shell.containerEnded() }
     }
 
-    private nonisolated func voice(of key: ContainerKey, move number: UInt64) -> MigrationSourceShell.Voice {
+    private func voice(of key: ContainerKey, move number: UInt64) -> MigrationSourceShell.Voice {
         MigrationSourceShell.Voice(
             handOver: { [self] handover in
                 let command = Command.migration(
@@ -193,34 +206,24 @@ extension NodeController {
         }
     }
 
-    /// Calls off what would leave containers frozen with nobody to thaw them, and waits until none is.
-    func endMigrations() async {
-        let end = ContinuousClock.now + settings.checkpointTimeout
-        while ContinuousClock.now < end {
-            var isOpen = false
-            for operation in operations.values where operation.kind == .migrate {
-                guard await operation.isUnsafeToLeave?() == true else { continue }
-                isOpen = true
-                operation.giveUp?("the agent stops")
-            }
-            if !isOpen { return }
-            try? await Task.sleep(for: .milliseconds(20))
-        }
-    }
-
     // MARK: The destination
 
     /// Finds out whether the job can come here, and gets what it needs.
     private func prepareArrival(_ record: JobRecord, _ migration: Migration) {
         let (job, number) = (record.id, migration.number)
-        if claims[job] == nil, let obstacle = claimRoom(for: job, record.specification, memoryLimit: record.memoryLimit)
-        {
-            return operate(.migrate, on: job) { [self] in await decline(job, number, obstacle) }
+        guard let host = host.migration, record.address == nil || host.network != nil else {
+            let missing: MissingAbility = self.host.migration == nil ? .migration : .network
+            return operate(.migrate) { [self] in await decline(number, "\(missing)") }
         }
-        operate(.migrate, on: job) { [self] in
+        if claim == nil,
+            let obstacle = controller.claimRoom(for: job, record.specification, memoryLimit: record.memoryLimit)
+        {
+            return operate(.migrate) { [self] in await decline(number, obstacle) }
+        }
+        operate(.migrate) { [self] in
             let preparing = Task(name: "migration.prepare") {
-                let facts = try await factsOfSource(job, migration)
-                await learn(width: facts.width, of: job)
+                let facts = try await factsOfSource(migration, host)
+                width = facts.width
                 try await host.prepareArrival(
                     record.specification,
                     of: job,
@@ -228,8 +231,8 @@ extension NodeController {
                     under: newestState.securityContext(of: record)
                 )
             }
-            await offerGivingUp(of: job) { _ in preparing.cancel() }
-            await follow(job) { record in if record?.migration?.number != number { preparing.cancel() } }
+            await offerGivingUp { _ in preparing.cancel() }
+            await follow { record in if record?.migration?.number != number { preparing.cancel() } }
             let limit = Task(name: "migration.prepare.limit") {
                 try? await Task.sleep(for: Migration.preparationLimit)
                 if !Task.isCancelled { preparing.cancel() }
@@ -237,15 +240,13 @@ extension NodeController {
             defer { limit.cancel() }
             do { try await preparing.value } catch {
                 let isLate = error is CancellationError
-                return await decline(job, number, isLate ? "it was not ready in time" : "\(error)")
+                return await decline(number, isLate ? "it was not ready in time" : "\(error)")
             }
             await report([.migration(.migrationPrepared(job: job, number: number, time: now()))])
         }
     }
 
-    private func learn(width: VCPUCount?, of job: JobID) { widths[job] = width }
-
-    private func factsOfSource(_ job: JobID, _ migration: Migration) async throws -> MigrationFacts {
+    private func factsOfSource(_ migration: Migration, _ host: any MigrationHost) async throws -> MigrationFacts {
         let request = MigrationRequest(
             job: job,
             number: migration.number,
@@ -253,7 +254,8 @@ extension NodeController {
             takesLazily: host.lazyRestoreObstacle == nil
         )
         let answer = Answer()
-        try await link.fetchMigration(request, from: migration.source) { part in await answer.set(part.facts) }
+        try await controller.link.fetchMigration(request, from: migration.source) { part in await answer.set(part.facts)
+        }
         return await answer.facts
     }
 
@@ -262,7 +264,7 @@ extension NodeController {
         func set(_ facts: MigrationFacts) { self.facts = facts }
     }
 
-    private func decline(_ job: JobID, _ number: UInt64, _ reason: String) async {
+    private func decline(_ number: UInt64, _ reason: String) async {
         guard await newestState.job(job)?.migration?.number == number else { return }
         await report([
             .migration(.abortMigration(job: job, number: number, reason: reason, declinedBy: node, time: now()))
@@ -272,8 +274,10 @@ extension NodeController {
     /// Takes the job in: its files come while the source still dumps, its container when it is handed over.
     private func receive(_ record: JobRecord, _ migration: Migration) {
         let (job, number) = (record.id, migration.number)
+        // Without the ability it has declined the migration.
+        guard let host = host.migration else { return }
         let key = ContainerKey(job: job, incarnation: migration.next ?? record.nextIncarnation)
-        operate(.migrate, on: job) { [self] in
+        operate(.migrate) { [self] in
             var plan = await plan(record, key)
             plan.staysLocked = plan.network != nil
             let planned = plan
@@ -289,7 +293,7 @@ extension NodeController {
                 from: migration.source,
                 voice: voice(of: planned, move: number),
                 host: host,
-                link: link,
+                link: controller.link,
                 mayRun: { [fence] in fence.mayRun },
                 logger: logger,
                 isLazy: { [self] in await newestState.job(job)?.migration?.handover?.isLazy ?? false },
@@ -304,9 +308,9 @@ extension NodeController {
                     if let memory { await follow(key, memory, from: migration.source, sent: sent) }
                 }
             )
-            await offerGivingUp(of: job) { shell.tell(.cancelled(reason: $0)) }
+            await offerGivingUp { shell.tell(.cancelled(reason: $0)) }
             let node = node
-            await follow(job) { record in
+            await follow { record in
                 guard let migration = record?.migration, migration.number == number, migration.destination == node
                 else {
                     return shell.tell(.withdrawn(reason: "the move is over"))
@@ -318,12 +322,13 @@ extension NodeController {
                 logger.warning("migration.failed", metadata: ["container": "\(key)", "reason": "\(reason)"])
             } else {
                 logger.info("migration.arrived", metadata: ["container": "\(key)", "from": "\(migration.source)"])
-                await decideNow()
+                for hook in controller.hooks { await hook.running(key, of: record, since: nil, in: self) }
+                await controller.decideNow()
             }
         }
     }
 
-    private nonisolated func voice(of plan: ContainerPlan, move number: UInt64) -> MigrationDestinationShell.Voice {
+    private func voice(of plan: ContainerPlan, move number: UInt64) -> MigrationDestinationShell.Voice {
         let key = plan.key
         return MigrationDestinationShell.Voice(
             announce: { [self] in

@@ -1,22 +1,31 @@
 import JobModel
 package import ClusterState
-import Replication
+import ResourceSamples
 
-extension NodeController {
-    /// Stores what a job wants kept of a container that has ended, and gives what to report before that end.
-    func storeOutput(of key: ContainerKey, after exit: ContainerExit) async -> [Command] {
-        let state = await newestState
+/// Stores a job's output when its last container has ended.
+struct OutputHook: JobHook {
+    func update(_ record: JobRecord, in runner: JobRunner) {
+        if case .cancel = record.request { runner.container?.abandonOutput?() }
+    }
+
+    func exited(
+        _ key: ContainerKey,
+        with exit: ContainerExit,
+        lastSample: CgroupSample?,
+        in runner: JobRunner
+    ) async -> [Command] {
+        let (state, node, host, now) = (await runner.newestState, runner.node, runner.host, runner.now)
         guard let record = state.job(key.job), let output = record.specification.files.output,
             record.incarnation == key.incarnation, record.node == node, record.endsForGood(with: exit)
         else { return [] }
         let place =
             "\(output.destination.appending(record.outputSubfolders.joined(separator: "/")))"
             + (record.specification.outputFolder == nil ? "" : " of node \(node)")
-        let storing = Task(name: "job.output") { [host] in
+        let storing = Task(name: "job.output") {
             await host.storeOutput(of: key, for: record, under: state.securityContext(of: record))
         }
         // A job that was cancelled before its end still gets its output.
-        if record.state != .stopping { containers[key.job]?.abandonOutput = { storing.cancel() } }
+        if record.state != .stopping { runner.container?.abandonOutput = { storing.cancel() } }
         let report = await withTaskCancellationHandler(
             operation: { await storing.value },
             onCancel: { storing.cancel() }

@@ -3,22 +3,21 @@ import ClusterState
 import CoreMetrics
 import Logging
 import Metrics
-import Replication
 import ResourceSamples
 import Telemetry
 import Transport
 
 // Starting, stopping and losing containers.
-extension NodeController {
+extension JobRunner {
     func plan(_ record: JobRecord, _ key: ContainerKey) async -> ContainerPlan {
         let securityContext = record.account == nil ? nil : await newestState.securityContext(of: record)
         let routed = record.routedAddress == nil ? nil : await newestState.network.settings
         // An agent that was restarted between the decision and the start knows of no promise yet.
-        let claim = claims[key.job] ?? claim(key.job, record.specification, memoryLimit: record.memoryLimit)
+        let claim = claim ?? controller.claim(key.job, record.specification, memoryLimit: record.memoryLimit)
         return ContainerPlan(
             key: key,
             specification: record.specification,
-            allocation: startAllocation(record),
+            allocation: startAllocation,
             cpuLimit: record.cpuLimit,
             memoryLimit: record.memoryLimit,
             devices: claim.devices,
@@ -30,25 +29,34 @@ extension NodeController {
         )
     }
 
+    /// The weight that a container is made with: never less than one vCPU's.
+    ///
+    /// The runtime's last steps and the program's first ones run inside the cgroup; with the weight of a best-effort
+    /// job beside busy neighbours they would take seconds. The policy's own allocation follows as soon as the container
+    /// runs.
+    private var startAllocation: VCPUCount {
+        max(runtimeStatus?.allocation ?? .zero, min(settings.capacity, 1))
+    }
+
     func start(_ record: JobRecord, _ key: ContainerKey) {
-        operate(.start, on: record.id) { [self] in
+        operate(.start) { [self] in
             let began = ContinuousClock.now
-            await decideForStart()
+            await controller.decideForStart()
             let plan = await plan(record, key)
             // A task of its own, so that a start that waits for an image can be given up.
             let making = Task(name: "container.start") {
                 var plan = plan
-                plan.array = record.isTask ? record.parent : nil
-                try plan.specification.start(with: await unsealed(record).environment + (record.flow?.variables ?? []))
+                if plan.network != nil, host.network == nil { throw MissingAbility.network }
+                for hook in controller.hooks { try await hook.prestart(&plan, of: record, in: self) }
                 try await host.start(plan)
             }
-            await offerGivingUp(of: key.job) { _ in making.cancel() }
+            await offerGivingUp { _ in making.cancel() }
             do {
                 try await making.value
             } catch let failure as RPCFailure where failure.code == .unavailable {
                 // That no leader gave the environment is not the job's fault: the next look at it asks again.
                 logger.warning("job.start.postponed", metadata: ["job": "\(key.job)", "reason": "\(failure)"])
-                return
+                return await cleanUp(key)
             } catch is StartFenced {
                 await startFailed(key, .fenced)
                 return
@@ -61,7 +69,7 @@ extension NodeController {
                 return
             }
             metrics.containerStart.record(duration: began.duration(to: .now))
-            await running(plan)
+            await running(plan, of: record)
         }
     }
 
@@ -81,30 +89,29 @@ extension NodeController {
         await report([
             .job(.exited(job: key.job, incarnation: key.incarnation, exit: exit, consumed: nil, time: now()))
         ])
+        await cleanUp(key)
+    }
+
+    private func cleanUp(_ key: ContainerKey) async {
+        for hook in controller.hooks.reversed() { await hook.cleanup(key, in: self) }
     }
 
     /// Takes note of a container that runs, and reports it.
     ///
     /// Whether a restored one has got its limits is seen when they are written once more.
-    func running(_ plan: ContainerPlan, isRestored: Bool = false) async {
+    func running(_ plan: ContainerPlan, of record: JobRecord, isRestored: Bool = false) async {
         let (cpuLimit, memoryLimit) = isRestored ? (nil, nil) : (plan.cpuLimit, plan.memoryLimit)
         watch(plan.key, allocation: plan.allocation, cpuLimit: cpuLimit, memoryLimit: memoryLimit)
         let moment = now()
         // Before a leader is asked: there may be none.
-        if plan.specification.terms.longestRun != nil, let record = await newestState.job(plan.key.job) {
-            setAlarm(record, started: moment)
-        }
-        let outcome = await report(
-            takeUnwrittenChanges() + [
-                .job(.started(job: plan.key.job, incarnation: plan.key.incarnation, time: moment))
-            ]
-        )
+        for hook in controller.hooks { await hook.running(plan.key, of: record, since: moment, in: self) }
+        let outcome = await report([.job(.started(job: job, incarnation: plan.key.incarnation, time: moment))])
         if let refusal = outcome.last?.refusal {
             // Somebody else's word is newer; this container has no right to run.
             logger.warning("job.start.stale", metadata: ["job": "\(plan.key)", "reason": "\(refusal)"])
             try? await host.stop(plan.key, grace: .zero)
         }
-        await decideNow()
+        await controller.decideNow()
     }
 
     func watch(_ key: ContainerKey, allocation: VCPUCount, cpuLimit: VCPUCount?, memoryLimit: ByteCount?) {
@@ -119,31 +126,37 @@ extension NodeController {
             let exit = await host.exit(of: key)
             if !Task.isCancelled { await ended(key, exit) }
         }
-        containers[key.job] = status
+        container = status
     }
 
     /// A container has ended, whoever caused it: reports it, deletes what is left, and looks at the job again.
     ///
     /// `time` is when it ended; nil: just now.
     func ended(_ key: ContainerKey, _ exit: ContainerExit, at time: Timestamp? = nil) async {
-        guard let status = containers[key.job], status.key == key, status.exit == nil else { return }
+        guard let status = container, status.key == key, status.exit == nil else { return }
         let exit = status.isStoppedForShutdown && exit == .signalled(number: 9, isOutOfMemory: false) ? .shutdown : exit
-        containers[key.job]?.exit = exit
+        container?.exit = exit
         // First, so that a generation that turned out to be damaged is not restored again.
-        await arrivals[key]?.following.value
-        operations[key.job]?.containerEnded?()
+        await postCopy?.value
+        operation?.containerEnded?()
         let last = host.sample(key)
-        let cause = await causeOfEnd(exit, last, key.job)
-        let available = containers[key.job].flatMap { status in
+        let cause = await causeOfEnd(exit, last)
+        let available = container.flatMap { status in
             status.watchedSeconds > 0 ? VCPUCount(status.availableSeconds / status.watchedSeconds) : nil
         }
         logger.info("container.ended", metadata: ["container": "\(key)", "exit": "\(cause.sentence)"])
         let moment = time ?? now()
-        await rememberEnd(of: key, reading: last?.cpuTime, at: moment)
-        var commands = await storeOutput(of: key, after: cause)
-        // This agent stops; the next one stores it.
-        if Task.isCancelled { return }
-        if let last, let warning = await memoryWarning(key.job, cause, last) { commands.append(.job(.note([warning]))) }
+        // The last point of its history, so that the history reaches to the end.
+        if let last, let settled = await newestState.job(job)?.ledger.settled {
+            runtimeStatus?.consumed = settled + last.cpuTime
+        }
+        recordSample(at: moment)
+        var commands: [Command] = []
+        for hook in controller.hooks {
+            commands += await hook.exited(key, with: cause, lastSample: last, in: self)
+            // This agent stops; the next one runs the hooks again.
+            if Task.isCancelled { return }
+        }
         commands.append(
             .job(
                 .exited(
@@ -162,10 +175,10 @@ extension NodeController {
         if let refusal = outcomes.last?.refusal, refusal.code != .stale {
             logger.debug("container.exit.refused", metadata: ["container": "\(key)", "reason": "\(refusal)"])
         }
-        await noteLateEnd(of: key.job)
+        await cleanUp(key)
         await discard(key)
-        await decideNow()
-        await reconcile([key.job])
+        await controller.decideNow()
+        await controller.reconcile([key.job])
     }
 
     /// Deletes what is left of a container that has ended.
@@ -176,14 +189,14 @@ extension NodeController {
             // The next adoption finds it and tries again.
             logger.warning("container.remove.failed", metadata: ["container": "\(key)", "error": "\(error)"])
         }
-        arrivals[key] = nil
-        if containers[key.job]?.key == key { containers[key.job] = nil }
+        postCopy = nil
+        if container?.key == key { container = nil }
     }
 
     /// Ends a container; its exit is reported by whoever watches it.
     func end(_ key: ContainerKey, grace: Duration) {
-        let watch = containers[key.job]?.watch
-        operate(.stop, on: key.job) { [self] in
+        let watch = container?.watch
+        operate(.stop) { [self] in
             do {
                 try await host.stop(key, grace: grace)
                 await watch?.value
@@ -203,7 +216,7 @@ extension NodeController {
 
     /// Reports that a container which should exist does not.
     func reportLost(_ key: ContainerKey) {
-        operate(.report, on: key.job) { [self] in
+        operate(.report) { [self] in
             await report([
                 .job(.exited(job: key.job, incarnation: key.incarnation, exit: .lost, consumed: nil, time: now()))
             ])

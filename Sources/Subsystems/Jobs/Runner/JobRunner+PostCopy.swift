@@ -8,13 +8,7 @@ import Metrics
 import Telemetry
 
 // Containers that run before their memory has arrived.
-extension NodeController {
-    /// A container of which memory is still to come.
-    struct PostCopy {
-        /// Ends when all is there, or the container is gone and what kept the memory from coming is on record.
-        var following: Task<Void, Never>
-    }
-
+extension JobRunner {
     /// Follows the memory of a container that has just been restored; until it has arrived, no checkpoint of it is
     /// begun.
     func follow(_ key: ContainerKey, _ checkpoint: CheckpointRecord, _ awaited: ByteCount) {
@@ -35,9 +29,9 @@ extension NodeController {
                 "restore.memory.arrived",
                 metadata: ["container": "\(key)", "bytes": "\(awaited)", "duration": "\(duration.text)"]
             )
-            arrivals[key] = nil
+            postCopy = nil
             // CRIU says the same of one that ended meanwhile: nothing is missing to it.
-            guard containers[key.job]?.key != key || containers[key.job]?.exit == nil else { break }
+            guard container?.key != key || container?.exit == nil else { break }
             await note(
                 .restored,
                 "All of its memory (\(awaited)) has arrived, \(duration.text) after the restore began.",
@@ -55,13 +49,13 @@ extension NodeController {
             )
             if case .damaged(let reason) = problem {
                 try? await images.markDamaged(job: key.job, generation: checkpoint.generation, reason: reason)
-                await noteDamage(key.job, checkpoint.generation, reason)
+                await noteDamage(checkpoint.generation, reason)
             }
-            arrivals[key] = nil
+            postCopy = nil
         case .containerEnded, nil:
-            arrivals[key] = nil
+            postCopy = nil
         }
-        await reconcile([key.job])
+        await controller.reconcile([key.job])
     }
 
     /// Follows the memory of a container that has come from another node; when all is there, that node is not needed
@@ -74,8 +68,7 @@ extension NodeController {
 
     private func follow(_ key: ContainerKey, then arrived: @escaping @Sendable (PostCopyResult?) async -> Void) {
         metrics.restoresLazy.increment()
-        let following = Task(name: "job.memory") { await arrived(await host.memoryArrival(of: key)) }
-        arrivals[key] = PostCopy(following: following)
+        postCopy = Task(name: "job.memory") { await arrived(await host.checkpoints?.memoryArrival(of: key)) }
     }
 
     private func arrived(
@@ -96,9 +89,9 @@ extension NodeController {
                     "duration": "\(duration.text)",
                 ]
             )
-            arrivedBytes[key.job] = sent + memory.sentBytes
-            arrivals[key] = nil
-            await reconcile([key.job])
+            migratedBytes = sent + memory.sentBytes
+            postCopy = nil
+            await controller.reconcile([key.job])
         case .failed(let problem):
             logger.warning(
                 "migration.memory.lost",
@@ -138,21 +131,6 @@ extension NodeController {
                 "It ran again after \(duration.text), with all of its memory in place."
             }
         await note(.restored, sentence, of: key)
-    }
-
-    /// Waits for memory that is still to come, when the agent stops: without it those containers would have to be
-    /// restored again.
-    func endArrivals() async {
-        let open = arrivals.values.map(\.following)
-        guard !open.isEmpty else { return }
-        logger.info("restore.memory.awaited", metadata: ["containers": "\(open.count)"])
-        let limit = Task { try? await Task.sleep(for: settings.postCopyTimeout) }
-        let all = Task {
-            for following in open { await following.value }
-            limit.cancel()
-        }
-        await limit.value
-        all.cancel()
     }
 
     private func note(_ kind: Decision.Kind, _ sentence: String, of key: ContainerKey) async {

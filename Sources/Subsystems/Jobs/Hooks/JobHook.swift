@@ -1,0 +1,56 @@
+package import JobModel
+package import ClusterState
+package import ResourceSamples
+
+/// One concern in the life of a job's containers, as a hook of Nomad's task runner.
+///
+/// Every ``JobRunner`` calls the same hooks in the same order; a hook implements the stages that it needs. An agent may
+/// end between any two calls, so each stage must be safe to repeat.
+@NodeActor package protocol JobHook: Sendable {
+    /// Completes the plan of a new container, but not of a restored one; an error fails the start.
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in runner: JobRunner) async throws
+    /// The container runs here: started, restored, migrated to this node, or adopted from the previous agent.
+    ///
+    /// `start` is the time of a start or restore, which is reported next; nil when the state has it already.
+    /// `record` is from before the container was made.
+    func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in runner: JobRunner) async
+    /// The job's record may have changed; also called during an operation, and for jobs without a container here.
+    func update(_ record: JobRecord, in runner: JobRunner)
+    /// The container has ended and its files still exist; returns commands that are written just before its exit.
+    func exited(
+        _ key: ContainerKey,
+        with exit: ContainerExit,
+        lastSample: CgroupSample?,
+        in runner: JobRunner
+    ) async -> [Command]
+    /// The exit is durable, or the start has failed; called in reverse order, before the container is removed.
+    func cleanup(_ key: ContainerKey, in runner: JobRunner) async
+}
+
+extension JobHook {
+    /// Does nothing.
+    package func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in runner: JobRunner) async throws {}
+    /// Does nothing.
+    package func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in runner: JobRunner) async
+    {}
+    /// Does nothing.
+    package func update(_ record: JobRecord, in runner: JobRunner) {}
+    /// Reports nothing.
+    package func exited(
+        _ key: ContainerKey,
+        with exit: ContainerExit,
+        lastSample: CgroupSample?,
+        in runner: JobRunner
+    ) async -> [Command] { [] }
+    /// Does nothing.
+    package func cleanup(_ key: ContainerKey, in runner: JobRunner) async {}
+}
+
+extension NodeController {
+    /// The hooks of every job, in order.
+    ///
+    /// The environment comes first: it needs a leader, and without one the start is postponed before any download.
+    package nonisolated static var standardHooks: [any JobHook] {
+        [SecretsHook(), ImageHook(), FilesHook(), TimeLimitHook(), OutputHook(), MemoryKillHook(), LateEndHook()]
+    }
+}

@@ -1,0 +1,22 @@
+import JobModel
+import ClusterState
+import QoS
+
+/// Explains why a job ended after its deadline although it got the CPU time that it had declared.
+struct LateEndHook: JobHook {
+    func cleanup(_ key: ContainerKey, in runner: JobRunner) async {
+        guard let record = await runner.newestState.job(key.job), record.state == .completed,
+            let ended = record.ended, let deadline = record.deadline, ended > deadline,
+            case .cpuTime(let amount, _) = record.specification.objective,
+            // Not granted in time, it was told so at the deadline; that it needed more comes on top.
+            record.metDeadline == true || record.ledger.total.inSeconds > amount.inSeconds * 1.1
+        else { return }
+        let used = record.ledger.total.inSeconds.text(decimals: 0)
+        let sentence =
+            "The job ended \((ended - deadline).text) after its deadline: it used \(used) s of CPU time, and "
+            + "\(amount.inSeconds.text(decimals: 0)) s were declared." + runner.controller.qos.outsideText(key.job)
+        await runner.report([
+            .job(.note([Decision(time: runner.now(), job: key.job, kind: .warned, sentence: sentence)]))
+        ])
+    }
+}

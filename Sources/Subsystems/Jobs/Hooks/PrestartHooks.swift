@@ -1,0 +1,27 @@
+import JobModel
+import ClusterState
+
+/// Decrypts the job's environment, and adds the variables of its array, schedule or workflow.
+struct SecretsHook: JobHook {
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in runner: JobRunner) async throws {
+        let environment = try await runner.controller.unsealed(record).environment
+        try plan.specification.start(with: environment + (record.flow?.variables ?? []))
+    }
+}
+
+/// Fetches the job's image; the tasks of an array share theirs.
+struct ImageHook: JobHook {
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in runner: JobRunner) async throws {
+        plan.array = record.isTask ? record.parent : nil
+        plan.image = try await runner.host.image(for: plan)
+    }
+}
+
+/// Fetches the job's input files and the stored secrets that it names.
+struct FilesHook: JobHook {
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in runner: JobRunner) async throws {
+        guard plan.specification.hasFiles else { return }
+        let supplies = try await runner.host.supplies(for: plan)
+        (plan.files, plan.specification.environment) = supplies
+    }
+}

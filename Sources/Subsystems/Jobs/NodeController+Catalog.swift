@@ -1,0 +1,68 @@
+import Checkpointing
+import JobModel
+import ClusterState
+import Copies
+import ImageStore
+import Logging
+import Replication
+
+// Keeping the checkpoint files of this node in line with the catalog.
+extension NodeController {
+    /// Deletes the files of checkpoints that nobody wants any more; what cannot be deleted now is tried again with the
+    /// next change, and after each period.
+    func collectRetired(_ state: ClusterState) async {
+        guard !isStopping else { return }
+        let retiring = state.retiringCheckpoints
+        removalsFailed.formIntersection(retiring.map(JobGeneration.init))
+        for (job, generation) in retiring where runners[job]?.operation?.kind != .restore {
+            guard let entry = state.job(job)?.checkpoint(generation), entry.holders.contains(node) else { continue }
+            let metadata: Logger.Metadata = ["job": "\(job)", "generation": "\(generation)"]
+            do {
+                try await images.remove(job: job, generation: generation)
+                try await replica.propose(
+                    entry.copies == nil
+                        ? .checkpoint(.checkpointRetired(job: job, generation: generation))
+                        : .copy(.copyGone(job: job, generation: generation, node: node, time: now()))
+                )
+            } catch let error as ImageStoreError where error.code == .busy {
+                // Another node or a check reads it to the end: that happens every day.
+                logger.debug("checkpoint.remove.postponed", metadata: metadata)
+            } catch {
+                // Once is enough for people: it may stay so for days.
+                guard removalsFailed.insert(JobGeneration(job: job, generation: generation)).inserted else { continue }
+                logger.warning(
+                    "checkpoint.remove.failed",
+                    metadata: metadata.merging(["error": "\(error)"]) { $1 }
+                )
+            }
+        }
+    }
+
+    /// Sets catalog and store straight: files nobody knows are deleted, entries without files are damaged.
+    func compareCatalog(_ state: ClusterState, stored: [CheckpointRecord]) async {
+        for one in stored {
+            let entry = state.job(one.job)?.checkpoint(one.generation)
+            if let entry, entry.holders.contains(node) || entry.wantedCopies.contains(node) { continue }
+            logger.info(
+                "checkpoint.unknown.removed",
+                metadata: ["job": "\(one.job)", "generation": "\(one.generation)"]
+            )
+            try? await images.remove(job: one.job, generation: one.generation)
+        }
+        for record in state.jobs(in: .checkpointed) {
+            for entry in record.catalog where entry.state == .complete && entry.holders.contains(node) {
+                let onDisk = stored.first { $0.job == record.id && $0.generation == entry.generation }
+                // What could not be looked at now is found out when it is needed.
+                if onDisk?.isUnread == true { continue }
+                let reason = onDisk == nil ? "its files are gone from the store." : onDisk?.damage
+                guard let reason else { continue }
+                if await copies.foundDamage(record.id, entry.generation, reason: reason) { continue }
+                await writer.report([
+                    .checkpoint(
+                        .checkpointDamaged(job: record.id, generation: entry.generation, reason: reason, time: now())
+                    )
+                ])
+            }
+        }
+    }
+}

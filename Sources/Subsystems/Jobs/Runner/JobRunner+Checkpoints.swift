@@ -1,0 +1,187 @@
+import Checkpointing
+import JobModel
+import ClusterState
+import Copies
+import CoreMetrics
+import Logging
+import Metrics
+import ResourceSamples
+import Telemetry
+
+// Taking checkpoints, and settling those that a crash interrupted.
+extension JobRunner {
+    /// Takes a checkpoint: the one a user asked for, or the one that is due.
+    func checkpoint(_ record: JobRecord, _ key: ContainerKey) {
+        guard controller.runners(doing: .checkpoint).count < settings.checkpointLimit else {
+            isCheckpointWaiting = true
+            return
+        }
+        // CRIU cannot dump pages that are not there; ``follow(_:)`` looks at the job again.
+        guard postCopy == nil else { return }
+        operate(.checkpoint) { [self] in
+            let outcome = await report([
+                .checkpoint(.beginCheckpoint(job: key.job, incarnation: key.incarnation, time: now()))
+            ])
+            guard outcome.first?.acceptance != nil, let begun = await newestState.job(key.job),
+                let open = begun.openCheckpoint
+            else { return }
+            await take(open, of: begun, key)
+        }
+    }
+
+    /// Takes the automatic checkpoint if it is due; false when it is not.
+    func checkpointIfDue(_ record: JobRecord, at moment: Timestamp) -> Bool {
+        guard let container, container.exit == nil, record.request == nil, record.node == node,
+            let due = checkpointDue(record, moment), due <= moment
+        else { return false }
+        // Only a job that asked for checkpoints is warned that the host has none.
+        guard host.checkpoints != nil || record.specification.checkpoint.interval != nil else { return false }
+        checkpoint(record, container.key)
+        return true
+    }
+
+    /// When the next automatic checkpoint is due, by the interval that the job gives or else by what one costs.
+    private func checkpointDue(_ record: JobRecord, _ moment: Timestamp) -> Timestamp? {
+        guard settings.intervalByCost, record.specification.checkpoint.interval == nil else {
+            return record.nextCheckpointDue(now: moment)
+        }
+        let memory = container?.recent.last?.memory
+        return record.nextCheckpointDue(
+            now: moment,
+            everyNow: record.costInterval(memory: memory, now: moment)?.interval
+        )
+    }
+
+    private func take(_ open: OpenCheckpoint, of record: JobRecord, _ key: ContainerKey) async {
+        guard let host = host.checkpoints else {
+            return await checkpointFailed(open.generation, "\(MissingAbility.checkpoints)", isInterrupted: false)
+        }
+        let isLast = controller.isShuttingDown && !open.stops
+        container?.isStoppedForShutdown = isLast
+        let request = CheckpointRequest(
+            job: key.job,
+            incarnation: key.incarnation,
+            generation: open.generation,
+            stopsContainer: open.stops || isLast,
+            expectedBytes: container?.recent.last?.memory ?? .zero
+        )
+        let shell = CheckpointShell(
+            request,
+            of: .init(
+                key: key,
+                specification: record.specification,
+                cpuLimit: record.cpuLimit,
+                settled: record.ledger.settled
+            ),
+            limits: settings.checkpointLimits,
+            host: host,
+            images: images,
+            logger: logger,
+            now: now,
+            onFreeze: { [self] isFrozen in await setFrozen(key, isFrozen, cpuLimit: record.cpuLimit) },
+            onGrowing: { [copies] in
+                Task(name: "checkpoint.offer") { await copies.offer(key.job, request.generation) }
+            },
+            onRecord: { [self] stored in
+                let entry = catalogEntry(stored, completedIterations: record.completedIterations)
+                await report([.checkpoint(.checkpointRecorded(job: key.job, entry: entry, time: now()))])
+            }
+        )
+        operation?.containerEnded = { shell.containerEnded() }
+        await offerGivingUp { shell.giveUp($0) }
+        if container?.key != key || container?.exit != nil { shell.containerEnded() }
+        switch await shell.run() {
+        case .recorded(let stored):
+            metrics.checkpointsTaken.increment()
+            metrics.checkpointFrozen.record(duration: stored.frozen)
+            metrics.checkpointTotal.record(duration: stored.total)
+        case .failed(let failure):
+            if container?.key == key { container?.isStoppedForShutdown = false }
+            metrics.checkpointsFailed.increment()
+            logger.warning("checkpoint.failed", metadata: ["job": "\(key.job)", "reason": "\(failure)"])
+            await checkpointFailed(
+                open.generation,
+                failure.reason,
+                isInterrupted: controller.isStopping && failure.cause == .cancelled
+            )
+        }
+        await setFrozen(key, false, cpuLimit: record.cpuLimit)
+    }
+
+    /// Lets a container go on whose checkpoint could not be called off in time.
+    func abandonCheckpoint() async {
+        guard let status = container, status.exit == nil, let record = await newestState.job(job),
+            record.state.mayHaveContainer
+        else { return }
+        logger.warning("checkpoint.abandoned", metadata: ["container": "\(status.key)"])
+        do {
+            try host.setCPULimit(record.cpuLimit, of: status.key)
+            try await host.checkpoints?.thaw(status.key)
+        } catch {
+            logger.error("container.thaw.failed", metadata: ["container": "\(status.key)", "error": "\(error)"])
+        }
+        await failInterruptedCheckpoint(record)
+    }
+
+    /// Notes that a container stands still or goes on; a thaw puts the CPU limit back that held when the checkpoint
+    /// began.
+    func setFrozen(_ key: ContainerKey, _ isFrozen: Bool, cpuLimit: VCPUCount?) async {
+        guard container?.key == key else { return }
+        container?.isFrozen = isFrozen
+        guard !isFrozen else { return }
+        container?.cpuLimit = cpuLimit
+        if let record = await newestState.job(key.job), record.incarnation == key.incarnation { applyLimits(record) }
+    }
+
+    private nonisolated func catalogEntry(_ stored: CheckpointRecord, completedIterations: Int) -> CatalogEntry {
+        CatalogEntry(
+            generation: stored.generation,
+            taken: stored.taken,
+            node: node,
+            incarnation: stored.incarnation,
+            frozen: stored.frozen,
+            total: stored.total,
+            raw: stored.rawBytes,
+            stored: stored.storedBytes,
+            consumed: stored.ledger,
+            completedIterations: completedIterations,
+            seal: stored.seal,
+            shared: stored.sharedBytes > .zero ? stored.sharedBytes : nil
+        )
+    }
+
+    // MARK: After a restart
+
+    /// A checkpoint whose images became complete before the agent ended is worth its record.
+    func settleInterruptedCheckpoint(_ record: JobRecord, stored: [CheckpointRecord]) async {
+        guard record.state == .checkpointing, let open = record.openCheckpoint,
+            let complete = stored.first(where: {
+                $0.job == record.id && $0.generation == open.generation && $0.state == .complete
+            })
+        else { return }
+        let entry = catalogEntry(complete, completedIterations: record.completedIterations)
+        await report([.checkpoint(.checkpointRecorded(job: record.id, entry: entry, time: now()))])
+    }
+
+    /// A checkpoint that was not complete is none; a user's request for it is tried again.
+    func failInterruptedCheckpoint(_ record: JobRecord) async {
+        guard let current = await newestState.job(record.id), current.state == .checkpointing,
+            let open = current.openCheckpoint
+        else { return }
+        await checkpointFailed(open.generation, "the agent ended while it was being taken", isInterrupted: true)
+    }
+
+    private func checkpointFailed(_ generation: CheckpointGeneration, _ reason: String, isInterrupted: Bool) async {
+        await report([
+            .checkpoint(
+                .checkpointFailed(
+                    job: job,
+                    generation: generation,
+                    reason: reason,
+                    isInterrupted: isInterrupted,
+                    time: now()
+                )
+            )
+        ])
+    }
+}

@@ -1,0 +1,46 @@
+import JobModel
+import ClusterState
+import Logging
+import Replication
+
+// Freezing and thawing one container as the node's lease says.
+extension JobRunner {
+    /// Freezes the container because the lease has expired; its shim does the same, also without this agent.
+    func freezeForLease(_ state: ClusterState) {
+        guard let status = container, status.exit == nil, state.job(job)?.specification.onPartition != .continue
+        else { return }
+        let metadata: Logger.Metadata = ["container": "\(status.key)"]
+        do { try host.freezeForLease(status.key) } catch {
+            logger.error("container.freeze.failed", metadata: metadata.merging(["error": "\(error)"]) { $1 })
+            if operation == nil { end(status.key, grace: .zero) }
+            return
+        }
+        guard status.leaseExpired == nil else { return }
+        container?.leaseExpired = now()
+        logger.warning("container.fenced", metadata: metadata.merging(["reason": "the lease expired"]) { $1 })
+    }
+
+    /// Lets a container run again if its job is still this node's; any other one is killed by ``reconcile(_:)``.
+    func thawAfterLease(_ key: ContainerKey, _ state: ClusterState) {
+        guard fence.mayRun, let status = container, status.key == key, status.exit == nil,
+            let record = state.job(key.job), record.node == node, record.incarnation == key.incarnation,
+            record.state.mayHaveContainer
+        else { return }
+        // Only the migration knows whether the container was handed over.
+        guard record.migration == nil, operation?.kind != .migrate else { return }
+        // CRIU cannot finish in a frozen cgroup, and a dump across a thaw would be inconsistent.
+        if let operation, operation.kind == .checkpoint {
+            operation.giveUp?("the node's lease expired")
+        }
+        do { try host.thawAfterLease(key) } catch {
+            return logger.error("container.thaw.failed", metadata: ["container": "\(key)", "error": "\(error)"])
+        }
+        container?.leaseExpired = nil
+        logger.notice("container.thawed", metadata: ["container": "\(key)"])
+        let time = status.leaseExpired.map { " for \((now() - $0).text)" } ?? ""
+        let sentence =
+            "It was frozen\(time) because node \(node) had no lease from a leader. The lease is renewed, and no work is lost."
+        let decision = Decision(time: now(), job: key.job, kind: .warned, sentence: sentence)
+        Task(name: "job.note") { _ = try? await controller.replica.propose(.job(.note([decision]))) }
+    }
+}

@@ -1,0 +1,33 @@
+import JobModel
+import ClusterState
+import Logging
+
+// Pausing a container for its user.
+extension JobRunner {
+    /// Takes the next step of a pause or of its end; false when there is none.
+    ///
+    /// The record learns of a freeze after it and of a thaw before it, so a container never runs without its clock.
+    func carryOutPause(_ record: JobRecord) -> Bool {
+        guard let status = container, status.exit == nil, status.key.incarnation == record.incarnation,
+            record.state.mayHaveContainer
+        else { return false }
+        let (key, wanted) = (status.key, record.isToBeFrozen)
+        let (isTold, isDone) = ((record.frozen != nil) == wanted, status.isPaused == wanted)
+        guard !isTold || !isDone else { return false }
+        operate(.pause) { [self] in
+            guard !isTold, isDone || !wanted else { return await setPaused(wanted, of: key) }
+            await report([.steer(.frozen(job: key.job, incarnation: key.incarnation, isFrozen: wanted, time: now()))])
+        }
+        return true
+    }
+
+    private func setPaused(_ isPaused: Bool, of key: ContainerKey) async {
+        do {
+            try await host.setPaused(isPaused, of: key)
+            container?.isPaused = isPaused
+        } catch {
+            logger.warning("container.pause.failed", metadata: ["container": "\(key)", "error": "\(error)"])
+            try? await Task.sleep(for: settings.stopRetry)
+        }
+    }
+}

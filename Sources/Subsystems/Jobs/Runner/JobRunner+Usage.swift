@@ -1,0 +1,130 @@
+import JobModel
+import ClusterState
+import CoreMetrics
+import Logging
+import Metrics
+import QoS
+import ResourceSamples
+import Telemetry
+
+// What a job is allocated and what it uses.
+extension JobRunner {
+    /// Writes the policy's allocation to the cgroup, and keeps its forecast.
+    func apply(_ allocation: JobAllocation, to record: JobRecord, decidedAt began: ContinuousClock.Instant) {
+        // The policy knows the job from now on.
+        width = nil
+        resize(allocation, decidedAt: began)
+        var current = runtimeStatus ?? JobRuntimeStatus()
+        current.allocation = allocation.allocation
+        current.condition = allocation.condition?.rawValue ?? ""
+        current.desired = allocation.desired
+        current.predictedEnd = allocation.predictedEnd
+        if let speed = allocation.speed, record.specification.kind == .iterative {
+            current.speed = (speed.fixed, speed.divisible, record.measuredIterations.count)
+        }
+        runtimeStatus = current
+        measure(record)
+    }
+
+    private func resize(_ allocation: JobAllocation, decidedAt began: ContinuousClock.Instant) {
+        guard let status = container, status.exit == nil else { return }
+        guard status.allocation != allocation.allocation else {
+            container?.allocationProblem = nil
+            return
+        }
+        do {
+            try host.setAllocation(allocation.allocation, of: status.key)
+            container?.allocation = allocation.allocation
+            container?.allocationProblem = nil
+            metrics.resize.record(duration: began.duration(to: .now))
+        } catch {
+            container?.allocationProblem = "\(error)"
+            logger.warning("job.resize.failed", metadata: ["container": "\(status.key)", "error": "\(error)"])
+        }
+    }
+
+    /// Takes the newest readings into what is known of a job.
+    func measure(_ record: JobRecord) {
+        guard var current = runtimeStatus else { return }
+        current.consumed = consumed(record)
+        current.usage = .zero
+        current.memory = .zero
+        current.cpuPressure = nil
+        if let status = container, let last = status.recent.last {
+            if let first = status.recent.first, status.recent.count >= 2 {
+                current.usage = last.usage(since: first) ?? .zero
+            }
+            current.memory = last.memory
+            current.memoryPeak = last.memoryPeak ?? last.memory
+            current.throttled = last.throttledTime
+            current.cpuPressure = last.cpuPressure.map { $0.some.tenSeconds / 100 }
+        }
+        runtimeStatus = current
+        metrics.setJob(
+            name: record.specification.name,
+            allocation: current.allocation,
+            usage: current.usage,
+            consumed: current.consumed ?? .zero,
+            memory: current.memory,
+            checkpointAge: record.newestSafeCheckpoint.map { max(.zero, now() - $0.taken) }
+        )
+    }
+
+    /// The ledger with the newest reading of the present container.
+    func consumed(_ record: JobRecord) -> Duration {
+        guard let status = container, status.key.incarnation == record.incarnation,
+            let reading = status.recent.last?.cpuTime
+        else { return record.ledger.total }
+        return record.ledger.settled + max(reading, record.ledger.current)
+    }
+
+    /// Adds a point to the job's history.
+    func recordSample(at moment: Timestamp) {
+        guard let current = runtimeStatus else { return }
+        controller.writer.add(
+            JobSample(
+                job: job,
+                time: moment,
+                consumed: current.consumed ?? .zero,
+                desired: current.desired ?? .zero,
+                allocation: current.allocation,
+                usage: container?.usage ?? .zero,
+                memory: current.memory
+            )
+        )
+    }
+
+    /// The container's CPU time if the ledger needs it: when history is due, or its objective was just granted.
+    func ledgerReading(_ record: JobRecord, isDue: Bool) -> LedgerReading? {
+        guard isDue || isGrantNews(record), let container, container.exit == nil,
+            let reading = container.recent.last?.cpuTime, record.incarnationStarted != nil,
+            reading > record.ledger.current
+        else { return nil }
+        return LedgerReading(job: job, incarnation: container.key.incarnation, consumed: reading)
+    }
+
+    /// Whether a job has just consumed what its objective grants: told at once, since the moment counts.
+    private func isGrantNews(_ record: JobRecord) -> Bool {
+        guard case .cpuTime(let amount, _) = record.specification.objective, consumed(record) >= amount else {
+            return false
+        }
+        return !exchange(&isGrantReported, with: true)
+    }
+
+    /// Removes the gauges of a job that has ended, and counts its end.
+    func forgetRuntimeStatus(_ record: JobRecord) {
+        guard runtimeStatus.take() != nil else { return }
+        isGrantReported = false
+        metrics.removeJob(name: record.specification.name)
+        switch record.state {
+        case .completed: metrics.jobsCompleted.increment()
+        case .failed: metrics.jobsFailed.increment()
+        default: break
+        }
+        switch record.keptDeadline {
+        case true?: metrics.deadlinesMet.increment()
+        case false?: metrics.deadlinesMissed.increment()
+        case nil: break
+        }
+    }
+}

@@ -1,0 +1,200 @@
+import JobModel
+import ClusterState
+import Copies
+import Logging
+import QoS
+import Replication
+import Telemetry
+
+/// Everything that a node holds of one job, and the job's life cycle there.
+///
+/// `JobRecord.task` says what is to be done. The runner does one operation at a time, reports its result as a command,
+/// and looks at the record again.
+@NodeActor package final class JobRunner {
+    /// Memory, devices and disk that are promised to a job.
+    struct Claim: Equatable {
+        var memory: ByteCount
+        var devices: [Int]
+        var disk: ByteCount?
+    }
+
+    /// Something that takes time, done for one job.
+    struct Operation {
+        /// What it is; the word goes into logs.
+        enum Kind: String { case start, restore, stop, checkpoint, migrate, pause, report }
+        var kind: Kind
+        /// Hears that the container ended, while a checkpoint is being taken.
+        var containerEnded: (@Sendable () -> Void)?
+        /// Ends it early, with the reason, where that is possible.
+        var giveUp: (@Sendable (String) -> Void)?
+        /// Hears of each change of the job's record.
+        var recordChanged: (@Sendable (JobRecord?) -> Void)?
+        /// Whether a container would stand still with nobody to thaw it if the agent ended now.
+        var isUnsafeToLeave: (@Sendable () async -> Bool)?
+    }
+
+    let job: JobID
+    let controller: NodeController
+
+    var container: ContainerStatus?
+    var operation: Operation?
+    /// Held from the decision to start the job until it can no longer have a container.
+    var claim: Claim?
+    /// The policy's last allocation and forecast, with the newest samples.
+    var runtimeStatus: JobRuntimeStatus?
+    /// `QoS.JobView.width`, while the policy does not know the job.
+    var width: VCPUCount?
+    /// Set while the container runs without all of its memory; ends when that has arrived or its loss is recorded.
+    var postCopy: Task<Void, Never>?
+    /// What was transferred in a migration that is about to be concluded.
+    var migratedBytes: ByteCount?
+    /// Whether its checkpoint waits for those of other jobs to end.
+    var isCheckpointWaiting = false
+    /// Whether a restore found that only this node's copy of the checkpoint is damaged.
+    var hasDamagedCopy = false
+    /// Whether the ledger was told that the job got the CPU time of its objective.
+    var isGrantReported = false
+
+    init(job: JobID, controller: NodeController) { (self.job, self.controller) = (job, controller) }
+
+    /// Whether it holds nothing, so that the controller can drop it.
+    var isEmpty: Bool {
+        container == nil && operation == nil && claim == nil && runtimeStatus == nil && width == nil && postCopy == nil
+    }
+
+    /// Whether it has a container that has not ended.
+    var isRunning: Bool { container != nil && container?.exit == nil }
+
+    /// Starts the operation that the job's record asks for, unless one is under way.
+    func reconcile(_ state: ClusterState) {
+        let record = state.job(job)
+        let knownWidth = controller.qos.width(of: job) ?? width
+        // The policy forgets jobs that do not run here, and a suspended one comes back.
+        if record?.state == .suspended { width = knownWidth }
+        // First of all: the destination asks as soon as it knows.
+        controller.endpoint.learn(
+            record?.migration.flatMap { $0.source == node ? $0 : nil },
+            of: job,
+            width: knownWidth
+        )
+        if let record { for hook in controller.hooks { hook.update(record, in: self) } }
+        if let operation {
+            operation.recordChanged?(record)
+            // A stop does not wait for an image or a checkpoint.
+            if record?.state == .stopping { operation.giveUp?("the job is being stopped") }
+            return
+        }
+        guard let record else { return forget() }
+        if container == nil, !record.state.mayHaveContainer { claim = nil }
+        carryOut(record, state)
+    }
+
+    /// Drops everything of a job that is archived or deleted.
+    private func forget() {
+        if runtimeStatus != nil {
+            Task(name: "job.forget") {
+                if let record = try? await controller.replica.job(job) { forgetRuntimeStatus(record) }
+                runtimeStatus = nil
+            }
+        }
+        (claim, width) = (nil, nil)
+        if let container { end(container.key, grace: .zero) }
+    }
+
+    private func carryOut(_ record: JobRecord, _ state: ClusterState) {
+        if carryOutPause(record) { return }
+        let status = container
+        if let migration = record.migration, let task = record.migrationTask(on: node),
+            carryOut(task, record, migration)
+        {
+            return
+        }
+        guard controller.isHere(record) else {
+            // Another node's now: what is left of it here has no right to run.
+            if let status {
+                if status.exit == nil { end(status.key, grace: .zero) }
+            } else {
+                claim = nil
+            }
+            if runtimeStatus.take() != nil { metrics.removeJob(name: record.specification.name) }
+            return
+        }
+        switch record.task {
+        case .none:
+            if let status, status.exit == nil { end(status.key, grace: .zero) }
+            if record.state.isFinal { forgetRuntimeStatus(record) }
+        case .wait:
+            if let status {
+                if status.exit == nil { end(status.key, grace: .zero) }
+            } else {
+                controller.beginIfRoom(record, state)
+            }
+        case .start(let incarnation):
+            if let status {
+                // An older incarnation must be gone before the next one starts.
+                if status.exit == nil { end(status.key, grace: .zero) }
+            } else if controller.mayBegin {
+                start(record, ContainerKey(job: record.id, incarnation: incarnation))
+            }
+        case .restore(let incarnation, let generation):
+            if let status {
+                if status.exit == nil { end(status.key, grace: .zero) }
+            } else if controller.mayBegin {
+                restore(record, ContainerKey(job: record.id, incarnation: incarnation), from: generation)
+            }
+        case .receive: break
+        case .run(let incarnation):
+            guard let status, status.key.incarnation == incarnation else {
+                return reportLost(ContainerKey(job: record.id, incarnation: incarnation))
+            }
+            applyLimits(record)
+        case .checkpoint(let incarnation, _):
+            guard let status, status.key.incarnation == incarnation else {
+                return reportLost(ContainerKey(job: record.id, incarnation: incarnation))
+            }
+            if status.exit == nil { checkpoint(record, status.key) }
+        case .stop(let incarnation, let grace):
+            guard let status, status.key.incarnation == incarnation else {
+                return reportLost(ContainerKey(job: record.id, incarnation: incarnation))
+            }
+            if status.exit == nil { end(status.key, grace: grace) }
+        }
+    }
+
+    /// Runs the body as the job's one operation, then looks at the job again.
+    func operate(_ kind: Operation.Kind, _ body: @escaping @NodeActor () async -> Void) {
+        operation = Operation(kind: kind)
+        Task(name: "job.\(kind.rawValue)") {
+            await body()
+            operation = nil
+            await controller.reconcile([job] + (kind == .checkpoint ? controller.takeWaitingCheckpoints() : []))
+        }
+    }
+
+    /// Lets the operation be ended early; at once if the job or the agent is stopping already.
+    func offerGivingUp(_ giveUp: @escaping @Sendable (String) -> Void) async {
+        operation?.giveUp = giveUp
+        if controller.isStopping, operation?.kind == .checkpoint { return giveUp(NodeController.stopReason) }
+        if await newestState.job(job)?.state == .stopping { giveUp("the job is being stopped") }
+    }
+
+    /// Proposes commands until they are durable, after the job's unwritten allocations and readings.
+    ///
+    /// Returns no outcomes when it is cancelled before that.
+    @discardableResult
+    func report(_ commands: [Command]) async -> [Outcome] { await controller.writer.report(commands, of: job) }
+}
+
+// What all runners of a node share.
+extension JobRunner {
+    nonisolated var node: NodeID { controller.node }
+    nonisolated var host: any ContainerHost { controller.host }
+    nonisolated var images: any CheckpointStore { controller.images }
+    nonisolated var copies: any CopySource { controller.copies }
+    nonisolated var fence: any Fence { controller.fence }
+    nonisolated var settings: NodeControllerSettings { controller.settings }
+    nonisolated var metrics: AgentMetrics { controller.metrics }
+    nonisolated var logger: Logger { controller.logger }
+    nonisolated var now: @Sendable () -> Timestamp { controller.now }
+    var newestState: ClusterState { get async { await controller.newestState } }
+}

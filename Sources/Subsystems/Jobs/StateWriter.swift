@@ -1,0 +1,169 @@
+import JobModel
+import ClusterState
+import Logging
+import Replication
+
+/// Writes what a node observes to the replicated log, so that resizing a container never waits for a commit.
+///
+/// Allocations and ledger readings wait in a backlog, which one task at a time writes in order. A write that fails
+/// stays at the front and is repeated at the next flush.
+@NodeActor final class StateWriter {
+    private struct Entry {
+        var job: JobID
+        var time: Timestamp
+        var change: AllocationChange?
+        var reading: LedgerReading?
+    }
+
+    private static let sampleLimit = 100_000
+    /// Entries in one write.
+    private static let batchLimit = 2000
+
+    private let replica: Replica
+    private let retry: (first: Duration, maximum: Duration)
+    private let backlogLimit: Int
+    private let logger: Logger
+
+    private var backlog: [Entry] = []
+    private var samples: [JobSample] = []
+    /// The write under way, and the jobs that it has entries of.
+    private var write: (task: Task<Void, Never>, jobs: Set<JobID>)?
+    private var isFlushWanted = false
+    /// Reports that wait for the write under way, to be given their job's entries.
+    private var reports: [(job: JobID, continuation: CheckedContinuation<[Command], Never>)] = []
+    /// Why the last write failed on this node's disk; nil after one that succeeded.
+    private(set) var problem: String?
+
+    nonisolated init(
+        replica: Replica,
+        retry: (first: Duration, maximum: Duration),
+        backlogLimit: Int = 10_000,
+        logger: Logger
+    ) {
+        self.replica = replica
+        self.retry = retry
+        self.backlogLimit = backlogLimit
+        self.logger = logger
+    }
+
+    var hasBacklog: Bool { !backlog.isEmpty }
+    var isWriting: Bool { write != nil }
+    var unwrittenSamples: [JobSample] { samples }
+
+    // MARK: The backlog
+
+    func add(_ changes: [AllocationChange], at time: Timestamp) {
+        backlog += changes.map { Entry(job: $0.job, time: time, change: $0) }
+        trim()
+    }
+
+    func add(_ readings: [LedgerReading], at time: Timestamp) {
+        backlog += readings.map { Entry(job: $0.job, time: time, reading: $0) }
+        trim()
+    }
+
+    func add(_ sample: JobSample) {
+        samples.append(sample)
+        samples.removeFirst(max(0, samples.count - Self.sampleLimit))
+    }
+
+    /// Drops the oldest entries of a full backlog: first bare numbers, which later passes repeat, then decisions.
+    private func trim() {
+        var excess = backlog.count - backlogLimit
+        guard excess > 0 else { return }
+        backlog = backlog.filter { entry in
+            guard excess > 0, entry.change?.decision == nil else { return true }
+            excess -= 1
+            return false
+        }
+        guard excess > 0 else { return }
+        backlog.removeFirst(excess)
+        logger.warning("state.backlog.full", metadata: ["droppedDecisions": "\(excess)"])
+    }
+
+    /// Starts writing the backlog and the samples, after the write under way.
+    func flush() {
+        isFlushWanted = write != nil
+        guard write == nil, !backlog.isEmpty || !samples.isEmpty else { return }
+        let (entries, points) = (Array(backlog.prefix(Self.batchLimit)), exchange(&samples, with: []))
+        backlog.removeFirst(entries.count)
+        isFlushWanted = !backlog.isEmpty
+        // Detached, so that the write is not attributed to a user whose request happened to start it.
+        let task = Task.detached(name: "node.write") { await self.write(entries, points) }
+        write = (task, Set(entries.map(\.job)))
+    }
+
+    /// Flushes, and waits for that write to succeed or fail.
+    func flushAndWait() async {
+        flush()
+        if isFlushWanted { await write?.task.value }
+        await write?.task.value
+    }
+
+    /// Waits until no write is under way.
+    func drain() async { while let write { await write.task.value } }
+
+    private func write(_ entries: [Entry], _ points: [JobSample]) async {
+        do {
+            try await replica.propose(Self.commands(entries), samples: points)
+            problem = nil
+        } catch {
+            // A refusal is final, and would block everything behind it.
+            if !(error is Refusal) { backlog = entries + backlog }
+            samples = points + samples
+            failed(error)
+            isFlushWanted = false
+        }
+        write = nil
+        for report in exchange(&reports, with: []) { report.continuation.resume(returning: take(report.job)) }
+        if isFlushWanted { flush() }
+    }
+
+    private func take(_ job: JobID) -> [Command] {
+        defer { backlog.removeAll { $0.job == job } }
+        return Self.commands(backlog.filter { $0.job == job })
+    }
+
+    /// Two commands at most for the entries of each pass.
+    private static func commands(_ entries: [Entry]) -> [Command] {
+        var (commands, rest) = ([Command](), entries[...])
+        while let time = rest.first?.time {
+            let pass = rest.prefix { $0.time == time }
+            rest = rest.dropFirst(pass.count)
+            let (changes, readings) = (pass.compactMap(\.change), pass.compactMap(\.reading))
+            if !changes.isEmpty { commands.append(.job(.allocate(changes: changes, time: time))) }
+            if !readings.isEmpty { commands.append(.job(.ledger(readings: readings, time: time))) }
+        }
+        return commands
+    }
+
+    // MARK: Reports
+
+    /// Proposes what has happened until it is durable; returns no outcomes when it is cancelled before that.
+    ///
+    /// The backlog's entries of `job` go first in the same write, since the state ignores them once the job has ended.
+    @discardableResult
+    func report(_ commands: [Command], of job: JobID? = nil) async -> [Outcome] {
+        var earlier: [Command] = []
+        if let job {
+            let mustWait = write?.jobs.contains(job) == true
+            earlier = mustWait ? await withCheckedContinuation { reports.append((job, $0)) } : take(job)
+        }
+        var wait = retry.first
+        while true {
+            do {
+                let outcomes = try await replica.propose(earlier + commands)
+                problem = nil
+                return Array(outcomes.dropFirst(earlier.count))
+            } catch { failed(error, ["retry": "\(wait.text)"]) }
+            do { try await Task.sleep(for: wait) } catch { return [] }
+            wait = min(wait * 2, retry.maximum)
+        }
+    }
+
+    private func failed(_ error: any Error, _ metadata: Logger.Metadata = [:]) {
+        // A missing quorum is reported elsewhere.
+        problem = error is ReplicationError ? nil : "State cannot be written: \(error)"
+        logger.error("state.write.failed", metadata: metadata.merging(["error": "\(error)"]) { $1 })
+    }
+}
