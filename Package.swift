@@ -300,7 +300,7 @@ let layers: [[Target]] = [
         tests("RuntimeTests", ["AgentTestSupport", logging, metrics, nio, protobuf]),
         tests("JobsTests", ["AgentTestSupport", logging]),
         tests("SubsystemsTests", ["AgentTestSupport", logging, nio, protobuf]),
-        tests("ControlTests", ["AgentTestSupport", protobuf]),
+        tests("ControlTests", ["AgentTestSupport", nio, protobuf]),
         tests("AgentTests", ["AgentTestSupport", logging, nio, protobuf]),
         tests(
             "GodwitTests",

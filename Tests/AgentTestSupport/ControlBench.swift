@@ -21,6 +21,7 @@ final class ControlBench: Sendable {
     let bench: Bench
     let logs = RecordedLogs()
     let problems: AgentProblems
+    let checks: AdmissionChain
     private let authority: CertificateAuthority
     private let server: RPCServer
     private let port: Int
@@ -43,7 +44,7 @@ final class ControlBench: Sendable {
         let now: @Sendable () -> Timestamp = { time.now }
         let lookup = JobLookup(replica: replica, hub: bench.hub)
         let secrets = JobSecrets(replica: replica, keeper: nil)
-        let checks = AdmissionChain(
+        checks = AdmissionChain(
             replica: replica,
             secrets: secrets,
             notifyRules: NotifyRules(),

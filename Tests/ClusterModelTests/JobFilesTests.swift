@@ -68,13 +68,13 @@ struct JobFilesTests {
 
     @Test func whatWasSentIsTakenIn() throws {
         var job = try parse(Self.whole.node)
-        #expect(job.lackingEnclosure == "/home/ada/tool")
+        #expect(job.missingAttachment == "/home/ada/tool")
         job.enclose { need, path in
             need == .variables
                 ? .variables(["A", "B"].map { .init(name: $0, value: path) })
                 : .upload(digest: Self.digest, isFolder: path.hasSuffix("inputs"), isExecutable: false)
         }
-        #expect(job.lackingEnclosure == nil && job.files.uploads.count == 3)
+        #expect(job.missingAttachment == nil && job.files.uploads.count == 3)
         #expect(job.environment.map(\.value) == ["own", "/home/ada/two.env"])
         #expect(job.files.inputs?.prefix(2).map { [$0.unpacks, $0.isExecutable] } == [[false, true], [true, false]])
         #expect(try parse(job.document) == job, "a restart needs nothing of the submitting machine")

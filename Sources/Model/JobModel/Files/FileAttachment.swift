@@ -24,7 +24,7 @@ extension JobSpecification {
     }
 
     /// A file that the job cannot do without, and that was not sent.
-    package var lackingEnclosure: String? {
+    package var missingAttachment: String? {
         for input in files.inputs ?? [] where input.digest == nil {
             if case .upload(let path) = input.source { return path }
         }

@@ -7,6 +7,36 @@ import Transport
 
 /// The checks that a job passes before it enters the cluster.
 package struct AdmissionChain: Sendable {
+    /// One check; `admit` has its rule.
+    enum Check: CaseIterable {
+        /// The account, queue, priority, time limit and reservation; fills in their defaults.
+        case shares
+        case attachments, secrets, capabilities, notifications
+        /// The node's paths that the job uses; chooses its Unix user.
+        case access
+    }
+
+    /// How a job enters, which decides the checks and their order.
+    struct Entry {
+        let checks: [Check]
+        /// Nil when the caller is the owner.
+        var owner: UserID?
+
+        /// `job submit`, `plan` and `edit`, also for each job of a workflow.
+        static let submission = Entry(checks: Check.allCases)
+
+        /// A plan by a user who may not submit, and so must learn nothing about secrets or paths.
+        static let preview = Entry(checks: [.shares])
+
+        /// An imported checkpoint: it brings no attachments or `notify`, and `admitImport` stands in for `access`.
+        static let checkpoint = Entry(checks: [.shares, .capabilities])
+
+        /// A restart; the scheduling options are checked again only where the owner makes a new job.
+        static func restart(of owner: UserID, checksShares: Bool) -> Entry {
+            Entry(checks: Check.allCases.filter { $0 != .shares } + (checksShares ? [.shares] : []), owner: owner)
+        }
+    }
+
     let replica: Replica
     let secrets: JobSecrets
     let notifyRules: NotifyRules
@@ -24,47 +54,59 @@ package struct AdmissionChain: Sendable {
         self.now = now
     }
 
-    /// A job with the account, queue and longest run that it gets; refuses what these do not allow.
-    func settled(_ specification: JobSpecification, _ call: RPCCall) async throws -> JobSpecification {
-        try await replica.state.shares.admit(
-            specification,
-            of: call.user,
-            isAdministrator: call.peer.right == .admin,
-            at: now()
-        )
-    }
-
-    /// Refuses a job that the caller may not run; returns the account that it is bound to, if any.
+    /// Runs the checks of an entry in order, and throws the first refusal.
     ///
-    /// `owner` is whose job it is, if that may be another than the caller.
-    func admit(_ specification: JobSpecification, of owner: UserID? = nil, _ call: RPCCall) async throws -> Account? {
-        let owner = owner ?? call.user
-        if let path = specification.lackingEnclosure {
-            throw RPCFailure(
-                .invalid,
-                "\(path) of the submitting machine was not sent; submit the job with godwit \(productVersion) or newer"
-            )
-        }
-        if let lack = await replica.state.secrets.lack(of: specification, owner: owner) {
-            throw RPCFailure(.conflict, "job '\(specification.name)': \(lack)")
-        }
-        if let refusal = await replica.state.refusal(ofCapabilitiesOf: specification) {
-            throw RPCFailure(.forbidden, refusal)
-        }
-        if let notify = specification.notify {
-            for case let refusal? in notify.ways.map({ notifyRules.refusal(of: notify, by: $0) }) {
-                throw RPCFailure(
-                    .forbidden,
-                    "job '\(specification.name)': \(refusal)",
-                    reason: Reason(.notifyForbidden)
+    /// Returns the job with its scheduling options filled in, and the Unix user that it must run as, if any.
+    func admit(
+        _ specification: JobSpecification,
+        _ entry: Entry,
+        _ call: RPCCall
+    ) async throws -> (job: JobSpecification, account: Account?) {
+        let owner = entry.owner ?? call.user
+        var (job, account) = (specification, Account?.none)
+        for check in entry.checks {
+            switch check {
+            case .shares:
+                job = try await replica.state.shares.admit(
+                    job,
+                    of: owner,
+                    isAdministrator: call.peer.right == .admin,
+                    at: now()
                 )
+            case .attachments:
+                if let path = job.missingAttachment {
+                    throw RPCFailure(
+                        .invalid,
+                        "\(path) of the submitting machine was not sent; submit the job with godwit \(productVersion) or newer"
+                    )
+                }
+            case .secrets:
+                if let lack = await replica.state.secrets.lack(of: job, owner: owner) {
+                    throw RPCFailure(.conflict, "job '\(job.name)': \(lack)")
+                }
+            case .capabilities:
+                if let refusal = await replica.state.refusal(ofCapabilitiesOf: job) {
+                    throw RPCFailure(.forbidden, refusal)
+                }
+            case .notifications:
+                if let notify = job.notify {
+                    for case let refusal? in notify.ways.map({ notifyRules.refusal(of: notify, by: $0) }) {
+                        throw RPCFailure(
+                            .forbidden,
+                            "job '\(job.name)': \(refusal)",
+                            reason: Reason(.notifyForbidden)
+                        )
+                    }
+                }
+            case .access:
+                // Root among the node's own files could read the agent's keys.
+                if call.peer.right == .admin, !job.runsOnNodeFiles { continue }
+                do { account = try await replica.state.access.admit(job, of: owner) } catch {
+                    throw RPCFailure(.forbidden, "\(error)")
+                }
             }
         }
-        // Root among the node's own files could read the agent's keys.
-        if call.peer.right == .admin, !specification.runsOnNodeFiles { return nil }
-        do { return try await replica.state.access.admit(specification, of: owner) } catch {
-            throw RPCFailure(.forbidden, "\(error)")
-        }
+        return (job, account)
     }
 
     /// Refuses the import of a checkpoint to a caller who may not run whatever it holds.
@@ -81,7 +123,7 @@ package struct AdmissionChain: Sendable {
         var plain = job
         (plain.terms, plain.notify) = (SchedulingOptions(), nil)
         (plain.terms.longestRun, plain.terms.warning) = (job.terms.longestRun, job.terms.warning)
-        let specification = try await settled(plain, call)
+        let specification = try await admit(plain, .checkpoint, call).job
         var submission = Submission(id: id, specification: specification, submitter: call.user, time: time)
         if job.objective != nil {
             submission.admission = AdmissionSummary(

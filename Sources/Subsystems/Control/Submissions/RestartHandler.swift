@@ -49,7 +49,7 @@ struct RestartHandler: Sendable {
                 result = try await submitter.submit([job] + followers)
             }
         } else if var tasks = record.tasks {
-            _ = try await checks.admit(record.specification, of: record.submitter, call)
+            _ = try await checks.admit(record.specification, .restart(of: record.submitter, checksShares: false), call)
             let positions = try indices.map { try record.positions(ofTasks: $0) }
             _ = try tasks.restart(onlyFailed: request.onlyFailed, positions: positions, as: record.id)
             // First, so that nothing is restarted when one of them cannot be.
@@ -216,8 +216,9 @@ struct RestartHandler: Sendable {
         }
         var result = submitter.submission(of: job, by: record.submitter)
         // What the owner may do now counts; an administrator gives the job no more than it had.
-        result.account = try await checks.admit(job, of: record.submitter, restart.call) ?? record.account
-        if record.submitter == restart.call.user { result.specification = try await checks.settled(job, restart.call) }
+        let isOwn = record.submitter == restart.call.user
+        let admitted = try await checks.admit(job, .restart(of: record.submitter, checksShares: isOwn), restart.call)
+        (result.specification, result.account) = (admitted.job, admitted.account ?? record.account)
         result.flow?.variables = record.flow?.variables
         // A job stays in its workflow; a run that is repeated no longer counts for its schedule.
         if let parent = record.parent, try await replica.job(parent)?.flow?.turns == nil {

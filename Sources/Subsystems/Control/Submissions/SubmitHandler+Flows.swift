@@ -52,7 +52,7 @@ extension SubmitHandler {
         _ request: WireJobSubmitRequest,
         _ call: RPCCall
     ) async throws -> (JobRecord?, Estimate?) {
-        var all = try await submissions(of: work, call)
+        var all = try await submissions(of: work, .submission, call)
         if !request.allowInfeasible, let reason = await obstacle(to: all, searches: request.refuseMissing) {
             throw RPCFailure(
                 .conflict,
@@ -68,7 +68,7 @@ extension SubmitHandler {
 
     func plan(_ work: Work, _ call: RPCCall) async throws -> WireJobPlanReply {
         let maySubmit = (try? call.require(.submit)) != nil
-        let all = try await submissions(of: work, call, admits: maySubmit)
+        let all = try await submissions(of: work, maySubmit ? .submission : .preview, call)
         let remark = try await checks.dryRun(all, mayBeSubmitted: maySubmit)
         var admission = all[0].admission
         admission?.reason += remark
@@ -90,11 +90,13 @@ extension SubmitHandler {
         return work.jobs.compactMap { controller.sizeWarning($0, state) }.first ?? ""
     }
 
-    private func submissions(of work: Work, _ call: RPCCall, admits: Bool = true) async throws -> [Submission] {
+    private func submissions(of work: Work, _ entry: AdmissionChain.Entry, _ call: RPCCall) async throws -> [Submission]
+    {
         var all: [Submission] = []
         for job in work.jobs {
-            var submission = submitter.submission(of: try await checks.settled(job, call), by: call.user)
-            if admits { submission.account = try await checks.admit(job, call) }
+            let admitted = try await checks.admit(job, entry, call)
+            var submission = submitter.submission(of: admitted.job, by: call.user)
+            submission.account = admitted.account
             all.append(try await submitter.tied(submission, after: all, mayPromise: work.workflow == nil))
         }
         guard let name = work.workflow else { return all }

@@ -31,8 +31,7 @@ struct SubmitHandler: Sendable {
     func submit(_ request: WireJobSubmitRequest, _ call: RPCCall) async throws -> WireJobSubmitReply {
         let work = try DocumentShell().work(request.document)
         guard let job = work.single else { return try await submit(work, request, call) }
-        let specification = try await checks.settled(job, call)
-        let account = try await checks.admit(specification, call)
+        let (specification, account) = try await checks.admit(job, .submission, call)
         if let impossible = await controller.impossibility(specification) {
             throw RPCFailure(.invalid, "job '\(specification.name)' can never run here: \(impossible)")
         }
@@ -125,9 +124,8 @@ struct SubmitHandler: Sendable {
     func plan(_ request: WireJobPlanRequest, _ call: RPCCall) async throws -> WireJobPlanReply {
         let work = try DocumentShell().work(request.document)
         guard let job = work.single else { return try await plan(work, call) }
-        let specification = try await checks.settled(job, call)
         let maySubmit = (try? call.require(.submit)) != nil
-        let account = maySubmit ? try await checks.admit(specification, call) : nil
+        let (specification, account) = try await checks.admit(job, maySubmit ? .submission : .preview, call)
         let moment = now()
         var trial = submitter.submission(of: specification, by: call.user)
         (trial.flow, trial.account) = (nil, account)

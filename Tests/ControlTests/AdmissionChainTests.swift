@@ -1,0 +1,61 @@
+import ClusterState
+import ControlMessages
+import JobModel
+import NIO
+import TLS
+import Testing
+import Transport
+
+@testable import AgentTestSupport
+@testable import Control
+
+/// Which checks each way into the cluster runs, and in which order.
+@Suite(.timeLimit(.minutes(5)))
+struct AdmissionChainTests {
+    private static let ada = UserID(rawValue: "ada")
+
+    private struct NoReplies: RPCSink {
+        func reply(_ bytes: ByteBuffer) {}
+        func send(_ bytes: ByteBuffer) async throws {}
+    }
+
+    private var call: RPCCall {
+        let peer = PeerIdentity.user(cluster: ClusterID(rawValue: "flock"), user: Self.ada, right: .admin)
+        let request = RPCRequest(method: .jobSubmit, payload: ByteBuffer(), peer: peer)
+        return RPCCall(request: request, deadline: nil, sink: NoReplies())
+    }
+
+    /// A job that adds a Linux capability which no node allows.
+    private func privilegedJob() throws -> JobSpecification {
+        let text = ControlBench.job("probe", "capabilities: {add: [BPF]}")
+        return try DocumentShell().jobSpecification(Array(text.utf8), name: "job.yaml", baseFolder: "/")
+    }
+
+    @Test func `An import is refused when no node allows the job's capabilities`() async throws {
+        try await ControlBench.with { control in
+            let failure = await #expect(throws: RPCFailure.self) {
+                _ = try await control.checks.imported(privilegedJob(), as: JobID(rawValue: "a"), at: .epoch, call)
+            }
+            #expect(failure?.code == .forbidden && failure?.message.contains("add BPF") == true)
+        }
+    }
+
+    @Test func `A submission checks the queue first, and a restart last`() async throws {
+        var job = try privilegedJob()
+        job.terms.queue = QueueID(rawValue: "absent")
+        try await ControlBench.with { control in
+            await #expect(throws: Refusal.self) { _ = try await control.checks.admit(job, .submission, call) }
+            let failure = await #expect(throws: RPCFailure.self) {
+                _ = try await control.checks.admit(job, .restart(of: Self.ada, checksShares: true), call)
+            }
+            #expect(failure?.code == .forbidden)
+        }
+    }
+
+    @Test func `A reader's plan checks only the scheduling options`() async throws {
+        try await ControlBench.with { control in
+            let admitted = try await control.checks.admit(privilegedJob(), .preview, call)
+            #expect(admitted.account == nil)
+        }
+    }
+}
