@@ -5,10 +5,10 @@ import JobModel
 //
 //     Program        turns arguments into one command, its result into an exit status and at most one line of error
 //     Commands/      one file per noun; a command asks the agent for one thing and hands the answer to a renderer
-//     Rendering/     pure functions from messages of proto/control.proto to tables, JSON, stories and figures
-//     Surroundings   everything a command takes from outside (terminal, clock, files, connection); tests replace it
+//     Rendering/     pure functions from messages of proto/control.proto and values of Reports to tables and JSON
+//     CommandContext everything a command takes from outside (terminal, clock, files, connection); tests replace it
 //
-// The program is thin: the agent parses documents, checks rights and decides. It does not use Foundation beyond what
+// The program is thin: JobClient submits, and the agent checks and decides. It does not use Foundation beyond what
 // ArgumentParser and SwiftProtobuf need of FoundationEssentials, because people wait for it to start.
 
 /// The root of all commands.
