@@ -290,7 +290,7 @@ final class RecordingDelegate: PeerDelegate {
         return JoinAnswer(members: [member], leader: NodeID(rawValue: "a"), keyring: [1, 2, 3], index: 7)
     }
 
-    func standing() -> PeerRuntimeStatus {
+    func runtimeStatus() -> PeerRuntimeStatus {
         PeerRuntimeStatus(
             member: member,
             term: 3,

@@ -197,7 +197,7 @@ final class PeersInMemoryNetwork: Sendable {
             _ method: MethodFacts,
             payload: ByteBuffer,
             from node: NodeID,
-            connectingWithin patience: Duration?,
+            connectingWithin connectTimeout: Duration?,
             until deadline: ContinuousClock.Instant?,
             receive: @escaping @Sendable (ByteBuffer) async throws -> Void
         ) async throws {

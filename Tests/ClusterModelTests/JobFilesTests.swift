@@ -69,7 +69,7 @@ struct JobFilesTests {
     @Test func whatWasSentIsTakenIn() throws {
         var job = try parse(Self.whole.node)
         #expect(job.missingAttachment == "/home/ada/tool")
-        job.enclose { need, path in
+        job.attach { need, path in
             need == .variables
                 ? .variables(["A", "B"].map { .init(name: $0, value: path) })
                 : .upload(digest: Self.digest, isFolder: path.hasSuffix("inputs"), isExecutable: false)

@@ -57,12 +57,12 @@ struct WireJobsTests {
             range: try #require(IPv4Range("10.42.0.7-10.42.0.9"))
         )
         let wanting = Bench.specification("own") { $0.network = .init() }
-        #expect(try Self.record(wanting).wireSummary(standing: nil, now: Self.start).address.isEmpty)
+        #expect(try Self.record(wanting).wireSummary(status: nil, now: Self.start).address.isEmpty)
         let begun = [
             Command.job(.begin(job: Self.id, node: Bench.node, time: Self.start + .seconds(1), network: network))
         ]
         let running = try Self.record(wanting, begun)
-        #expect(running.wireSummary(standing: nil, now: Self.start).address == "10.42.0.7/16")
+        #expect(running.wireSummary(status: nil, now: Self.start).address == "10.42.0.7/16")
         let ended = Command.job(
             .exited(
                 job: Self.id,
@@ -73,11 +73,11 @@ struct WireJobsTests {
             )
         )
         let over = try Self.record(wanting, begun + [ended])
-        #expect(over.wireSummary(standing: nil, now: Self.start).address.isEmpty)
+        #expect(over.wireSummary(status: nil, now: Self.start).address.isEmpty)
     }
 
     @Test func aQueuedJobShowsWhoSubmittedItAndNothingThatIsNot() throws {
-        let summary = try Self.record(Bench.specification("solver")).wireSummary(standing: nil, now: Self.start)
+        let summary = try Self.record(Bench.specification("solver")).wireSummary(status: nil, now: Self.start)
         #expect(summary.id == "job1aaaaaaaa")
         #expect(summary.name == "solver")
         #expect(summary.kind == "batch")
@@ -93,15 +93,15 @@ struct WireJobsTests {
 
     @Test func aRunningJobShowsItsNewestReadingsAndTheWordOfThePolicy() throws {
         let record = try Self.record(Self.urgent, Self.run(until: 0, consumed: .zero, exit: nil))
-        var standing = JobRuntimeStatus()
-        standing.condition = "underprogress"
-        standing.allocation = 0.75
-        standing.usage = 0.5
-        standing.memory = .mebibytes(12)
-        standing.consumed = .seconds(10)
-        standing.desired = .seconds(20)
-        standing.predictedEnd = Self.start + .seconds(90)
-        let summary = record.wireSummary(standing: standing, now: Self.start + .seconds(50))
+        var status = JobRuntimeStatus()
+        status.condition = "underprogress"
+        status.allocation = 0.75
+        status.usage = 0.5
+        status.memory = .mebibytes(12)
+        status.consumed = .seconds(10)
+        status.desired = .seconds(20)
+        status.predictedEnd = Self.start + .seconds(90)
+        let summary = record.wireSummary(status: status, now: Self.start + .seconds(50))
         #expect(summary.state == "running")
         #expect(summary.node == "knot")
         #expect(summary.condition == "underprogress")
@@ -114,7 +114,7 @@ struct WireJobsTests {
         #expect(summary.deadlineUnixSeconds == 1_700_000_100)
         #expect(summary.slackSeconds == 10)
         // The deadline has passed, whatever the policy said before.
-        #expect(record.wireSummary(standing: standing, now: Self.start + .seconds(101)).condition == "missed")
+        #expect(record.wireSummary(status: status, now: Self.start + .seconds(101)).condition == "missed")
     }
 
     @Test(arguments: [(90, "met"), (100, "met"), (101, "missed")])
@@ -123,7 +123,7 @@ struct WireJobsTests {
             Self.urgent,
             Self.run(until: seconds, consumed: .seconds(30), exit: .exited(code: 0))
         )
-        let summary = record.wireSummary(standing: nil, now: Self.start + .seconds(500))
+        let summary = record.wireSummary(status: nil, now: Self.start + .seconds(500))
         #expect(summary.state == "completed")
         #expect(summary.condition == condition)
         #expect(summary.progress == 1)
@@ -139,8 +139,8 @@ struct WireJobsTests {
         let begun = Self.run(until: 0, consumed: .zero, exit: nil)
         let running = try Self.record(Self.urgent, begun + [granted])
         #expect(running.metDeadline == true)
-        #expect(running.wireSummary(standing: nil, now: Self.start + .seconds(95)).condition == "met")
-        #expect(running.wireSummary(standing: nil, now: Self.start + .seconds(101)).condition == "missed")
+        #expect(running.wireSummary(status: nil, now: Self.start + .seconds(95)).condition == "met")
+        #expect(running.wireSummary(status: nil, now: Self.start + .seconds(101)).condition == "missed")
         let exit = Command.job(
             .exited(
                 job: Self.id,
@@ -151,13 +151,13 @@ struct WireJobsTests {
             )
         )
         let ended = try Self.record(Self.urgent, begun + [granted, exit])
-        let summary = ended.wireSummary(standing: nil, now: Self.start + .seconds(500))
+        let summary = ended.wireSummary(status: nil, now: Self.start + .seconds(500))
         #expect(summary.state == "completed" && summary.condition == "missed" && summary.slackSeconds == -13)
     }
 
     @Test func aJobThatFailedInTimeMissedItsDeadline() throws {
         let record = try Self.record(Self.urgent, Self.run(until: 50, consumed: .seconds(30), exit: .exited(code: 1)))
-        let summary = record.wireSummary(standing: nil, now: Self.start + .seconds(60))
+        let summary = record.wireSummary(status: nil, now: Self.start + .seconds(60))
         #expect(summary.state == "failed")
         #expect(summary.condition == "missed")
         #expect(summary.message.contains("exit code 1"))
@@ -168,7 +168,7 @@ struct WireJobsTests {
             Bench.iterative(count: 4),
             Self.run(until: 12, consumed: .seconds(8), exit: .exited(code: 0))
         )
-        let summary = record.wireSummary(standing: nil, now: Self.start + .seconds(13))
+        let summary = record.wireSummary(status: nil, now: Self.start + .seconds(13))
         #expect(summary.kind == "iterative")
         #expect(summary.completedIterations == 1)
         #expect(summary.totalIterations == 4)

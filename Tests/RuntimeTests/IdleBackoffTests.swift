@@ -41,9 +41,9 @@ struct IdleBackoffTests {
         try await idleBackoff(after: .seconds(3600)).wait(Self.period, minding: .cluster)
         let idleBackoff = idleBackoff()
         let task = await sleeper(idleBackoff, minding: .cluster)
-        #expect(idleBackoff.isCalm(minding: .cluster))
+        #expect(idleBackoff.isIdle(minding: .cluster))
         idleBackoff.leaderChanged(isKnown: false)
-        #expect(!idleBackoff.isCalm(minding: .cluster))
+        #expect(!idleBackoff.isIdle(minding: .cluster))
         try await task.value
         try await idleBackoff.wait(Self.period, minding: .cluster)
         #expect(!idleBackoff.hasSleepers)

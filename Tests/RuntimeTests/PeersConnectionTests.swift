@@ -74,7 +74,7 @@ struct PeersConnectionTests {
             #expect(try await link.renewRightToRun(from: other, pause: .seconds(4), timeout: Self.wait) == 46)
             #expect(try await link.renewRightToRun(from: other, pause: .seconds(60), timeout: Self.wait) == 47)
             #expect(try await agents[1].link.renewRightToRun(from: agents[0].node, timeout: Self.wait) == nil)
-            #expect(try await link.ping(other, timeout: Self.wait) == agents[1].delegate.standing())
+            #expect(try await link.ping(other, timeout: Self.wait) == agents[1].delegate.runtimeStatus())
             #expect(link.statistics.connections == 1)
         }
     }
@@ -263,7 +263,7 @@ struct PeersConnectionTests {
                 capabilities: [],
                 startedAt: .now
             )
-            let others = OtherNodes(facts, link: agents[0].link, patience: Self.wait)
+            let others = OtherNodes(facts, link: agents[0].link, timeout: Self.wait)
             let words = await others.words(of: agents[1...].map(\.node))
             #expect(StatusHandler.Survey(words: words).expired == [agents[1].node])
         }

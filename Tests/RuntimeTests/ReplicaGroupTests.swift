@@ -88,7 +88,7 @@ struct ReplicaGroupTests {
             metrics: AgentMetrics(registry: MetricsRegistry()),
             logger: Bench().logger,
             snapshotInterval: 20,
-            patience: .seconds(60),
+            proposalTimeout: .seconds(60),
             clock: { [clock = network.clock] in clock.now }
         )
         let member = replica.member

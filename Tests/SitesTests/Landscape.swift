@@ -53,7 +53,7 @@ final class Landscape {
 
     let authority: CertificateAuthority
     var roster = Roster(isSeeking: true)
-    var patience = never
+    var silenceLimit = never
     private var agents: [Agent] = []
 
     private init() throws { authority = try .create(cluster: ClusterID(rawValue: "flock"), now: Self.now) }
@@ -91,7 +91,7 @@ final class Landscape {
             TLSContext(.server, bundle, revocations: revocations), TLSContext(.client, bundle, revocations: revocations)
         )
         var settings = RelaySettings(seeds: seeds.map(\.address), proxy: proxy?.0, proxyCredentials: proxy?.secret)
-        (settings.patience, settings.timeout, settings.dialTimeout) = (patience, Self.never, Self.never)
+        (settings.silenceLimit, settings.timeout, settings.dialTimeout) = (silenceLimit, Self.never, Self.never)
         let logger = Logger(label: name) { _ in SwiftLogNoOpLogHandler() }
         let relay = Relay(settings, tls: tls, eventLoop: loop, logger: logger) { Self.now + clock }
         var configuration = RPCServerConfiguration(software: "test")

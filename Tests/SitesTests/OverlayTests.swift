@@ -103,7 +103,7 @@ struct OverlayTests {
                 pulse.hear(at: now)
                 pulse.measured(.milliseconds(20))
             }
-            return pulse.isLive(at: now + .seconds(1), patience: .milliseconds(450))
+            return pulse.isLive(at: now + .seconds(1), silenceLimit: .milliseconds(450))
         }
         #expect(!outlastsASecond(after: 10, of: Pulse.period))
         #expect(outlastsASecond(after: 1, of: .milliseconds(800)))

@@ -46,7 +46,7 @@ struct RelayTests {
 
     @Test func `A gateway that falls silent is left for the other one before anything times out`() async throws {
         try await Landscape.with { land in
-            land.patience = RelaySettings(seeds: []).patience
+            land.silenceLimit = RelaySettings(seeds: []).silenceLimit
             let (hub, loop) = (try await land.start("h1"), Self.apart.next())
             let first = try await land.start("a1", joining: [hub], on: loop)
             let second = try await land.start("a2", joining: [hub])

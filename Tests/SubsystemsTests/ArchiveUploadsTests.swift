@@ -32,8 +32,8 @@ struct ArchiveUploadsTests {
 
     private let living = Counter()
 
-    private func uploads(patience: Duration = .seconds(120)) -> ArchiveUploads {
-        ArchiveUploads(patience: patience) { [living] in Archive(living) }
+    private func uploads(timeout: Duration = .seconds(120)) -> ArchiveUploads {
+        ArchiveUploads(timeout: timeout) { [living] in Archive(living) }
     }
 
     private func take(
@@ -65,7 +65,7 @@ struct ArchiveUploadsTests {
 
     @Test("what nobody goes on with is given up though nobody asks for anything", .timeLimit(.minutes(5)))
     func abandoned() async throws {
-        let uploads = uploads(patience: .milliseconds(50))
+        let uploads = uploads(timeout: .milliseconds(50))
         _ = try await take(uploads, at: 0)
         while living.now > 0 {
             try await Task.sleep(for: .milliseconds(10))  // polls: nothing else tells that it is gone

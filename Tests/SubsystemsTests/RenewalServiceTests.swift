@@ -138,7 +138,7 @@ struct RenewalServiceTests {
         try await Self.with { scene in
             let before = scene.tls.certificate
             let open = try await scene.link.client(of: scene.issuing.node, .cluster, within: .seconds(60))
-            await scene.service.look()
+            await scene.service.reconcile()
             let after = scene.tls.certificate
             #expect(after.notAfter == Self.now + .seconds(8 * 3600))
             #expect(after.identity == before.identity && after.serial != before.serial)
@@ -157,7 +157,7 @@ struct RenewalServiceTests {
             )
             #expect(scene.service.problem == nil)
             // It is done: the next look asks nobody.
-            await scene.service.look()
+            await scene.service.reconcile()
             #expect(scene.tls.certificate == after)
         }
     }
@@ -165,7 +165,7 @@ struct RenewalServiceTests {
     @Test func `Before its half nothing is asked, and whoever asks is refused`() async throws {
         try await Self.with(age: .seconds(3 * 3600)) { scene in
             let before = scene.tls.certificate
-            await scene.service.look()
+            await scene.service.reconcile()
             #expect(scene.tls.certificate == before)
             let request = try PendingCertificate(of: scene.tls.bundle).request
             let refusal = await failure {
@@ -204,7 +204,7 @@ struct RenewalServiceTests {
             let lost = Command.node(.nodeLost(node: Self.asking, reason: "test", time: Self.now))
             _ = try await scene.replica.propose(lost, in: scene.replica.leadingTerm)
             let before = scene.tls.certificate
-            await scene.service.look()
+            await scene.service.reconcile()
             #expect(scene.tls.certificate == before)
         }
         let identity = PeerIdentity.node(
@@ -244,7 +244,7 @@ struct RenewalServiceTests {
                 return issuer
             }
             let before = scene.tls.certificate
-            await scene.service.look()
+            await scene.service.reconcile()
             #expect(scene.tls.certificate == before)
             #expect(
                 scene.service.problem?.contains("no issuer at the moment") == true,
@@ -252,7 +252,7 @@ struct RenewalServiceTests {
             )
             // The pause holds even when the issuer is back at once.
             scene.issuing.delegate.issuer.withLock { $0 = issuer }
-            await scene.service.look()
+            await scene.service.reconcile()
             #expect(scene.tls.certificate == before)
         }
     }

@@ -118,17 +118,17 @@ struct TrustServiceTests {
                 now: Self.now
             )
             let resident = try scene.first.issueUser(Self.user, right: .read, now: Self.now)
-            await scene.service.look()
+            await scene.service.reconcile()
             #expect(try await !scene.isLetIn(visitor))
             _ = try await scene.replica.propose(.trust(.trust(scene.trusts(nil))))
-            await scene.service.look()
+            await scene.service.reconcile()
             #expect(try await scene.isLetIn(visitor))
             let (open, other) = (try await scene.client(visitor), try await scene.client(resident))
             let _: WireStatusReply = try await open.call(.status, WireStatusRequest(), timeout: .seconds(60))
             let _: WireStatusReply = try await other.call(.status, WireStatusRequest(), timeout: .seconds(60))
             let digits = scene.second.certificate.fingerprintDigits
             _ = try await scene.replica.propose(.trust(.distrust(fingerprint: digits, by: Self.user, time: Self.now)))
-            await scene.service.look()
+            await scene.service.reconcile()
             let ended = await failure {
                 let _: WireStatusReply = try await open.call(.status, WireStatusRequest(), timeout: .seconds(60))
             }
@@ -143,7 +143,7 @@ struct TrustServiceTests {
     @Test func `Bound to a site it lets in that site's nodes and nobody else`() async throws {
         try await Self.with { scene in
             _ = try await scene.replica.propose(.trust(.trust(scene.trusts(Self.tundra))))
-            await scene.service.look()
+            await scene.service.reconcile()
             for (site, isIn) in [(Self.tundra, true), (Self.coast, false)] {
                 let node = try scene.second.issueNode(
                     NodeID(rawValue: "plover"),
@@ -181,7 +181,7 @@ struct TrustServiceTests {
             )
             _ = try await scene.replica.propose(.node(.registerNode(registration)))
             _ = try await scene.replica.propose(.trust(.trust(scene.trusts(Self.tundra))))
-            await scene.service.look()
+            await scene.service.reconcile()
             func isLetIn(_ node: NodeID, of issuer: CertificateAuthority) async throws -> Bool {
                 try await scene.isLetIn(issuer.issueNode(node, site: Self.tundra, role: .worker, now: Self.now))
             }
@@ -204,10 +204,10 @@ struct TrustServiceTests {
                 time: Self.now
             )
             _ = try await scene.replica.propose(.trust(.revoke(removal)))
-            await scene.service.look()
+            await scene.service.reconcile()
             #expect(try await !scene.isLetIn(user))
             _ = try await scene.replica.propose(.trust(.trust(scene.trusts(nil))))
-            await scene.service.look()
+            await scene.service.reconcile()
             #expect(try await scene.isLetIn(user))
         }
     }

@@ -36,10 +36,10 @@ package struct Pulse: Sendable {
     /// How much longer all of the last three beats took.
     package var queueing: Duration { (latest.min() ?? .zero) - (roundTrip ?? .zero) }
 
-    /// Whether the link answers; `patience` must leave TCP time to repeat one lost segment.
+    /// Whether the link answers; `silenceLimit` must leave TCP time to repeat one lost segment.
     ///
     /// One that has paused before is given longer: new streams would only add to the load of a busy gateway.
-    package func isLive(at now: Duration, patience: Duration) -> Bool {
-        latest.min().map { now - heard <= max(patience, pause * 2) + $0 } ?? false
+    package func isLive(at now: Duration, silenceLimit: Duration) -> Bool {
+        latest.min().map { now - heard <= max(silenceLimit, pause * 2) + $0 } ?? false
     }
 }

@@ -42,7 +42,7 @@ package protocol Authenticating: Sendable {
     ) async throws
 }
 
-/// The doorkeeper of an agent.
+/// Authenticates the callers of an agent.
 package struct Authenticator: Authenticating {
     private let node: NodeID
     private let replica: Replica

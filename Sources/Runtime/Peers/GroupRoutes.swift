@@ -35,7 +35,7 @@ package protocol PeerDelegate: Sendable {
     func hasLeft(_ node: NodeID, member: RaftMemberID) -> Bool
 
     /// How this agent stands; called on an event loop, so it must not wait.
-    func standing() -> PeerRuntimeStatus
+    func runtimeStatus() -> PeerRuntimeStatus
 }
 
 /// Answers what the members of the Raft group ask each other.
@@ -100,8 +100,8 @@ package struct GroupRoutes: Sendable {
 
     private func pong(_ ping: WirePeerPing, _ request: RPCRequest) throws -> WirePeerPong {
         let node = try request.callingNode()
-        var standing = delegate.standing()
-        standing.callerLeft = ping.member != 0 && delegate.hasLeft(node, member: RaftMemberID(rawValue: ping.member))
-        return standing.wire(nonce: ping.nonce)
+        var status = delegate.runtimeStatus()
+        status.callerLeft = ping.member != 0 && delegate.hasLeft(node, member: RaftMemberID(rawValue: ping.member))
+        return status.wire(nonce: ping.nonce)
     }
 }

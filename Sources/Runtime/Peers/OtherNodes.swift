@@ -11,7 +11,7 @@ package import Transport
 /// Asks other agents what only they know, so that a user gets the whole answer from whichever agent was asked.
 ///
 /// A question goes out in this node's name. By that the other agent knows that it is asked for itself, and asks nobody
-/// in turn. Each question ends after `patience`, and one answer to a user asks `limit` agents at most.
+/// in turn. Each question ends after `timeout`, and one answer to a user asks `limit` agents at most.
 package final class OtherNodes: Sendable {
     /// The most agents that are asked for one answer: a connection to each costs both sides a handshake.
     package static let limit = 128
@@ -32,12 +32,12 @@ package final class OtherNodes: Sendable {
 
     private let link: any PeerLink
     private let asker: PeerIdentity
-    private let patience: Duration
+    private let timeout: Duration
     private let seen = Mutex<[NodeID: (at: ContinuousClock.Instant, report: WireNodeShowReply?)]>([:])
 
-    /// Asks through `link`, in the name of a node; an agent that takes longer than `patience` does not answer.
-    package init(_ node: OwnNode, link: any PeerLink, patience: Duration) {
-        (self.link, self.patience) = (link, patience)
+    /// Asks through `link`, in the name of a node; an agent that takes longer than `timeout` does not answer.
+    package init(_ node: OwnNode, link: any PeerLink, timeout: Duration) {
+        (self.link, self.timeout) = (link, timeout)
         asker = .node(cluster: node.cluster, site: node.site, node: node.node, role: node.role)
     }
 
@@ -48,7 +48,7 @@ package final class OtherNodes: Sendable {
         of node: NodeID
     ) async throws -> Reply {
         let held = HeldReply()
-        try await listen(method, question, to: node, until: .now + patience, held)
+        try await listen(method, question, to: node, until: .now + timeout, held)
         guard let bytes = held.bytes else {
             throw RPCFailure(.internal, "node \(node) ended the call without an answer")
         }
@@ -91,7 +91,7 @@ package final class OtherNodes: Sendable {
 
     /// Why a node does not answer; nil when it does, at once even where its agent is busy or only just starting.
     private func silence(of node: NodeID) async -> RPCFailure? {
-        let pong = await result { try await link.ping(node, timeout: patience) }
+        let pong = await result { try await link.ping(node, timeout: timeout) }
         return if case .failure(let failure) = pong { failure } else { nil }
     }
 

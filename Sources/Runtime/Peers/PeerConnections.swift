@@ -257,11 +257,11 @@ package final class PeerConnections: PeerLink {
         _ method: MethodFacts,
         payload: ByteBuffer,
         from node: NodeID,
-        connectingWithin patience: Duration?,
+        connectingWithin connectTimeout: Duration?,
         until deadline: ContinuousClock.Instant?,
         receive: @escaping @Sendable (ByteBuffer) async throws -> Void
     ) async throws {
-        let client = try await client(of: node, method.lane, within: patience ?? deadline?.remaining)
+        let client = try await client(of: node, method.lane, within: connectTimeout ?? deadline?.remaining)
         for try await message in client.stream(method.number, payload: payload, timeout: deadline?.remaining) {
             try await receive(message)
         }

@@ -51,7 +51,7 @@ package protocol PeerLink: Sendable {
         _ method: MethodFacts,
         payload: ByteBuffer,
         from node: NodeID,
-        connectingWithin patience: Duration?,
+        connectingWithin connectTimeout: Duration?,
         until deadline: ContinuousClock.Instant?,
         receive: @escaping @Sendable (ByteBuffer) async throws -> Void
     ) async throws
@@ -91,11 +91,11 @@ extension PeerLink {
         _ method: Method<Request, Reply>,
         _ request: Request,
         from node: NodeID,
-        connectingWithin patience: Duration = .seconds(10),
+        connectingWithin connectTimeout: Duration = .seconds(10),
         receive: @escaping @Sendable (Reply) async throws -> Void
     ) async throws {
         let payload = payload(method, request)
-        try await stream(method.facts, payload: payload, from: node, connectingWithin: patience, until: nil) {
+        try await stream(method.facts, payload: payload, from: node, connectingWithin: connectTimeout, until: nil) {
             try await receive(method.reply($0))
         }
     }

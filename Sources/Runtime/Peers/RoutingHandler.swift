@@ -177,7 +177,7 @@ package struct RoutingHandler: RPCHandler {
         elseHere: Bool,
         asLeader: ((DeclaredCall) async throws -> Void)? = nil
     ) async throws {
-        let patienceEnd = ContinuousClock.now + leaderTimeout
+        let leaderDeadline = ContinuousClock.now + leaderTimeout
         // The same request each time, so that a submission is known again.
         lazy var repeatable = call.method.repeated(call.rpc.request)
         while true {
@@ -222,7 +222,7 @@ package struct RoutingHandler: RPCHandler {
                 if arrival != .fromCaller { throw refusal }
             }
             if elseHere { return try await answer(call) }
-            guard ContinuousClock.now < patienceEnd else { throw refusal }
+            guard ContinuousClock.now < leaderDeadline else { throw refusal }
             // An election takes tens of milliseconds, and this is the only place that waits for one.
             try await Task.sleep(for: .milliseconds(10))
         }

@@ -1,12 +1,12 @@
 import ClusterState
 import Synchronization
 
-/// Lets regular looks become rare while the replicated state and its leader stay as they are.
+/// Lets regular passes become rare while the replicated state and its leader stay as they are.
 ///
-/// Waking an agent costs more than all its looks. For `delay` after any news, and while no leader is known, a look
+/// Waking an agent costs more than all its passes. For `delay` after any news, and while no leader is known, a pass
 /// keeps its own period; so nothing that follows from a change comes later for this.
 package final class IdleBackoff: Sendable {
-    /// What a look depends on.
+    /// What a pass depends on.
     package enum Concern: Sendable {
         /// The leader, and whatever is not a job's.
         case cluster
@@ -23,7 +23,7 @@ package final class IdleBackoff: Sendable {
 
     private let state = Mutex(State())
     private let delay: Duration
-    /// Between two looks when it is calm: what only the clock or a file changes is seen so late at most.
+    /// Between two passes when it is idle: what only the clock or a file changes is seen so late at most.
     package let period: Duration
 
     init(after delay: Duration = .seconds(10), period: Duration = .seconds(5)) {
@@ -34,13 +34,13 @@ package final class IdleBackoff: Sendable {
     var hasSleepers: Bool { state.withLock { !$0.naps.isEmpty } }
 
     /// Whether ``wait(_:minding:)`` would take longer now.
-    package func isCalm(minding concern: Concern) -> Bool { state.withLock { isCalm($0, concern) } }
+    package func isIdle(minding concern: Concern) -> Bool { state.withLock { isIdle($0, concern) } }
 
-    private func isCalm(_ state: State, _ concern: Concern) -> Bool {
+    private func isIdle(_ state: State, _ concern: Concern) -> Bool {
         state.isLeaderKnown && (concern == .cluster ? state.stirred.cluster : state.stirred.jobs) + delay <= .now
     }
 
-    /// Sleeps until the next ``Ticker`` of `period`, or a later one while it is calm; throws when cancelled.
+    /// Sleeps until the next ``Ticker`` of `period`, or a later one while it is idle; throws when cancelled.
     ///
     /// `concern` is nil for one who has something under way, and so keeps to `period`.
     package func wait(_ period: Duration, minding concern: Concern?) async throws {
@@ -56,7 +56,7 @@ package final class IdleBackoff: Sendable {
 
     private func beginNap(minding concern: Concern) -> (UInt64, Task<Void, any Error>)? {
         state.withLock { state in
-            guard isCalm(state, concern) else { return nil }
+            guard isIdle(state, concern) else { return nil }
             let nap = Task(name: "idle backoff") { [period] in try await Ticker.wait(period) }
             state.lastNap += 1
             state.naps[state.lastNap] = (concern, nap)

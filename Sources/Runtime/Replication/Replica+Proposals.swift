@@ -19,7 +19,7 @@ extension Replica {
     /// - Parameters:
     ///   - commands: what is to be done.
     ///   - samples: this node's own; they go to its store only.
-    ///   - term: of the leader that decided on the commands, from what it knew in its reign; nil when they hold whoever
+    ///   - term: of the leader that decided on the commands, from what it knew in its term; nil when they hold whoever
     ///     leads. They are put into the log by this member in that term or never: a later leader is not asked, and
     ///     decides by itself.
     /// - Returns: what became of each, once that is durable and applied here.
@@ -208,8 +208,8 @@ extension Replica {
 
     /// When a change that was begun then is given up.
     private func deadline(of began: ContinuousClock.Instant) -> ContinuousClock.Instant {
-        guard let hurried else { return began + patience }
-        return min(began + patience, max(began, hurried) + haste)
+        guard let hurried else { return began + proposalTimeout }
+        return min(began + proposalTimeout, max(began, hurried) + haste)
     }
 
     private func waitForLeader(until deadline: ContinuousClock.Instant, else reason: String) async throws {
@@ -237,7 +237,7 @@ extension Replica {
 }
 
 extension Command {
-    /// Whether it rests on what a leader heard in its reign: proposed without the term it could run a job twice, since
+    /// Whether it rests on what a leader heard in its term: proposed without the term it could run a job twice, since
     /// the next one may have renewed the node's right to run by then.
     fileprivate var isOfLeadership: Bool { if case .node(.nodeLost) = self { true } else { false } }
 }

@@ -84,7 +84,7 @@ package actor Replica {
     /// Changes of trust that the log held then, and that are neither applied nor cut off yet.
     var unsettledTrust: [UnsettledTrust]
     /// How long a change may take before its proposer is told that its fate is unknown.
-    let patience: Duration
+    let proposalTimeout: Duration
     /// How long it may take when this agent stops, and since when it does.
     let haste: Duration = .seconds(1)
     var hurried: ContinuousClock.Instant?
@@ -101,7 +101,7 @@ package actor Replica {
         metrics: AgentMetrics,
         logger: Logger,
         snapshotInterval: Int = 2000,
-        patience: Duration = .seconds(15),
+        proposalTimeout: Duration = .seconds(15),
         seed: UInt64 = .random(in: .min ... .max),
         summary: @escaping @Sendable (JobRecord) -> [UInt8] = { _ in [] },
         clock: @escaping @Sendable () -> ContinuousClock.Instant = { .now }
@@ -127,7 +127,7 @@ package actor Replica {
         self.raft = raft
         self.metrics = metrics
         self.logger = logger
-        self.patience = patience
+        self.proposalTimeout = proposalTimeout
         self.clock = clock
         await begin()
     }
@@ -371,7 +371,7 @@ package actor Replica {
                 isUnknown: true,
                 description:
                     "It is not known whether the change was made: no majority of the voters has answered within "
-                    + "\((hurried == nil ? patience : haste).text). "
+                    + "\((hurried == nil ? proposalTimeout : haste).text). "
                     + "Look at `godwit status`, and at what became of the change before you repeat it."
             )
         )

@@ -1,18 +1,18 @@
 /// The times at which an agent does what it does regularly: the multiples of a period since one origin.
 ///
-/// Waking a process costs more than most looks do, so all of them share their wake-ups. Each process has an origin of
-/// its own, and the agents of a cluster do not beat together.
+/// Waking a process costs more than most passes do, so all of them share their wake-ups. Each process has an origin of
+/// its own, and the agents of a cluster do not tick together.
 package enum Ticker {
     private static let origin = ContinuousClock.now
 
-    /// The first beat after `time`, which is at most one `period` away.
+    /// The first tick after `time`, which is at most one `period` away.
     package static func next(_ period: Duration, after time: ContinuousClock.Instant) -> ContinuousClock.Instant {
         guard period > .zero else { return time }
         let past = origin.duration(to: time).attoseconds % period.attoseconds
         return time + Duration(attoseconds: past < 0 ? -past : period.attoseconds - past)
     }
 
-    /// Sleeps until the next beat; throws when the task is cancelled.
+    /// Sleeps until the next tick; throws when the task is cancelled.
     package static func wait(_ period: Duration) async throws {
         // Set before the time is read, or the first wait of a process would end at the origin.
         _ = origin

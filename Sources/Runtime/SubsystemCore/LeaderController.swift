@@ -6,18 +6,18 @@ package import Replication
 
 /// Something that the leader decides for all: a view in, steps out, and nothing else.
 ///
-/// A duty may remember, for one reign. What it remembered of a look whose proposals failed is forgotten.
+/// A controller keeps its state for one term. A pass whose proposals fail leaves that state unchanged.
 package protocol LeaderController: Sendable {
     /// The first words of its lines in the log, such as `job.placement`.
     var name: String { get }
 
-    /// The time between two looks when nothing happens; a multiple of ``LeaderLoop/beat``, which is the default.
+    /// The time between two passes when nothing happens; a multiple of ``LeaderLoop/tickPeriod``, which is the default.
     var period: Duration { get }
 
-    /// The least time between two looks; none by default.
+    /// The least time between two passes; none by default.
     var pause: Duration { get }
 
-    /// Whether a change of these jobs is worth a look at once; by default it is not.
+    /// Whether a change of these jobs is worth a pass at once; by default it is not.
     func isConcerned(by jobs: [JobID], in state: ClusterState) -> Bool
 
     /// What is to be done now. Proposals are made together and in order, after the other steps.
@@ -28,13 +28,13 @@ package protocol LeaderController: Sendable {
 }
 
 extension LeaderController {
-    /// Every beat.
-    package var period: Duration { LeaderLoop.beat }
+    /// Every tick.
+    package var period: Duration { LeaderLoop.tickPeriod }
 
     /// None.
     package var pause: Duration { .zero }
 
-    /// Only time brings a look.
+    /// Only the clock starts a pass.
     package func isConcerned(by jobs: [JobID], in state: ClusterState) -> Bool { false }
 
     /// Proposes them as they are.
@@ -64,7 +64,7 @@ package struct LeaderView: Sendable {
     package var secret: @Sendable (Int) throws -> [UInt8]
 }
 
-/// What a duty wants done; it is done in the term that decided it, or never.
+/// What a controller wants done; it is done in the term that decided it, or never.
 package enum LeaderStep: Sendable {
     /// Proposes a command; `notice` is logged with `metadata` when it is accepted.
     case propose(Command, notice: Logger.Message? = nil, metadata: Logger.Metadata = [:])

@@ -4,12 +4,12 @@ package import Logging
 package import Replication
 import ServiceLifecycle
 
-/// Runs the duties of all capabilities, one at a time, while this member leads.
+/// Runs the controllers of all subsystems, one at a time, while this member leads.
 ///
-/// A duty decides by what was heard in this reign, so each step is bound to the term: the next leader may know better.
+/// A controller decides from what this leader has heard, so each step is valid only in the term that decided it.
 package actor LeaderLoop: Service {
-    /// The time between two looks at what needs no event.
-    static let beat = Duration.milliseconds(500)
+    /// The time between two ticks of the loop.
+    static let tickPeriod = Duration.milliseconds(500)
 
     private struct Slot {
         var controller: any LeaderController
@@ -23,10 +23,10 @@ package actor LeaderLoop: Service {
     private let hub: ChangeHub
     private let logger: Logger
     private let wakes = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
-    /// The duties with what they remember of `term`.
+    /// The controllers with what they remember of `term`.
     private var slots: [Slot]
     private var term: Term?
-    private var beatCount = 0
+    private var tickCount = 0
     private var lastTick: ContinuousClock.Instant?
     private var isPassing = false
 
@@ -55,7 +55,7 @@ package actor LeaderLoop: Service {
         }
     }
 
-    /// Gives every duty a look, due or not; right after the pass that is under way, if there is one.
+    /// Runs every controller, due or not; right after the pass that is under way, if there is one.
     func pass() async {
         for index in slots.indices { (slots[index].isDue, slots[index].isResting) = (true, false) }
         await passOverDue()
@@ -65,11 +65,11 @@ package actor LeaderLoop: Service {
 
     private func tick() async {
         let concern = await concern()
-        beatCount += 1
-        let isLate = lastTick.map { $0.duration(to: .now) > Self.beat * 2 } ?? false
+        tickCount += 1
+        let isLate = lastTick.map { $0.duration(to: .now) > Self.tickPeriod * 2 } ?? false
         lastTick = .now
-        wake { isLate || beatCount.isMultiple(of: max(1, Int($0.period / Self.beat))) }
-        try? await replica.idleBackoff.wait(Self.beat, minding: concern)
+        wake { isLate || tickCount.isMultiple(of: max(1, Int($0.period / Self.tickPeriod))) }
+        try? await replica.idleBackoff.wait(Self.tickPeriod, minding: concern)
     }
 
     /// Nil when there is something to be watched by the clock: other nodes, machines, or what is to begin.
@@ -117,13 +117,13 @@ package actor LeaderLoop: Service {
             guard let present = view else { return }
             slots[index].isDue = false
             rest(index)
-            if await look(index, at: present, in: term) { view = await leadership.view(in: term) }
+            if await reconcile(index, at: present, in: term) { view = await leadership.view(in: term) }
         }
         wake { _ in false }
     }
 
-    /// Lets one duty look and carries out its steps; true when the view may be out of date after that.
-    private func look(_ index: Int, at view: LeaderView, in term: Term) async -> Bool {
+    /// Runs one controller and carries out its steps; true when the view may be out of date after that.
+    private func reconcile(_ index: Int, at view: LeaderView, in term: Term) async -> Bool {
         var controller = slots[index].controller
         do {
             let steps = try controller.steps(view)
@@ -131,7 +131,7 @@ package actor LeaderLoop: Service {
             slots[index].controller = controller
             return !steps.isEmpty
         } catch {
-            // What a reign that is over did not bring about is the next leader's to decide.
+            // What a term that is over did not bring about is the next leader's to decide.
             if await replica.leadingTerm == term {
                 logger.warning("leader.pass.failed", metadata: ["duty": "\(controller.name)", "error": "\(error)"])
             }

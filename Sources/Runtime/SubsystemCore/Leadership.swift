@@ -9,7 +9,7 @@ import TLS
 ///
 /// Renewing a node's right and declaring it lost exclude each other here, which is why no job runs twice.
 package actor Leadership {
-    /// Yields when the duties should look at once.
+    /// Yields when the controllers should run at once.
     nonisolated let urgings = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
     private let node: NodeID
     private let replica: Replica
@@ -104,14 +104,14 @@ package actor Leadership {
 
     // MARK: Asked by the loop
 
-    /// Begins or ends the reign as the replica has; gives the term that this member leads, or nil.
+    /// Begins or ends the term as the replica has; gives the term that this member leads, or nil.
     func follow() async -> Term? {
         let term = await replica.leadingTerm
         if let term { beginLeadership(term) } else { liveness = nil }
         return term
     }
 
-    /// What duties see now; nil when that term is over.
+    /// What controllers see now; nil when that term is over.
     func view(in term: Term) async -> LeaderView? {
         let suspects = await suspects()
         // In this order: the state has at least what the group is said to have applied.
@@ -143,7 +143,7 @@ package actor Leadership {
         let state = await replica.state
         guard let record = state.node(other) else { return }
         let timeout = state.timeout(supposedOf: record)
-        // Nothing is awaited between this look and the condemnation, so no renewal comes between them.
+        // Nothing is awaited between this check and the verdict, so no renewal comes between them.
         guard let liveness, liveness.term == term, liveness.lastContact(with: other) == contact,
             liveness.mayBeDeclaredLost(other, siteTimeout: timeout, at: steady())
         else { return }

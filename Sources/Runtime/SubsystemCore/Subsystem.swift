@@ -8,7 +8,7 @@ package struct Subsystem: Sendable {
     let name: String
     /// The methods that it answers.
     package let routes: [Route]
-    /// What the leader does for it; every reign begins with these values.
+    /// What the leader does for it; every term begins with these values.
     package let controllers: [any LeaderController]
     /// What runs on every agent, in the order of starting; they stop in the reverse one.
     package let services: [any Service]
@@ -31,7 +31,7 @@ extension [Subsystem] {
     /// What is wrong with any of them, in their order.
     package func problems() async -> [String] {
         var lines: [String] = []
-        for capability in self { lines += await capability.problems() }
+        for subsystem in self { lines += await subsystem.problems() }
         return lines
     }
 }
@@ -46,7 +46,7 @@ package func repeatUntilShutdown(every period: Duration, _ body: @escaping @Send
     }
 }
 
-/// The same, but less often while it is calm; `body` says what its next look depends on, as ``IdleBackoff`` wants it.
+/// The same, but less often while it is idle; `body` says what its next pass depends on, as ``IdleBackoff`` wants it.
 package func repeatUntilShutdown(
     every period: Duration,
     unless idleBackoff: IdleBackoff,

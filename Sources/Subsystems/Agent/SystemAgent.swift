@@ -195,7 +195,7 @@ struct SystemAgent: Sendable {
             await assembly.network.prepare()
             try await assembly.controller.open()
         }
-        await assembly.trust?.look()
+        await assembly.trust?.reconcile()
         if isMember { assembly.gate.open() }
         return isMember
     }

@@ -65,13 +65,13 @@ package final class RenewalService: Service {
 
     package func run() async throws {
         await repeatUntilShutdown(every: period, unless: replica.idleBackoff) { [self] in
-            await look()
+            await reconcile()
             return tls.certificate.notAfter - now() > .seconds(600) ? .cluster : nil
         }
     }
 
     /// Asks for the next certificate if it is time.
-    func look() async {
+    func reconcile() async {
         let certificate = tls.certificate
         metrics.certificateExpiry.set(certificate.notAfter.seconds)
         let issuers = await issuers()

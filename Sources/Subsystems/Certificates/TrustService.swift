@@ -28,11 +28,11 @@ package actor TrustService: Service {
     private var sites: [NodeID: SiteID] = [:]
     /// The records from which `sites` was made.
     private var records: [NodeRecord] = []
-    /// The last entry that was applied at the last look.
+    /// The last entry that was applied at the last pass.
     private var applied: LogIndex = 0
     /// What another agent has told, which counts until the log has come as far.
     private var told: (trust: Trust, index: LogIndex, isOfSeed: Bool)?
-    /// All fingerprints that were trusted at the last look, those of the file too.
+    /// All fingerprints that were trusted at the last pass, those of the file too.
     private let trusted = Mutex<Set<String>>([])
 
     package init(
@@ -55,7 +55,7 @@ package actor TrustService: Service {
 
     package func run() async throws { await cancelWhenGracefulShutdown { await self.watch() } }
 
-    /// Looks until the task is cancelled.
+    /// Reconciles until the task is cancelled.
     package func watch() async {
         await withDiscardingTaskGroup { group in
             // By itself: an agent that does not answer must not hold up a revocation.
@@ -70,20 +70,20 @@ package actor TrustService: Service {
                 while (try? await Ticker.wait(self.period)) != nil { await self.glance() }
             }
             while !Task.isCancelled {
-                await look()
+                await reconcile()
                 try? await replica.idleBackoff.wait(period, minding: .cluster)
             }
         }
     }
 
     private func glance() async {
-        if takeOverIdentity() { await look() } else { server.disconnect(expiredAt: now()) }
+        if takeOverIdentity() { await reconcile() } else { server.disconnect(expiredAt: now()) }
     }
 
     /// Takes over what has changed, and ends connections that would not be let in any more.
-    package func look() async {
+    package func reconcile() async {
         let (state, applied) = await replica.stateForTrust(settled: told?.index ?? 0)
-        // Of two looks at once the older one must not have the last word.
+        // Of two passes at once the older one must not have the last word.
         guard applied >= self.applied else { return }
         self.applied = applied
         takeOverIdentity()
@@ -122,7 +122,7 @@ package actor TrustService: Service {
             let reply = await sources?.ask(turn: turn, after: max(status.applied, told?.index ?? 0), status)
         else { return }
         told = (Trust(reply), reply.index, isOfSeed: !status.membership.contains(status.member))
-        await look()
+        await reconcile()
     }
 
     /// Whether a peer that has shown this certificate would be refused now.

@@ -138,7 +138,7 @@ extension ClusterNode: PeerDelegate {
 
     package func hasLeft(_ node: NodeID, member: RaftMemberID) -> Bool { view.withLock { $0.departed[node] == member } }
 
-    package func standing() -> PeerRuntimeStatus {
+    package func runtimeStatus() -> PeerRuntimeStatus {
         view.withLock(\.standing)
             ?? PeerRuntimeStatus(
                 member: nil,

@@ -267,7 +267,7 @@ package final class ClusterNode: CallRouting, Service {
     /// By how much the next look may come later than usual.
     private func pause(under leader: NodeID?) async -> Duration {
         let (idleBackoff, state) = (replica.idleBackoff, await replica.state)
-        guard let leader, idleBackoff.isCalm(minding: .jobs), state.mayPause(facts.node, under: leader) else {
+        guard let leader, idleBackoff.isIdle(minding: .jobs), state.mayPause(facts.node, under: leader) else {
             return .zero
         }
         return fence.configuration.pause(askingEvery: idleBackoff.period)

@@ -90,28 +90,27 @@ package actor ArchiveUploads {
     /// Uploads that are about to be there.
     private var beginning = 0
     private var sweep: Task<Void, Never>?
-    private let patience: Duration
+    private let timeout: Duration
     private let begin: @Sendable () async throws -> any IncomingArchive
 
     /// Uploads at once.
     static let limit = 4
 
-    /// One of which nothing comes for so long as `patience` is given up, with what came of it.
-    package init(patience: Duration = .seconds(120), begin: @escaping @Sendable () async throws -> any IncomingArchive)
-    {
-        (self.patience, self.begin) = (patience, begin)
+    /// One of which nothing comes for so long as `timeout` is given up, with what came of it.
+    package init(timeout: Duration = .seconds(120), begin: @escaping @Sendable () async throws -> any IncomingArchive) {
+        (self.timeout, self.begin) = (timeout, begin)
     }
 
     /// Gives up what nobody goes on with, as long as there is anything.
     private func sweepLater() {
         guard sweep == nil else { return }
-        sweep = Task(name: "archive.sweep") { [weak self, patience] in
-            repeat { try? await Task.sleep(for: patience) } while await self?.sweepNow() == true
+        sweep = Task(name: "archive.sweep") { [weak self, timeout] in
+            repeat { try? await Task.sleep(for: timeout) } while await self?.sweepNow() == true
         }
     }
 
     private func sweepNow() -> Bool {
-        uploads = uploads.filter { $0.value.isBusy || $0.value.touched + patience > .now }
+        uploads = uploads.filter { $0.value.isBusy || $0.value.touched + timeout > .now }
         if uploads.isEmpty { sweep = nil }
         return !uploads.isEmpty
     }

@@ -45,7 +45,7 @@ package struct CheckpointKeyController: LeaderController {
         // be.
         let gossipKey = sending ?? GossipKeyring.firstNumber
         var steps: [LeaderStep] = []
-        // Sealed keys are made by the duty that seals them.
+        // Sealed keys are made by the controller that seals them.
         if !state.sealsSecrets, let number = state.nextCheckpointKey(gossipKey: gossipKey) {
             let secret = SecretBytes(try secret(CheckpointKeys.byteCount))
             let key = CheckpointKey(number: number, secret: secret, gossipKey: gossipKey, time: time)

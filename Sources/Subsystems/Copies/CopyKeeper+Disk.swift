@@ -10,7 +10,7 @@ import Telemetry
 
 // What lies on the disk of this node, and whether it is good.
 extension CopyKeeper {
-    /// Not with the looks at what is wanted: large files take their time to be deleted.
+    /// Apart from the reconcile passes: large files take their time to be deleted.
     func sweepUntilCancelled() async {
         while !Task.isCancelled {
             await sweep()
@@ -20,7 +20,7 @@ extension CopyKeeper {
 
     /// Deletes files that nobody counts to this node, and tells of those that are gone.
     ///
-    /// Either only when it was so at the last look too: what is under way between disk and catalog is set straight by
+    /// Either only when it was so at the last pass too: what is under way between disk and catalog is set straight by
     /// then.
     func sweep() async {
         let stored: [CheckpointRecord]

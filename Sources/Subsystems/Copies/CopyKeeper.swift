@@ -25,7 +25,7 @@ package struct CopySettings: Sendable {
     /// Copies that are fetched at once for no job that waits.
     var fetchLimit = 2
     var limits = CopyTransferLimits()
-    /// Between two looks at what lies on the disk.
+    /// Between two scans of the disk.
     var sweepPeriod: Duration = .seconds(60)
     /// In which each checkpoint is read once, whether anyone wants it or not; nil: never.
     package var scrubPeriod: Duration? = .seconds(7 * 86400)
@@ -68,9 +68,9 @@ package actor CopyKeeper: CopySource, Service {
     /// What is here is damaged and about to be deleted: until then it is not taken for a copy, though one may be wanted
     /// again already.
     var condemned: Set<Key> = []
-    /// Files that nobody knew at the last look.
+    /// Files that nobody knew at the last pass.
     var strays: Set<Key> = []
-    /// Files that were missing at the last look.
+    /// Files that were missing at the last pass.
     var missing: Set<Key> = []
     var scrub: ScrubPlan
     /// Copies that are being read because somebody asked for it.
@@ -93,20 +93,20 @@ package actor CopyKeeper: CopySource, Service {
         (self.node, self.replica, self.images, self.link, self.hub) = (node, replica, images, link, hub)
         (self.settings, self.metrics, self.logger, self.now) = (settings, metrics, logger, now)
         scrub = ScrubPlan(period: settings.scrubPeriod)
-        retries = CopyRetries(pause: settings.retry, patience: settings.retryTimeout)
+        retries = CopyRetries(pause: settings.retry, timeout: settings.retryTimeout)
         early = EarlyCopies(
             images: images,
             link: link,
             limit: settings.fetchLimit,
             longest: settings.limits.store,
-            patience: settings.earlyTimeout,
+            timeout: settings.earlyTimeout,
             clock: replica.clock,
             metrics: metrics,
             logger: logger
         )
     }
 
-    /// Whether this node has no room for copies of others, as of the last look.
+    /// Whether this node has no room for copies of others, as of the last pass.
     nonisolated var isFull: Bool { full.withLock { $0 } }
 
     package nonisolated func run() async throws {
@@ -114,9 +114,9 @@ package actor CopyKeeper: CopySource, Service {
             async let scrubbing: Void = scrubUntilCancelled()
             async let sweeping: Void = sweepUntilCancelled()
             await hub.follow("copies") { jobs in
-                await self.look(after: jobs)
+                await self.reconcile(after: jobs)
             } regularly: {
-                await self.look()
+                await self.reconcile()
                 let mayFetch = await self.replica.state.hasActiveJobsAndCheckpoints
                 try? await self.replica.idleBackoff.wait(.seconds(1), minding: mayFetch ? nil : .jobs)
             }
@@ -132,18 +132,18 @@ package actor CopyKeeper: CopySource, Service {
 
     // MARK: What is wanted here
 
-    /// Looks only when a job changed that has to do with copies here: jobs change all the time.
-    private func look(after changed: [JobID]) async {
+    /// Reconciles only when a job changed that has to do with copies here: jobs change all the time.
+    private func reconcile(after changed: [JobID]) async {
         let state = await replica.state
         let isAsked = changed.contains { id in
             fetches.keys.contains { $0.job == id }
                 || state.job(id)?.catalog.contains { $0.wantedCopies.contains(node) } == true
         }
-        if isAsked { await look() }
+        if isAsked { await reconcile() }
     }
 
     /// Begins to fetch what this node is asked to keep, and gives up what it is not asked for any more.
-    func look() async {
+    func reconcile() async {
         let state = await replica.state
         var wanted: [(job: JobRecord, entry: CatalogEntry)] = []
         for job in state.hasActiveJobsAndCheckpoints ? state.activeJobs : [] {
@@ -175,7 +175,7 @@ package actor CopyKeeper: CopySource, Service {
             // Until that is known to all it is wanted still, and would be begun again.
             await report(outcome, key)
             fetches[key] = nil
-            await look()
+            await reconcile()
         }
     }
 

@@ -3,10 +3,10 @@ struct CopyRetries {
     /// Wait before the next try.
     let pause: Duration
     /// After which it is given up, from the first try that failed.
-    let patience: Duration
+    let timeout: Duration
     private var failures: [JobGeneration: (first: ContinuousClock.Instant?, next: ContinuousClock.Instant)] = [:]
 
-    init(pause: Duration, patience: Duration) { (self.pause, self.patience) = (pause, patience) }
+    init(pause: Duration, timeout: Duration) { (self.pause, self.timeout) = (pause, timeout) }
 
     func mayTry(_ key: JobGeneration, now: ContinuousClock.Instant) -> Bool {
         failures[key].map { $0.next <= now } ?? true
@@ -18,7 +18,7 @@ struct CopyRetries {
     mutating func failed(_ key: JobGeneration, hasHolder: Bool, now: ContinuousClock.Instant) -> Bool {
         let first = hasHolder ? failures[key]?.first ?? now : nil
         failures[key] = (first, now + pause)
-        return first.map { now < $0 + patience } ?? true
+        return first.map { now < $0 + timeout } ?? true
     }
 
     /// Forgets what is not wanted any more.

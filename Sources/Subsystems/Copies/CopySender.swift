@@ -64,7 +64,7 @@ package final class CopySender: Sendable {
     /// A copy is not held up by this node when it has left the bandwidth unused for so long.
     private static let rest: Duration = .milliseconds(10)
     /// What another copy waits for one piece at most, so that its receiver does not give this node up.
-    private static let patience: Duration = .seconds(2)
+    private static let timeout: Duration = .seconds(2)
 
     /// `bytesPerSecond` bounds what is sent for no job that waits, all together; 0 means no bound.
     package init(
@@ -172,7 +172,7 @@ package final class CopySender: Sendable {
 
     /// Waits while a copy of the same checkpoint that is further uses the bandwidth.
     private func letPass(before number: UInt64) async throws {
-        let end = now() + Self.patience
+        let end = now() + Self.timeout
         while now() < end {
             let isFirst = open.withLock { open in
                 guard let own = open.tickets.first(where: { $0.number == number }) else { return true }

@@ -27,26 +27,26 @@ final class EarlyCopies: Sendable {
     private let link: any PeerLink
     private let limit: Int
     private let longest: Duration
-    private let patience: Duration
+    private let timeout: Duration
     private let clock: @Sendable () -> ContinuousClock.Instant
     private let metrics: CopyMetrics?
     private let logger: Logger
     private let arrivals = Mutex<[JobGeneration: Arrival]>([:])
 
     /// At most `limit` come or lie here at once, none comes for longer than `longest`, and what has come waits for
-    /// `patience` to be claimed.
+    /// `timeout` to be claimed.
     init(
         images: any CheckpointStore,
         link: any PeerLink,
         limit: Int,
         longest: Duration,
-        patience: Duration,
+        timeout: Duration,
         clock: @escaping @Sendable () -> ContinuousClock.Instant,
         metrics: CopyMetrics?,
         logger: Logger
     ) {
         (self.images, self.link, self.limit) = (images, link, limit)
-        (self.longest, self.patience, self.clock) = (longest, patience, clock)
+        (self.longest, self.timeout, self.clock) = (longest, timeout, clock)
         (self.metrics, self.logger) = (metrics, logger)
     }
 
@@ -57,7 +57,7 @@ final class EarlyCopies: Sendable {
             arrivals[key] = Arrival(
                 task: Task(name: "copy.early") {
                     let copy = await receive(key, from: source)
-                    let end = clock() + patience
+                    let end = clock() + timeout
                     self.arrivals.withLock { $0[key]?.end = end }
                     return copy
                 },

@@ -66,7 +66,7 @@ package struct SystemCheckpointStore: CheckpointStore {
     package func absence() async -> String? { disk.absence() }
 
     /// Runs the body with the key; what is not found because its disk is not there is told as that.
-    private func looking<Result: Sendable>(
+    private func reading<Result: Sendable>(
         _ job: JobID,
         _ use: KeyUse,
         _ body: () async throws -> Result
@@ -138,7 +138,7 @@ package struct SystemCheckpointStore: CheckpointStore {
 
     package func verify(job: JobID, generation: CheckpointGeneration, bytesPerSecond: Int64) async throws {
         try await translated {
-            _ = try await looking(job, .checking(generation)) {
+            _ = try await reading(job, .checking(generation)) {
                 try await store.verify(job, generation, bytesPerSecond: bytesPerSecond)
             }
         }
@@ -151,7 +151,7 @@ package struct SystemCheckpointStore: CheckpointStore {
         progress: @escaping @Sendable (ReadingProgress) -> Void
     ) async throws -> ImageExamination {
         try await translated {
-            try await looking(job, .checking(generation)) {
+            try await reading(job, .checking(generation)) {
                 try await store.examine(job, generation, bytesPerSecond: bytesPerSecond, progress: progress)
             }
         }
@@ -163,7 +163,7 @@ package struct SystemCheckpointStore: CheckpointStore {
         held: [CheckpointGeneration]
     ) async throws -> any OutgoingCopy {
         try await translated {
-            try await looking(job, .checking(generation)) { try await store.outgoing(job, generation, held: held) }
+            try await reading(job, .checking(generation)) { try await store.outgoing(job, generation, held: held) }
         }
     }
 
@@ -173,7 +173,7 @@ package struct SystemCheckpointStore: CheckpointStore {
         description: [UInt8],
         document: [UInt8]
     ) async throws -> any OutgoingArchive {
-        try await looking(job, .reading(generation)) {
+        try await reading(job, .reading(generation)) {
             try await store.export(job, generation, description: description, document: document)
         }
     }
@@ -228,7 +228,7 @@ package struct SystemCheckpointStore: CheckpointStore {
     private func judged(_ job: JobID, _ generation: CheckpointGeneration, _ body: () async throws -> Void) async throws
     {
         do {
-            try await looking(job, .reading(generation), body)
+            try await reading(job, .reading(generation), body)
         } catch let error as ImageStoreError {
             throw error.restoreProblem
         }

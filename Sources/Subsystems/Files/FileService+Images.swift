@@ -17,7 +17,7 @@ import Transport
 // Images that one node has, or can fetch, and another needs.
 extension FileService {
     /// Nodes that are asked whether they have an image, and nodes that are then asked for it.
-    private static let limits = (looks: 1024, atOnce: 64, tries: 4)
+    private static let limits = (asked: 1024, atOnce: 64, tries: 4)
 
     func findImage(_ request: WireImageFindRequest, _ call: RPCCall) async throws -> WireImageFindReply {
         let (user, access) = (UserID(rawValue: call.peer.commonName), await replica.state.access)
@@ -88,7 +88,7 @@ extension FileService {
         @Sendable func ask(_ step: WireImageOfferRequest.Step, of other: NodeID) async throws -> WireImageOfferReply {
             try await link.call(.imageOffer, .with { ($0.job, $0.step) = (job.id.rawValue, step) }, on: other)
         }
-        var (givers, rest) = ([NodeID](), trusted.prefix(Self.limits.looks).map(\.name)[...])
+        var (givers, rest) = ([NodeID](), trusted.prefix(Self.limits.asked).map(\.name)[...])
         while givers.isEmpty, !rest.isEmpty {
             givers = await holders(among: Array(rest.prefix(Self.limits.atOnce))) { _ = try await ask(.look, of: $0) }
             rest = rest.dropFirst(Self.limits.atOnce)

@@ -23,7 +23,7 @@ actor GossipPools {
 
     /// How long a node stays in a pool that it is to leave, and how long a site must be without a gateway before
     /// another stands in.
-    static let patience: Duration = .seconds(5)
+    static let gracePeriod: Duration = .seconds(5)
     /// How often the list of nodes is looked through for members that the pool does not know.
     private static let seekPeriod: Duration = .seconds(60)
     /// How often what changed in one pool is carried into the other.
@@ -115,7 +115,7 @@ actor GossipPools {
             // The others find out about the new plan at their own pace; until then this node is to be seen here.
             let since = pool.leavingSince ?? now
             pools[name]?.leavingSince = since
-            if now - since >= Self.patience { await leave(name) }
+            if now - since >= Self.gracePeriod { await leave(name) }
         }
         await setBridging(pools.count > 1)
     }
@@ -140,11 +140,11 @@ actor GossipPools {
             withoutGatewaySince = nil
             withGatewaySince = withGatewaySince ?? now
         }
-        if let since = withoutGatewaySince, now - since >= Self.patience {
+        if let since = withoutGatewaySince, now - since >= Self.gracePeriod {
             if !standsIn { logger.notice("gossip.standsIn", metadata: ["pool": "\(plan.home)"]) }
             return true
         }
-        if let since = withGatewaySince, now - since >= Self.patience { return false }
+        if let since = withGatewaySince, now - since >= Self.gracePeriod { return false }
         return standsIn
     }
 

@@ -65,7 +65,7 @@ package final class Fitness: Sendable {
     private let value = Atomic(true)
     var isFit: Bool { value.load(ordering: .relaxed) }
 
-    /// Counts from the next beat on.
+    /// Counts from the next tick on.
     package func set(_ isFit: Bool) { value.store(isFit, ordering: .relaxed) }
 }
 

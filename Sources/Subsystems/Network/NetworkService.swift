@@ -65,8 +65,8 @@ package actor NetworkService: Service {
         subscription.wake()
         for await _ in subscription.changes {
             timer?.cancel()
-            let isOn = await look(changed: subscription.take())
-            // A busy cluster without the network pays for ten looks a second.
+            let isOn = await reconcile(changed: subscription.take())
+            // A busy cluster without the network pays for ten passes a second.
             if !isOn { try? await Task.sleep(for: .milliseconds(100)) }
             guard isOn || hasLeftovers else { continue }
             timer = Task(name: "network.timer") {
@@ -77,7 +77,7 @@ package actor NetworkService: Service {
     }
 
     /// Says whether the network is on.
-    private func look(changed: [JobID]) async -> Bool {
+    private func reconcile(changed: [JobID]) async -> Bool {
         let state = await context.replica.state
         guard state.network.settings != nil, state.node(context.own.node)?.state != .left else {
             await remove()
@@ -156,7 +156,7 @@ package actor NetworkService: Service {
         made?.plan = plan
     }
 
-    /// Beside the looks, which must not wait for a leader.
+    /// Beside the passes, which must not wait for a leader.
     private func report(isReady: Bool, problems: [String], _ state: ClusterState) {
         guard reporting == nil, !Task.isCancelled else { return }
         do { address = try address ?? underlay() } catch { unreported = "\(error). Set cluster.advertise." }

@@ -21,10 +21,10 @@ package actor NotificationService: Service {
     }
 
     /// Notifications on their way at one time, so that one user's silent server holds up no other, and jobs that one
-    /// look goes through.
+    /// pass goes through.
     private static let limits = (sending: 32, ofUser: 8, jobs: 10_000)
     /// No record stays longer in the state for a notification.
-    private static let patience = Duration.seconds(6 * 3600)
+    private static let ageLimit = Duration.seconds(6 * 3600)
 
     private let replica: Replica
     private let notifier: Notifier
@@ -94,9 +94,9 @@ package actor NotificationService: Service {
     }
 
     private func send(_ notification: JobNotification, of job: JobRecord, after tries: Int) async {
-        let isStale = now() - notification.end > Self.patience
+        let isStale = now() - notification.end > Self.ageLimit
         let outcome =
-            isStale ? .refused("it has waited for \(Self.patience.text)") : await deliver(notification, of: job)
+            isStale ? .refused("it has waited for \(Self.ageLimit.text)") : await deliver(notification, of: job)
         senders[notification] = nil
         guard outcome == .sent || !Task.isCancelled else { return }
         let what = notification.way == .url ? "The call about its end" : "The mail about its end"

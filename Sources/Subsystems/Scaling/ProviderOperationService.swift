@@ -38,7 +38,7 @@ actor ProviderOperationService: Service {
     private var term: Term?
     /// Orders that earlier leaders may have given already.
     private var inherited: Set<MachineStep> = []
-    private var errands: [NodeID: (step: MachineStep, isFetch: Bool, task: Task<Void, Never>)] = [:]
+    private var operations: [NodeID: (step: MachineStep, isFetch: Bool, task: Task<Void, Never>)] = [:]
     /// Orders that their providers have taken.
     private var ordered: Set<MachineStep> = []
     private var listings: [Source: Listing] = [:]
@@ -55,25 +55,25 @@ actor ProviderOperationService: Service {
         means.output?.removeLeftovers()
         await cancelWhenGracefulShutdown { [self] in
             while !Task.isCancelled {
-                if await look() {
+                if await reconcile() {
                     try? await Ticker.wait(.milliseconds(200))
                 } else {
                     try? await means.replica.idleBackoff.wait(.seconds(1), minding: .cluster)
                 }
             }
         }
-        for task in errands.values.map(\.task) + listings.values.compactMap(\.task) { task.cancel() }
+        for task in operations.values.map(\.task) + listings.values.compactMap(\.task) { task.cancel() }
     }
 
     /// Begins what is due; false when there is nothing to look after.
-    private func look() async -> Bool {
+    private func reconcile() async -> Bool {
         guard let present = await means.replica.leadingTerm, await !means.replica.state.machines.classes.isEmpty else {
             return false
         }
         if present != term {
             guard await means.replica.isUpToDate() else { return true }
             inherited = Set(await means.replica.state.machines.all.map(MachineStep.init))
-            (term, errands, ordered, listings, lastChange) = (present, [:], [], [:], .now)
+            (term, operations, ordered, listings, lastChange) = (present, [:], [], [:], .now)
         }
         let state = await means.replica.state
         let steps = Set(state.machines.all.map(MachineStep.init))
@@ -105,14 +105,14 @@ actor ProviderOperationService: Service {
     // MARK: Orders
 
     private func begin(_ record: MachineRecord, _ settings: ClassSettings, in term: Term) {
-        let (step, earlier) = (MachineStep(record), errands[record.name])
+        let (step, earlier) = (MachineStep(record), operations[record.name])
         guard earlier?.step != step else { return }
         // A start that is still busy may be setting the machine up; only its end is a reason to break that off.
         if record.power == .stopping || earlier?.isFetch == true { earlier?.task.cancel() }
         let task = Task(name: "scale.errand") {
             if record.power == .stopping { await earlier?.task.value }
             var (attempt, identity) = (0, String?.none)
-            let patienceEnd = ContinuousClock.now + settings.shutdownLimit
+            let shutdownDeadline = ContinuousClock.now + settings.shutdownLimit
             while !Task.isCancelled, await isCurrent(step, in: term) {
                 do {
                     let report = try await carryOut(record, settings, attempt: attempt, identity: &identity, in: term)
@@ -120,7 +120,7 @@ actor ProviderOperationService: Service {
                     break
                 } catch {
                     // Output is not worth a machine's price for ever.
-                    if record.power == .draining, attempt >= 3, .now > patienceEnd, await !holdsResults(record) {
+                    if record.power == .draining, attempt >= 3, .now > shutdownDeadline, await !holdsResults(record) {
                         endpoint.with(term) { $0.reports[step] = .emptied(keeper: nil) }
                         break
                     }
@@ -136,7 +136,7 @@ actor ProviderOperationService: Service {
             }
             complain(nil, about: record.name.rawValue, in: term)
         }
-        errands[record.name] = (step, record.power == .draining, task)
+        operations[record.name] = (step, record.power == .draining, task)
     }
 
     /// Results that exist nowhere else are worth a day of a machine, in which users can fetch them themselves.

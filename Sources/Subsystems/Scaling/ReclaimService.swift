@@ -13,9 +13,9 @@ struct ReclaimService: Service {
     let means: ScalingMeans
     let notice: @Sendable () async throws -> Bool
 
-    func run() async throws { await repeatUntilShutdown(every: Self.period) { await look() } }
+    func run() async throws { await repeatUntilShutdown(every: Self.period) { await reconcile() } }
 
-    private func look() async {
+    private func reconcile() async {
         let node = means.facts.node
         guard let record = await means.replica.state.machines[node], record.reclaimed == nil else { return }
         do {

@@ -132,7 +132,7 @@ struct ScaleService: Sendable {
         return lines + (endpoint.with(term) { $0.complaints.sorted { $0.key < $1.key }.prefix(20).map(\.value) } ?? [])
     }
 
-    /// A look that changes nothing, and takes no notice of `scale pause`.
+    /// A pass that changes nothing, and takes no notice of `scale pause`.
     private func plan(_ state: ClusterState) async throws -> [String] {
         guard let term = await means.replica.leadingTerm,
             case (var plan, var observation)? = endpoint.with(term, { ($0.plan, $0.observation) })

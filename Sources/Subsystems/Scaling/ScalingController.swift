@@ -7,12 +7,12 @@ import Raft
 import Replication
 import Synchronization
 
-/// What the duty, the errands and the answers to users share while this member leads.
+/// What the controller, the provider operations and the answers to users share while this member leads.
 final class ScalingEndpoint: Sendable {
     struct Papers {
         var term: Term?
         var plan = ScalingPlan()
-        /// Of the last look.
+        /// Of the last pass.
         var observation = MachineObservation()
         var reports: [MachineStep: MachineReport] = [:]
         /// What keeps failing, by the machine or provider that it is about.
@@ -36,7 +36,7 @@ final class ScalingEndpoint: Sendable {
 struct ScalingController: LeaderController {
     let name = "scale"
     let endpoint: ScalingEndpoint
-    /// Looks take a tenth of the time at most: all other duties wait for them.
+    /// Passes take a tenth of the time at most: all other controllers wait for them.
     private var nextLook: ContinuousClock.Instant?
 
     init(endpoint: ScalingEndpoint) { self.endpoint = endpoint }

@@ -45,7 +45,7 @@ extension Subsystem {
     package static func scaling(_ means: ScalingMeans, notice: (@Sendable () async throws -> Bool)?) -> Subsystem {
         let (endpoint, certifier, calls) = (ScalingEndpoint(), Certifier(means), ProviderCalls(means))
         let control = ScaleService(means: means, endpoint: endpoint)
-        let errands = ProviderOperationService(means, endpoint: endpoint)
+        let operations = ProviderOperationService(means, endpoint: endpoint)
         return Subsystem(
             "scaling",
             routes: [
@@ -54,7 +54,7 @@ extension Subsystem {
                 Route(streaming: .outputFetch, OutputFetch(means).answer),
             ],
             controllers: [ScalingController(endpoint: endpoint)],
-            services: [errands] + (notice.map { [ReclaimService(means: means, notice: $0)] } ?? [])
+            services: [operations] + (notice.map { [ReclaimService(means: means, notice: $0)] } ?? [])
         ) {
             await control.problems()
         }

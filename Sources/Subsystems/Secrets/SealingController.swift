@@ -12,10 +12,10 @@ struct SealingController: LeaderController {
     let name = "secrets"
     let period = Duration.seconds(1)
     private let plan: SealingPlan
-    /// Looks in a row at which somebody had a share and no vote.
-    private var surplusLooks = 0
-    /// A node gets its shares a look before its vote, and must not lose them in between.
-    private static let patience = 3
+    /// Passes in a row at which somebody had a share and no vote.
+    private var surplusPasses = 0
+    /// A node gets its shares a pass before its vote, and must not lose them in between.
+    private static let surplusPassLimit = 3
 
     init(keys: OwnKeys) { plan = SealingPlan(keys: keys) }
 
@@ -25,12 +25,12 @@ struct SealingController: LeaderController {
         let recipients = Set(voters.compactMap(\.self))
         // A voter without a share would lose what it can read today.
         guard recipients.contains(plan.keys.publicKey), state.sealsSecrets || !voters.contains(nil) else { return [] }
-        surplusLooks = plan.hasSurplus(state, recipients) ? surplusLooks + 1 : 0
-        let withdraws = surplusLooks > Self.patience
-        if withdraws { surplusLooks = 0 }
+        surplusPasses = plan.hasSurplus(state, recipients) ? surplusPasses + 1 : 0
+        let withdraws = surplusPasses > Self.surplusPassLimit
+        if withdraws { surplusPasses = 0 }
         let next = try plan.nextKey(state, for: recipients, isForced: withdraws, at: view.now, secret: view.secret)
         var commands: [SealingCommand] = []
-        // What was plain is sealed a look after the first key: submissions that are under way have come by then.
+        // What was plain is sealed a pass after the first key: submissions that are under way have come by then.
         if state.sealsSecrets { commands = try plan.shares(state, for: recipients, withdraws: withdraws) }
         if next == nil { commands += try plan.environments(state) }
         let made = next.map { [LeaderStep.propose(.sealing($0), notice: "checkpoint.key.made")] } ?? []
@@ -43,7 +43,7 @@ struct SealingController: LeaderController {
 struct SealingPlan: Sendable {
     let keys: OwnKeys
 
-    /// Bytes of values that fit into one entry of the log when they are sealed, and that are sealed at one look.
+    /// Bytes of values that fit into one entry of the log when they are sealed, and that are sealed at one pass.
     static let byteLimit = 760 << 10
     private static let jobsAtOnce = 500
 
@@ -115,7 +115,7 @@ extension OwnKeys {
     package func commands(beforeVoteOf members: [UInt64], in state: ClusterState) throws -> [Command] {
         guard state.sealsSecrets else { return [] }
         let recipients = Set(members.compactMap(state.sealingKey(of:)))
-        // A plain key is sealed by the duty, for all voters at once.
+        // A plain key is sealed by the controller, for all voters at once.
         return try SealingPlan(keys: self).shares(state, for: recipients, withdraws: false).compactMap { command in
             guard case .shareKey(let number, _) = command, state.checkpointKey(number)?.shares != nil else {
                 return nil

@@ -13,7 +13,7 @@ actor SealingService: Service {
     private let keeper: SecretKeeper
     private let store: any StateStoring
     private let logger: Logger
-    /// The erasure that the state asked for at the last look, and the last that is known to be done.
+    /// The erasure that the state asked for at the last pass, and the last that is known to be done.
     private var erasure = (wanted: 0, done: 0)
     private var failure: (text: String, retry: ContinuousClock.Instant)?
     private var nextHandOver = ContinuousClock.now
@@ -27,12 +27,12 @@ actor SealingService: Service {
 
     nonisolated func run() async throws {
         await repeatUntilShutdown(every: .seconds(1), unless: keeper.replica.idleBackoff) {
-            await self.look()
+            await self.reconcile()
             return .cluster
         }
     }
 
-    private func look() async {
+    private func reconcile() async {
         do { try await keeper.publish() } catch {
             logger.debug("secrets.publish.failed", metadata: ["error": "\(error)"])
         }
@@ -43,7 +43,7 @@ actor SealingService: Service {
     private func erase() async {
         let wanted = await keeper.replica.state.erasure(on: keeper.node)
         defer { erasure.wanted = wanted }
-        // Only once it rises no more: many jobs are sealed over several looks.
+        // Only once it rises no more: many jobs are sealed over several passes.
         guard wanted > erasure.done, wanted == erasure.wanted else { return }
         if let failure, .now < failure.retry { return }
         do {

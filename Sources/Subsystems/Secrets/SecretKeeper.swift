@@ -30,7 +30,7 @@ package struct SecretKeeper: Sendable {
     private let directory: PeerDirectory
 
     /// How long a leader is waited for: longer than an election takes.
-    package static let patience = Duration.seconds(15)
+    package static let defaultTimeout = Duration.seconds(15)
 
     package init(node: NodeID, keys: OwnKeys, replica: Replica, link: any PeerLink, directory: PeerDirectory) {
         (self.node, self.keys, self.replica, self.link, self.directory) = (node, keys, replica, link, directory)
@@ -63,10 +63,10 @@ package struct SecretKeeper: Sendable {
     /// A job's specification with the values of its environment and its private parts.
     package func specification(
         of record: JobRecord,
-        within patience: Duration = patience
+        within timeout: Duration = defaultTimeout
     ) async throws -> JobSpecification {
         guard let sealed = record.sealedEnvironment else { return record.specification }
-        let values = try await trying(for: patience) { limit in
+        let values = try await trying(for: timeout) { limit in
             if let values = keys.values(of: record, in: await replica.state) { return values }
             let request = WireJobEnvironmentRequest.with { $0.job = record.id.rawValue }
             return try await link.call(.jobEnvironment, request, on: leader(opening: sealed.key), timeout: limit).values
@@ -92,7 +92,7 @@ package struct SecretKeeper: Sendable {
             }
         guard var key = known else { return nil }
         if case .checking = use, key.isPerJob == true, !keys.canOpen(key) { return nil }
-        key.secret = try await trying(for: Self.patience) { [number = key.number] limit in
+        key.secret = try await trying(for: Self.defaultTimeout) { [number = key.number] limit in
             if let secret = try secret(number, of: job, in: await replica.state) { return secret }
             let request = WireCheckpointKeyRequest.with { ($0.job, $0.number) = (job.rawValue, number) }
             let reply = try await link.call(.checkpointKey, request, on: leader(opening: number), timeout: limit)
@@ -133,10 +133,10 @@ package struct SecretKeeper: Sendable {
     }
 
     /// Tries again while no leader answers; the body is told how long one try may take.
-    func trying<Value>(for patience: Duration, _ body: (Duration) async throws -> Value) async throws -> Value {
-        let end = ContinuousClock.now + patience
+    func trying<Value>(for timeout: Duration, _ body: (Duration) async throws -> Value) async throws -> Value {
+        let end = ContinuousClock.now + timeout
         while true {
-            do { return try await body(min(patience, .seconds(3))) } catch let failure as RPCFailure
+            do { return try await body(min(timeout, .seconds(3))) } catch let failure as RPCFailure
                 where ![.forbidden, .notFound].contains(failure.code)
             {
                 guard ContinuousClock.now < end else { throw RPCFailure(.unavailable, failure.message) }

@@ -13,7 +13,7 @@ import Transport
 extension SecretKeeper {
     /// The values of some secrets that a job names; others of them may be gone.
     package func secrets(_ names: [String], of record: JobRecord) async throws -> [String: [UInt8]] {
-        let values = try await trying(for: Self.patience) { limit in
+        let values = try await trying(for: Self.defaultTimeout) { limit in
             if let values = open(secretsOf: record, in: await replica.state), names.allSatisfy({ values[$0] != nil }) {
                 return values
             }

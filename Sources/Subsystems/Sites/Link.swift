@@ -7,7 +7,7 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-/// A standing connection between two agents, over which they tell each other of links and ask for legs.
+/// A persistent connection between two agents, over which they tell each other of links and ask for legs.
 final class Link {
     /// How the end that dialled got through; its legs go the same way.
     struct Approach {
@@ -26,8 +26,8 @@ final class Link {
     var isLive = false
     /// The round trip in this node's advert.
     var advertised = Duration.zero
-    /// The other end's last beat, and when it came.
-    var lastBeat: (beat: WireLinkBeat, at: Duration)?
+    /// The other end's last heartbeat, and when it came.
+    var lastHeartbeat: (beat: WireLinkBeat, at: Duration)?
     /// Seconds that the other end's wall clock is ahead.
     var clockOffset = 0.0
     var tickets: Set<[UInt8]> = []

@@ -23,7 +23,7 @@ extension Relay {
         (links[id], strangers[id]) = (link, nil)
         whenClosed(link.channel) { $0.remove(id) }
         if let approach = link.approach { link.send(.hello(approach.address.text())) }
-        beat(on: link)
+        sendHeartbeat(on: link)
         for known in adverts.values { link.send(.advert(known.signed)) }
         guard ticker == nil else { return }
         tickedAt = eventLoop.uptime
@@ -58,11 +58,11 @@ extension Relay {
         }
     }
 
-    private func beat(on link: Link) {
+    private func sendHeartbeat(on link: Link) {
         let moment = eventLoop.uptime
         var beat = WireLinkBeat()
         (beat.sent, beat.timeUnixNanoseconds) = (UInt64(moment.nanoseconds), now().rawValue)
-        if let last = link.lastBeat { beat.echo = last.beat.sent &+ UInt64((moment - last.at).nanoseconds) }
+        if let last = link.lastHeartbeat { beat.echo = last.beat.sent &+ UInt64((moment - last.at).nanoseconds) }
         if link.peer.isGateway, link.peer.site == own.site {
             beat.busySites = paces.filter { $0.value.pace.flow > Self.trickle }.map(\.key.rawValue)
         }
@@ -70,9 +70,9 @@ extension Relay {
     }
 
     private func take(_ beat: WireLinkBeat, on link: Link) {
-        let (moment, isFirst) = (eventLoop.uptime, link.lastBeat == nil)
-        link.lastBeat = (beat, moment)
-        if isFirst { self.beat(on: link) }
+        let (moment, isFirst) = (eventLoop.uptime, link.lastHeartbeat == nil)
+        link.lastHeartbeat = (beat, moment)
+        if isFirst { self.sendHeartbeat(on: link) }
         guard beat.echo != 0 else { return }
         let time = min(max(.zero, moment - .nanoseconds(beat.echo)), settings.timeout)
         link.pulse.measured(time)
@@ -108,15 +108,17 @@ extension Relay {
         var sharers: [String: Set<NodeID>] = [:]
         for link in links.values {
             link.pulse.excuse(standstill, now: moment)
-            beat(on: link)
+            sendHeartbeat(on: link)
             if moment - link.pulse.heard > settings.timeout { link.close() }
             guard link.isLive else { continue }
-            if !link.pulse.isLive(at: moment, patience: settings.patience) {
+            if !link.pulse.isLive(at: moment, silenceLimit: settings.silenceLimit) {
                 link.isLive = false
                 changed(link, "link.silent")
             } else if link.peer.site == own.site {
                 guard link.peer.isGateway else { continue }
-                for site in link.lastBeat?.beat.busySites ?? [] { sharers[site, default: []].insert(link.peer.node) }
+                for site in link.lastHeartbeat?.beat.busySites ?? [] {
+                    sharers[site, default: []].insert(link.peer.node)
+                }
             } else if link.tickets.contains(where: { legs[$0]?.isBulk == true }) {
                 queueing[link.peer.site] = max(queueing[link.peer.site] ?? .zero, link.pulse.queueing)
             }

@@ -41,7 +41,7 @@ extension Relay: PeerWays {
             } catch let refusal as RPCFailure where refusal.code == .forbidden && way.stations.count == 2 {
                 throw refusal
             } catch { failure = error }
-            // A gateway may beat and yet relay nothing.
+            // A gateway may send heartbeats and yet relay nothing.
             avoided.formUnion(way.nodes.dropFirst())
         }
         try Task.checkCancellation()

@@ -133,7 +133,7 @@ extension Relay {
         whenClosed(channel) { relay in
             if let leg = relay.legs[ticket] { relay.end(leg, "\(leg.link.peer.node) closed the stream") }
         }
-        // A NAT forgets connections that say nothing, and the beats of the link do not pass here.
+        // A NAT forgets connections that say nothing, and the heartbeats of the link do not pass here.
         try? channel.syncOptions?.setOption(.socketOption(.so_keepalive), value: 1)
         for option in [TCP_KEEPIDLE, TCP_KEEPINTVL] {
             try? channel.syncOptions?.setOption(.tcpOption(.init(rawValue: option)), value: 20)

@@ -18,7 +18,7 @@ package struct RelaySettings: Sendable {
     /// Time for a TCP connection, and again for each answer that begins it.
     var dialTimeout = Duration.seconds(2)
     /// A link that says nothing for so long, and its round trip, is silent: ways avoid it.
-    var patience = Duration.milliseconds(450)
+    var silenceLimit = Duration.milliseconds(450)
     /// After so long it is closed with its legs; also the time for a handshake or for opening a stream.
     var timeout = Duration.seconds(5)
 

@@ -13,7 +13,7 @@ import Transport
 extension SiteService {
     private static let cutOff = "cut off"
     /// Short enough for an agent that asks this one for its problems.
-    private static let patience = Duration.seconds(1)
+    private static let peerTimeout = Duration.seconds(1)
 
     private func stations() async -> [Station] {
         let members = await replica.state.nodes.filter { $0.state != .left }.map(Station.init)
@@ -26,9 +26,9 @@ extension SiteService {
         await withTaskGroup(of: Duration?.self) { group in
             for station in stations {
                 group.addTask(name: "site.ping") {
-                    guard (try? await peers.ping(station.node, timeout: Self.patience)) != nil else { return nil }
+                    guard (try? await peers.ping(station.node, timeout: Self.peerTimeout)) != nil else { return nil }
                     let start = ContinuousClock.now
-                    return (try? await peers.ping(station.node, timeout: Self.patience)).map { _ in .now - start }
+                    return (try? await peers.ping(station.node, timeout: Self.peerTimeout)).map { _ in .now - start }
                 }
             }
             defer { group.cancelAll() }

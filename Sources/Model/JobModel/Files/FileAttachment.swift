@@ -32,10 +32,10 @@ extension JobSpecification {
     }
 
     /// Takes in what was sent; `env` wins over files of variables, and a later file over an earlier one.
-    package mutating func enclose(_ enclosed: (Need, String) -> FileAttachment?) {
+    package mutating func attach(_ attached: (Need, String) -> FileAttachment?) {
         var (files, values) = (files, [String: String]())
         let left = (files.environmentFiles ?? []).filter { path in
-            guard case .variables(let variables) = enclosed(.variables, path) else { return true }
+            guard case .variables(let variables) = attached(.variables, path) else { return true }
             for variable in variables { values[variable.name] = variable.value }
             return false
         }
@@ -44,7 +44,7 @@ extension JobSpecification {
         environment = values.sorted { $0.key < $1.key }.map { EnvironmentVariable(name: $0, value: $1) }
         files.inputs = files.inputs?.map { input in
             guard case .upload(let path) = input.source, input.digest == nil,
-                case .upload(let digest, let isFolder, let isExecutable) = enclosed(.input, path)
+                case .upload(let digest, let isFolder, let isExecutable) = attached(.input, path)
             else { return input }
             var input = input
             (input.digest, input.unpacks) = (digest, input.unpacks || isFolder)
@@ -53,7 +53,7 @@ extension JobSpecification {
             return input
         }
         if files.imageDigest == nil, case (.image, let path)? = needs.last,
-            case .upload(let digest, _, _) = enclosed(.image, path)
+            case .upload(let digest, _, _) = attached(.image, path)
         {
             files.imageDigest = digest
             if case .ociFolder(_, let reference) = image { image = .ociArchive(path: path, reference: reference) }

@@ -11,7 +11,7 @@ import Storage
 import TLS
 import Telemetry
 
-/// What all capabilities of an agent share; opened first, since links and stores of checkpoints need the replica.
+/// What all subsystems of an agent share; opened first, since links and stores of checkpoints need the replica.
 struct AgentBase: Sendable {
     let settings: AssemblySettings
     let store: any StateStoring
@@ -59,7 +59,7 @@ struct AgentBase: Sendable {
             metrics: metrics,
             logger: logger,
             snapshotInterval: settings.snapshotInterval,
-            patience: settings.proposalTimeout,
+            proposalTimeout: settings.proposalTimeout,
             summary: \.archivedSummary,
             clock: clock
         )

@@ -15,10 +15,10 @@ import Secrets
 import ServiceLifecycle
 import Sites
 
-/// An agent, put together from its capabilities: `godwitd run` and the clusters of the tests both get theirs here.
+/// An agent, put together from its subsystems: `godwitd run` and the clusters of the tests both get theirs here.
 struct Assembly: Sendable {
     /// In the order in which their services start.
-    let capabilities: [Subsystem]
+    let subsystems: [Subsystem]
     let leader: LeaderLoop
     let routes: RouteTable
     /// Answers everything that arrives at the agent's port.
@@ -58,7 +58,7 @@ struct Assembly: Sendable {
         network = networking.service
         trust = parts.trust()
         // Before any port opens.
-        await trust?.look()
+        await trust?.reconcile()
 
         let listed: [Subsystem?] = [
             .jobs(controller: controller),
@@ -95,14 +95,14 @@ struct Assembly: Sendable {
             ),
             .nodeLogs(base.recentLines, of: base.node, replica: base.replica),
         ]
-        let others = listed.compactMap(\.self) + networking.capabilities
+        let others = listed.compactMap(\.self) + networking.subsystems
         problems = AgentProblems(node: settings.facts, replica: base.replica, controller: controller) {
             await others.problems()
         }
-        capabilities = others + parts.control(controller, leadership, gossip, departure, keeper, problems)
+        subsystems = others + parts.control(controller, leadership, gossip, departure, keeper, problems)
 
         leader = LeaderLoop(
-            capabilities.flatMap(\.controllers),
+            subsystems.flatMap(\.controllers),
             leadership: leadership,
             replica: base.replica,
             hub: base.hub,
@@ -116,7 +116,7 @@ struct Assembly: Sendable {
             refuses: { [trust] in trust?.refuses($0) ?? false }
         )
         routes = RouteTable(
-            capabilities.flatMap(\.routes),
+            subsystems.flatMap(\.routes),
             directory: base.directory,
             gate: gate,
             metrics: base.metrics
@@ -146,5 +146,5 @@ struct Assembly: Sendable {
     }
 
     /// Everything that runs, in the order of starting; the leader stops before what it decides for.
-    var services: [any Service] { capabilities.flatMap(\.services) + [leader] }
+    var services: [any Service] { subsystems.flatMap(\.services) + [leader] }
 }

@@ -7,8 +7,8 @@ import Network
 import Tunnels
 
 extension Parts {
-    /// The cluster's network, with the capabilities of its parts.
-    func network(_ cluster: ClusterNode) -> (service: NetworkService, capabilities: [Subsystem]) {
+    /// The cluster's network, with the subsystems of its parts.
+    func network(_ cluster: ClusterNode) -> (service: NetworkService, subsystems: [Subsystem]) {
         let context = NetworkContext(
             own: base.settings.facts,
             replica: base.replica,

@@ -286,7 +286,7 @@ struct Parts: Sendable {
             replica: replica,
             controller: controller,
             liveness: liveness,
-            others: OtherNodes(node, link: dependencies.link, patience: settings.nodeTimeout),
+            others: OtherNodes(node, link: dependencies.link, timeout: settings.nodeTimeout),
             now: now
         )
         let trust = dependencies.tls.map { tls in TrustView(tls: tls.context) { tls.server.certificates } }

@@ -36,7 +36,7 @@ package struct AgentProblems: Sendable {
         if let problem = await replica.snapshotProblem { lines.append(problem) }
         lines += await reported()
         lines += node.capabilities.filter { !$0.isPresent && $0.isRequired }.map { "\($0.cost) \($0.remedy)" }
-        let standings = await controller.allRuntimeStatuses
+        let statuses = await controller.allRuntimeStatuses
         let state = await replica.state
         for record in state.activeJobs + state.jobs(in: .waitingDeadline).prefix(JobSummaries.unpagedLimit) {
             let name = record.specification.name
@@ -44,7 +44,7 @@ package struct AgentProblems: Sendable {
             if let obstacle = record.restoreObstacle, obstacle.tries > 2 {
                 lines.append("Job '\(name)' waits to go on from its checkpoint. \(obstacle.reason)")
             }
-            guard standings[record.id]?.condition == "atrisk" else { continue }
+            guard statuses[record.id]?.condition == "atrisk" else { continue }
             lines.append(
                 "Job '\(name)' is expected to miss its deadline; `godwit job explain --all \(name)` says why."
             )

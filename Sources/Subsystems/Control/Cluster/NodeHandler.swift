@@ -88,7 +88,7 @@ struct NodeHandler: Sendable {
 
     private func wireNode() async -> WireNode {
         let jobs = await liveness.held(replica.state.activeJobs(on: node.node).filter { $0.node == node.node })
-        let standings = await controller.allRuntimeStatuses
+        let statuses = await controller.allRuntimeStatuses
         let use = await controller.use
         let reading = await resources.reading
         var wire = WireNode()
@@ -100,7 +100,7 @@ struct NodeHandler: Sendable {
         wire.address = record?.address ?? ""
         wire.version = productVersion
         wire.capacityVcpus = controller.settings.capacity.rawValue
-        wire.allocatedVcpus = jobs.allocatedVCPUs(standings)
+        wire.allocatedVcpus = jobs.allocatedVCPUs(statuses)
         wire.usedVcpus = use.vcpus.rawValue
         wire.memoryBytes = UInt64(max(0, reading.memoryTotal.rawValue))
         wire.memoryUsedBytes = UInt64(max(0, reading.memoryUsed.rawValue))

@@ -35,7 +35,7 @@ struct StatusHandler: Sendable {
         var group = await replica.status
         // Both at once: a node that is silent is waited for once.
         async let answers = self.survey(state, group, for: call)
-        let standings = await summaries.standings(of: jobs, for: call)
+        let statuses = await summaries.statuses(of: jobs, for: call)
         let survey = await answers
         // Anew: while a silent node was waited for, the others have been heard from.
         group = await replica.status
@@ -53,11 +53,11 @@ struct StatusHandler: Sendable {
         reply.jobsQueued = UInt32(state.jobCount(in: .queued) - running)
         reply.jobsSuspended = UInt32(jobs.count { $0.state == .suspended })
         reply.jobsEnded = UInt32(state.count(of: .ended))
-        reply.jobsAtRisk = UInt32(jobs.count { !$0.state.isFinal && standings[$0.id]?.condition == "atrisk" })
+        reply.jobsAtRisk = UInt32(jobs.count { !$0.state.isFinal && statuses[$0.id]?.condition == "atrisk" })
         let live = state.nodes.filter(\.state.isLive)
         reply.capacityVcpus =
             live.isEmpty ? controller.settings.capacity.rawValue : live.reduce(0) { $0 + $1.vcpus.rawValue }
-        reply.allocatedVcpus = held.allocatedVCPUs(standings)
+        reply.allocatedVcpus = held.allocatedVCPUs(statuses)
         if !group.isAlone { reply.health = await health(state, group, survey) }
         reply.problems = await problems(state, survey)
         reply.voters = group.membership.voters.compactMap { replica.name(of: $0, on: node, state) }.sorted()

@@ -28,16 +28,16 @@ struct CancelHandler: Sendable {
         let grace: Duration? = own == nil ? given ?? ContainerSetup.standardGrace : nil
         let id = record.id
         _ = try await replica.commit(.job(.requestCancel(job: id, grace: grace, by: call.user, time: now())))
-        let patience = Duration.seconds(30)
+        let waitLimit = Duration.seconds(30)
         let reached = try await withThrowingTaskGroup(of: String.self) { group -> String? in
             defer { group.cancelAll() }
             group.addTask(name: "job.cancel") {
                 try await lookup.wait(for: id, until: { $0.state.isFinal }).state.rawValue
             }
             // The caller does not know the job's own grace, and would give up before it is over.
-            if let own, own > patience {
+            if let own, own > waitLimit {
                 group.addTask(name: "job.cancel.patience") {
-                    try await Task.sleep(for: patience)
+                    try await Task.sleep(for: waitLimit)
                     return JobState.stopping.rawValue
                 }
             }

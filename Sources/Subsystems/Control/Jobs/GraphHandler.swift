@@ -41,7 +41,7 @@ struct GraphHandler: Sendable {
             ?? records.indices.first
         {
             let record = records.remove(at: next)
-            let summary = record.wireSummary(standing: nil, now: now())
+            let summary = record.wireSummary(status: nil, now: now())
             var job = WireGraphJob.with { ($0.name, $0.id, $0.state) = (summary.name, summary.id, summary.state) }
             if summary.hasCounts { job.counts = summary.counts }
             job.after = (record.flow?.awaited ?? []).compactMap { awaited in

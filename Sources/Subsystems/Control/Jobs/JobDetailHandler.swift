@@ -55,7 +55,7 @@ struct JobDetailHandler: Sendable {
     func show(_ request: WireJobShowRequest, _ call: RPCCall) async throws -> WireJobShowReply {
         let age = await replica.age(on: node)
         let record = try await replica.resolve(request.job.nameOrID)
-        let standing = await controller.standing(of: record.id)
+        let status = await controller.standing(of: record.id)
         var reply = WireJobShowReply()
         reply.ageSeconds = age
         reply.job = await summaries.summary(record)
@@ -67,17 +67,17 @@ struct JobDetailHandler: Sendable {
         reply.failedTasks = record.wireFailedTasks
         reply.exit = record.lastExit?.sentence ?? ""
         if let exit = record.lastExit { reply.exitReason = exit.reason(on: nil).wire }
-        if let speed = standing?.speed {
+        if let speed = status?.speed {
             reply.speed.fixedSeconds = speed.fixedSeconds
             reply.speed.divisibleCpuSeconds = speed.divisibleSeconds
             reply.speed.iterationsSeen = UInt32(speed.iterations)
         }
-        reply.throttledSeconds = (standing?.throttled ?? .zero).inSeconds
-        reply.cpuPressure = standing?.cpuPressure ?? -1
+        reply.throttledSeconds = (status?.throttled ?? .zero).inSeconds
+        reply.cpuPressure = status?.cpuPressure ?? -1
         if let admission = record.admission { reply.admission = admission.wire }
         if let migration = record.migration { reply.migration = migration.wire }
         reply.memoryLimitBytes = UInt64(max(0, record.memoryLimit?.rawValue ?? 0))
-        reply.memoryPeakBytes = UInt64(max(0, standing?.memoryPeak.rawValue ?? 0))
+        reply.memoryPeakBytes = UInt64(max(0, status?.memoryPeak.rawValue ?? 0))
         return reply
     }
 

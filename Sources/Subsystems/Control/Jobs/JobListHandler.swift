@@ -64,7 +64,7 @@ struct JobListHandler: Sendable {
                 if job.state.mayHaveContainer {
                     placed.append(job)
                 } else {
-                    rows.append(JobRow(job, standing: own[job.id], now: moment))
+                    rows.append(JobRow(job, status: own[job.id], now: moment))
                 }
                 left -= 1
                 if left == 0 { break }
@@ -75,7 +75,7 @@ struct JobListHandler: Sendable {
         if array == nil, !states.contains(.queued) { add(.begunParents, limit: limit) }
         if wantsEnded { add(.ended, limit: limit) }
         await summaries.addEstimates(to: &rows)
-        let summaries = await summaries.summaries(placed, summaries.standings(of: placed, for: call))
+        let summaries = await summaries.summaries(placed, summaries.statuses(of: placed, for: call))
         rows += placed.indices.map { JobRow(mark: placed[$0].mark, summary: summaries[$0]) }
         rows.sort { $0.mark < $1.mark }
         var room = isPaged ? Self.pageLimits.bytes : Int.max
@@ -104,7 +104,7 @@ struct JobListHandler: Sendable {
         for (mark, bytes) in try await replica.archive().summaries(after: mark, in: states, of: array, limit: limit) {
             // `godwitd recover` writes no summaries.
             let record = bytes.isEmpty ? try await replica.job(mark.id) : nil
-            let summary = try record?.wireSummary(standing: nil, now: now()) ?? .init(serializedBytes: bytes)
+            let summary = try record?.wireSummary(status: nil, now: now()) ?? .init(serializedBytes: bytes)
             rows.append(JobRow(mark: mark, summary: summary))
         }
         return rows
@@ -121,8 +121,8 @@ struct JobListHandler: Sendable {
             let state = await replica.state
             let records = if let id { [try await replica.job(id)].compactMap(\.self) } else { Self.overview(of: state) }
             var message = WireJobWatchReply()
-            let standings = await summaries.standings(of: records, for: replies.call)
-            message.jobs = await summaries.summaries(records, standings)
+            let statuses = await summaries.statuses(of: records, for: replies.call)
+            message.jobs = await summaries.summaries(records, statuses)
             // The first message brings the last few decisions, so that a watcher knows what has led here.
             let decisions = try await replica.decisions(
                 of: id,
@@ -170,5 +170,5 @@ extension WireJobListRequest {
 
 extension JobRecord {
     /// The encoded summary that the archive keeps for lists.
-    package var archivedSummary: [UInt8] { (try? wireSummary(standing: nil, now: stateSince).serializedBytes()) ?? [] }
+    package var archivedSummary: [UInt8] { (try? wireSummary(status: nil, now: stateSince).serializedBytes()) ?? [] }
 }

@@ -62,7 +62,7 @@ struct MigrateHandler: Sendable {
         var lastDecision: UInt64
     }
 
-    /// Checkpoints that may begin between the look at a job and the proposal of its move; each is waited for.
+    /// Checkpoints that may begin between reading a job and proposing its migration; each is waited for.
     private static let checkpointLimit = 5
 
     /// Chooses where a job goes, and has its move begun.

@@ -6,7 +6,7 @@ import Transport
 
 extension JobRecord {
     /// The summary that lists and watches show.
-    func wireSummary(standing: JobRuntimeStatus?, now: Timestamp) -> WireJobSummary {
+    func wireSummary(status: JobRuntimeStatus?, now: Timestamp) -> WireJobSummary {
         var summary = WireJobSummary()
         summary.id = id.rawValue
         summary.name = specification.name
@@ -25,7 +25,7 @@ extension JobRecord {
         addTerms(to: &summary, at: now)
         summary.retries = UInt32(retriesUsed)
         summary.checkpointCount = UInt32(goodCheckpoints.count)
-        let consumed = standing?.consumed ?? ledger.total
+        let consumed = status?.consumed ?? ledger.total
         summary.consumedCpuSeconds = consumed.inSeconds
         if specification.kind == .iterative {
             summary.completedIterations = UInt32(completedIterations)
@@ -34,18 +34,18 @@ extension JobRecord {
         summary.progress = progress(consumed: consumed)
         if flow != nil { addFlow(to: &summary) }
         if !state.isFinal {
-            summary.allocationVcpus = (standing?.allocation ?? allocation).rawValue
-            summary.usageVcpus = state.mayHaveContainer ? standing?.usage.rawValue ?? 0 : 0
-            summary.memoryBytes = state.mayHaveContainer ? UInt64(max(0, standing?.memory.rawValue ?? 0)) : 0
+            summary.allocationVcpus = (status?.allocation ?? allocation).rawValue
+            summary.usageVcpus = state.mayHaveContainer ? status?.usage.rawValue ?? 0 : 0
+            summary.memoryBytes = state.mayHaveContainer ? UInt64(max(0, status?.memory.rawValue ?? 0)) : 0
         }
         if let deadline {
             summary.deadlineUnixSeconds = deadline.seconds
-            summary.desiredCpuSeconds = (standing?.desired ?? .zero).inSeconds
+            summary.desiredCpuSeconds = (status?.desired ?? .zero).inSeconds
             // Nobody knows when one that waits begins.
-            let predictedEnd = ended ?? (state == .queued ? nil : standing?.predictedEnd)
+            let predictedEnd = ended ?? (state == .queued ? nil : status?.predictedEnd)
             summary.predictedEndUnixSeconds = predictedEnd?.seconds ?? 0
             if let predictedEnd { summary.slackSeconds = (deadline - predictedEnd).inSeconds }
-            summary.condition = condition(standing: standing, deadline: deadline, now: now)
+            summary.condition = condition(status: status, deadline: deadline, now: now)
         }
         return summary
     }
@@ -59,13 +59,13 @@ extension JobRecord {
         }
     }
 
-    private func condition(standing: JobRuntimeStatus?, deadline: Timestamp, now: Timestamp) -> String {
+    private func condition(status: JobRuntimeStatus?, deadline: Timestamp, now: Timestamp) -> String {
         if now > deadline, !state.isFinal { return "missed" }
         // Who cancels a job in time does not wait for it any more.
         if state == .cancelled, let ended { return ended <= deadline ? "" : "missed" }
         if let keptDeadline { return keptDeadline ? "met" : "missed" }
         if ended != nil { return "missed" }
-        let condition = standing?.condition ?? ""
+        let condition = status?.condition ?? ""
         // Of one that waits only bad news is known.
         return state == .queued && condition != "atrisk" ? "" : condition
     }

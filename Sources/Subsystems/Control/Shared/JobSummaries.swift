@@ -38,8 +38,8 @@ package struct JobSummaries: Sendable {
     static let unpagedLimit = 1000
 
     func summary(_ record: JobRecord) async -> WireJobSummary {
-        let standing = await controller.standing(of: record.id)
-        var summary = await summaries([record], standing.map { [record.id: $0] } ?? [:])[0]
+        let status = await controller.standing(of: record.id)
+        var summary = await summaries([record], status.map { [record.id: $0] } ?? [:])[0]
         // Only the first of a long line have it in their records.
         if summary.hasEstimate, record.onlyWaits, await replica.state.waitingJobCount > 1 || record.isTask,
             let reason = await controller.estimator.reason(for: record.id),
@@ -51,11 +51,11 @@ package struct JobSummaries: Sendable {
     }
 
     /// What lists and watches show of jobs, in their order.
-    func summaries(_ records: [JobRecord], _ standings: [JobID: JobRuntimeStatus]) async -> [WireJobSummary] {
+    func summaries(_ records: [JobRecord], _ statuses: [JobID: JobRuntimeStatus]) async -> [WireJobSummary] {
         let moment = now()
         let placed = records.thoseWithContainers
         let (unsure, held) = (await liveness.unsure(of: placed), await liveness.heldUp(placed))
-        var rows = records.map { JobRow($0, standing: standings[$0.id], now: moment) }
+        var rows = records.map { JobRow($0, status: statuses[$0.id], now: moment) }
         await addEstimates(to: &rows)
         return rows.map { row in
             var summary = row.summary
@@ -69,7 +69,7 @@ package struct JobSummaries: Sendable {
     }
 
     /// What is known of jobs beyond their records, here and on the nodes that have them.
-    func standings(of records: [JobRecord], for call: RPCCall) async -> [JobID: JobRuntimeStatus] {
+    func statuses(of records: [JobRecord], for call: RPCCall) async -> [JobID: JobRuntimeStatus] {
         let own = await controller.allRuntimeStatuses
         let elsewhere = records.thoseWithContainers.filter { $0.node != nil && $0.node != node.node }
         guard let others = others?.asked(by: call), !elsewhere.isEmpty else { return own }
@@ -101,8 +101,8 @@ struct JobRow {
 
 extension JobRow {
     /// With all that can be said without asking the job's node or the queue.
-    init(_ record: JobRecord, standing: JobRuntimeStatus?, now: Timestamp) {
-        self.init(mark: record.mark, summary: record.wireSummary(standing: standing, now: now))
+    init(_ record: JobRecord, status: JobRuntimeStatus?, now: Timestamp) {
+        self.init(mark: record.mark, summary: record.wireSummary(status: status, now: now))
         guard record.state == .queued else { return }
         if record.shownState == .queued { summary.waitsFor = record.haltSentence ?? record.message }
         standsInLine = record.assignment == nil && !record.isOnHold
@@ -116,7 +116,7 @@ extension [JobRecord] {
 
 extension [JobRecord] {
     /// The vCPUs that these jobs hold together.
-    func allocatedVCPUs(_ standings: [JobID: JobRuntimeStatus]) -> Double {
-        reduce(0) { $0 + (standings[$1.id]?.allocation ?? $1.allocation).rawValue }
+    func allocatedVCPUs(_ statuses: [JobID: JobRuntimeStatus]) -> Double {
+        reduce(0) { $0 + (statuses[$1.id]?.allocation ?? $1.allocation).rawValue }
     }
 }

@@ -42,8 +42,8 @@ struct DocumentShell: Sendable {
         do {
             var work = try self.work([UInt8](document.content), baseFolder: document.workingDirectory)
             if !document.enclosures.isEmpty {
-                let enclosed = try document.enclosed()
-                for index in work.jobs.indices { work.jobs[index].enclose { enclosed[$0]?[$1] } }
+                let attached = try document.attachments()
+                for index in work.jobs.indices { work.jobs[index].attach { attached[$0]?[$1] } }
             }
             try work.jobs.forEach(Self.requireStartable)
             return work

@@ -4,7 +4,7 @@ import Transport
 
 extension WireDocument {
     /// What came with it, by need and path; throws `RPCFailure` for what no job could hold.
-    func enclosed() throws -> [JobSpecification.Need: [String: FileAttachment]] {
+    func attachments() throws -> [JobSpecification.Need: [String: FileAttachment]] {
         var all: [JobSpecification.Need: [String: FileAttachment]] = [:]
         for sent in enclosures {
             let variables = sent.variables.map { JobSpecification.EnvironmentVariable(name: $0, value: $1) }

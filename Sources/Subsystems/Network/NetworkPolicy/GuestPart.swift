@@ -103,7 +103,7 @@ package actor GuestPart: NetworkPart {
         return (secret, pair.publicKey)
     }
 
-    /// Beside the looks, which must not wait for a leader.
+    /// Beside the passes, which must not wait for a leader.
     private func report(_ entrance: Entrance) {
         guard !exchange(&isReporting, with: true) else { return }
         Task(name: "network.entrance") {

@@ -25,7 +25,7 @@ extension Subsystem {
 }
 
 extension Paths {
-    private static let patience = Duration.seconds(2)
+    private static let peerTimeout = Duration.seconds(2)
 
     private var core: Gateway? { running?.loop.state.withLock { $0.core } }
 
@@ -72,7 +72,7 @@ extension Paths {
             for other in asked where other != node {
                 group.addTask(name: "paths.ask") {
                     let request = WirePathsRequest.with { $0.from = other.rawValue }
-                    return (other, try? await peers.call(method, request, on: other, timeout: Self.patience))
+                    return (other, try? await peers.call(method, request, on: other, timeout: Self.peerTimeout))
                 }
             }
             var replies = [node: own]
@@ -129,7 +129,12 @@ extension Paths {
         }
         if first.from == context.own.node.rawValue, let loop = running?.loop { return await trace(to: site, loop) }
         let further = WireSiteTraceRequest.with { ($0.from, $0.to) = (first.from, request.to) }
-        return try await peers.call(.packetTrace, further, on: NodeID(rawValue: first.from), timeout: Self.patience * 2)
+        return try await peers.call(
+            .packetTrace,
+            further,
+            on: NodeID(rawValue: first.from),
+            timeout: Self.peerTimeout * 2
+        )
     }
 
     private func trace(to site: SiteID, _ loop: ProbeLoop) async -> WireSiteTraceReply {
@@ -143,7 +148,7 @@ extension Paths {
         defer { loop.state.withLock { $0.traces[number] = nil } }
         let route = core.route(to: site)
         var answers: [(path: [NodeID], at: Duration)] = []
-        while answers.last?.path.last != route.path.last, ProbeLoop.now - start < Self.patience, !Task.isCancelled {
+        while answers.last?.path.last != route.path.last, ProbeLoop.now - start < Self.peerTimeout, !Task.isCancelled {
             try? await Task.sleep(for: .milliseconds(10))
             answers = loop.state.withLock { $0.traces[number] ?? [] }
         }

@@ -99,7 +99,7 @@ package actor Paths: NetworkPart, Service {
         var keeper = TunnelKeeper(context, loop: loop, wireGuard: wireGuard, keyPeriod: configuration.keyPeriod)
         while !loop.state.withLock({ $0.isEnded }) {
             if case (let plan?, let isStopping) = orders.withLock({ ($0.plan, $0.isStopping) }) {
-                let problem = keeper.look(plan, relay.attachments, isStopping: isStopping)
+                let problem = keeper.reconcile(plan, relay.attachments, isStopping: isStopping)
                 orders.withLock { $0.problem = problem }
             }
             _ = wake.wait(within: .milliseconds(200))

@@ -34,7 +34,7 @@ struct TunnelKeeper {
     }
 
     /// Returns what is wrong.
-    mutating func look(_ new: NetworkPlan, _ attachments: [NodeID: Attachment], isStopping: Bool) -> String? {
+    mutating func reconcile(_ new: NetworkPlan, _ attachments: [NodeID: Attachment], isStopping: Bool) -> String? {
         if new != plan {
             let others = new.sites.map(\.site).filter { $0 != new.own.site }
             (plan, prefixes) = (new, Dictionary(uniqueKeysWithValues: others.map { ($0, new.prefixes(of: $0)) }))

@@ -5,9 +5,9 @@ import Logging
 import Synchronization
 import Tunnels
 
-/// Exchanges beats with the gateways of this site, and on a gateway does what their election says.
+/// Exchanges heartbeats with the gateways of this site, and on a gateway does what their election says.
 ///
-/// It has a thread of its own, so that a busy agent is not taken for dead. A beat is an Ethernet frame on the VXLAN,
+/// It has a thread of its own, so that a busy agent is not taken for dead. A heartbeat is an Ethernet frame on the VXLAN,
 /// which no container can send: the header, the rank, and 0, 1 for a holder or 2 for a worker, who is only answered, to
 /// show that the way works.
 final class GatewayWatch: Sendable {
@@ -52,7 +52,7 @@ final class GatewayWatch: Sendable {
     func follow(_ plan: NetworkPlan, posts: [Post]) {
         let gateways = plan.neighbours.filter(\.isGateway)
         state.withLock { state in
-            // A new gateway is answered at its first beat, before it thinks itself alone.
+            // A new gateway is answered at its first heartbeat, before it thinks itself alone.
             if gateways != state.gateways { state.due = .now }
             let isNew = posts != state.posts
             (state.own, state.gateways, state.posts) = (plan.own, gateways, posts)
@@ -97,7 +97,7 @@ final class GatewayWatch: Sendable {
                 state.heard[gateway.node]? = now
                 state.election.receive(.init(sender: gateway.address, rank: frame[14], holds: frame[15] == 1), now: now)
             } else if state.own.isGateway, frame[15] == 2 {
-                beat(to: sender, state)
+                sendHeartbeat(to: sender, state)
             }
         }
         guard now >= state.due else { return state.due }
@@ -109,13 +109,13 @@ final class GatewayWatch: Sendable {
                 context.logger.notice(held ? "network.address.released" : "network.address.taken")
             }
         }
-        for gateway in state.gateways { beat(to: gateway.hardwareAddress, state) }
+        for gateway in state.gateways { sendHeartbeat(to: gateway.hardwareAddress, state) }
         let isUrgent = state.own.isGateway && !(state.gateways.isEmpty && held)
         state.due = now + (isUrgent ? GatewayElection.period : .seconds(2))
         return state.due
     }
 
-    private func beat(to receiver: [UInt8], _ state: State) {
+    private func sendHeartbeat(to receiver: [UInt8], _ state: State) {
         let own = state.election.own
         let body: [UInt8] = state.own.isGateway ? [own.rank, own.holds ? 1 : 0] : [0, 2]
         port.send(receiver + state.own.hardwareAddress + Self.type + body, through: NetworkNames.site)
