@@ -127,7 +127,8 @@ let layers: [[Target]] = [
             ),
             module("ImageStore", ["Checkpointing", "COpenSSL", "CLZ4", "LinuxSystem", "Digests"]),
             module("Tunnels", ["Overlay", "LinuxSystem"]),
-            module("Providers", ["CCurl", "CExpat", "LinuxSystem"]),
+            module("HTTPClient", ["CCurl", "LinuxSystem"]),
+            module("Providers", ["CExpat", "LinuxSystem", "HTTPClient"]),
             module("GPU", ["ResourceSamples", "CNVML", "LinuxSystem"]),
         ]
     ),
@@ -154,9 +155,8 @@ let layers: [[Target]] = [
             module(
                 "Peers",
                 [
-                    "JobModel", "AgentConfiguration", "ClusterState", "Raft", "Storage", "Containers", "TLS",
-                    "Transport", "ControlMessages", "Methods", "Telemetry", "Replication", "SubsystemCore", metrics,
-                    nio, protobuf,
+                    "JobModel", "AgentConfiguration", "ClusterState", "Raft", "Storage", "TLS", "Transport",
+                    "ControlMessages", "Methods", "Telemetry", "Replication", "SubsystemCore", metrics, nio, protobuf,
                 ]
             ),
         ]
@@ -181,12 +181,12 @@ let layers: [[Target]] = [
                     "ImageStore", "GPU", "Copies",
                 ]
             ),
-            module("Cluster", ["Placement", "Containers", "Gossip", "Secrets", "Jobs"]),
+            module("Cluster", ["Placement", "Gossip", "Secrets", "Jobs"]),
             module("Certificates"),
             module("Ports", ["Containers"]),
             module("Scaling", ["Placement", "Providers", "Jobs"]),
-            module("Notifications", ["Providers"]),
-            module("Files", ["Placement", "Digests", "Containers", "Providers", "Secrets", "Jobs"]),
+            module("Notifications", ["HTTPClient"]),
+            module("Files", ["Placement", "Digests", "Containers", "HTTPClient", "Secrets", "Jobs"]),
             module(
                 "Control",
                 [
@@ -381,7 +381,8 @@ let shipped: Set = ["godwit", "godwitd", "godwit-init", "godwit-shim"]
 
 // These mostly wait for others. Optimised for size, they are compiled sooner.
 let waiting: Set = [
-    "godwit", "Agent", "AgentConfiguration", "Certificates", "Cluster", "Containers", "Files", "ForeignJobs", "Network",
+    "godwit", "Agent", "AgentConfiguration", "Certificates", "Cluster", "Containers", "Files", "ForeignJobs",
+    "HTTPClient", "Network",
     "JobClient", "Notifications", "Providers", "Reports", "Scaling", "Secrets", "Tunnels",
 ]
 

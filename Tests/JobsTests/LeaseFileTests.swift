@@ -34,7 +34,6 @@ struct LeaseFileTests {
     @Test func theContainersOfAnAgentAreBoundToItsFile() {
         var configuration = AgentConfiguration(role: .worker)
         configuration.folders.runtime = "/r"
-        #expect(LeaseFile(configuration).path == "/r/lease")
         #expect(SystemContainerHost.containersConfiguration(configuration).leaseFile == "/r/lease")
     }
 

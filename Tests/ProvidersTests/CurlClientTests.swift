@@ -1,4 +1,4 @@
-import Providers
+import HTTPClient
 import Testing
 
 @Suite(.timeLimit(.minutes(2)))
@@ -7,6 +7,17 @@ struct CurlClientTests {
         var request = HTTPRequest("GET", url, headers: headers)
         request.isDirect = true
         return request
+    }
+
+    private func expectError(
+        _ kind: HTTPError.Kind,
+        saying text: String,
+        sourceLocation: SourceLocation = #_sourceLocation,
+        _ body: () async throws -> Void
+    ) async {
+        let error = await #expect(throws: HTTPError.self, sourceLocation: sourceLocation) { try await body() }
+        guard let error else { return }
+        #expect(error.kind == kind && error.description.contains(text), "\(error)", sourceLocation: sourceLocation)
     }
 
     @Test func aRedirectIsAnAnswer() async throws {
@@ -18,7 +29,7 @@ struct CurlClientTests {
 
     @Test func aLongAnswerIsCutOff() async throws {
         let server = try LoopbackServer { _ in LoopbackServer.answer(200, String(repeating: "a", count: 5000)) }
-        await expectFailure(.uncertain, saying: "more than 4096 bytes") {
+        await expectError(.uncertain, saying: "more than 4096 bytes") {
             _ = try await CurlClient(answerLimitBytes: 4096).send(direct(server.url))
         }
         #expect(try await CurlClient(answerLimitBytes: 8192).send(direct(server.url)).body.count == 5000)
@@ -26,21 +37,21 @@ struct CurlClientTests {
 
     @Test func silenceEnds() async throws {
         let server = try LoopbackServer { _ in nil }
-        await expectFailure(.uncertain, saying: "\(server.url) has not answered in time") {
+        await expectError(.uncertain, saying: "\(server.url) has not answered in time") {
             _ = try await CurlClient(timeLimit: .milliseconds(200)).send(direct(server.url + "/path"))
         }
     }
 
     @Test func onlyHTTPIsSpoken() async throws {
         let file = try CredentialFile("text")
-        await expectFailure(.refused, saying: "no address with http or https") {
+        await expectError(.refused, saying: "no address with http or https") {
             _ = try await CurlClient().send(direct("file://\(file.path)"))
         }
     }
 
     @Test func aHeaderCannotAddAnother() async throws {
         let server = try LoopbackServer { _ in LoopbackServer.answer(200) }
-        await expectFailure(.refused, saying: "the header X-Word") {
+        await expectError(.refused, saying: "the header X-Word") {
             _ = try await CurlClient().send(direct(server.url, headers: ["X-Word": "one\r\nX-Other: two"]))
         }
         #expect(server.heads == [])
@@ -56,7 +67,7 @@ struct CurlClientTests {
         for _ in 0..<20 { _ = try await CurlClient().send(direct(server.url + "/other")) }
         #expect(!server.heads.contains { $0.contains("/second") })
         first.cancel()
-        await expectFailure(.uncertain, saying: "cancelled") { _ = try await first.value }
+        await expectError(.uncertain, saying: "cancelled") { _ = try await first.value }
         for await _ in server.departures { break }
         #expect(try await second.value.status == 200)
     }

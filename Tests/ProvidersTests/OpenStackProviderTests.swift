@@ -1,3 +1,4 @@
+import HTTPClient
 import FoundationEssentials
 import Providers
 import Testing

@@ -1,3 +1,4 @@
+import HTTPClient
 import LinuxSystem
 import Providers
 import Synchronization
@@ -101,7 +102,7 @@ struct RealCloudTests {
     private final class Blinkers: HTTPClient {
         let answers = Mutex<[String]>([])
 
-        func send(_ request: HTTPRequest) async throws(ProviderError) -> HTTPAnswer {
+        func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPAnswer {
             var answer = try await CurlClient.shared.send(request)
             guard request.url.contains("/servers/detail") else { return answer }
             answers.withLock {

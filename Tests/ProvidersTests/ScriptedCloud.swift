@@ -1,3 +1,4 @@
+import HTTPClient
 import ClusterModel
 import FoundationEssentials
 import LinuxSystem
@@ -8,7 +9,7 @@ import Testing
 /// A cloud whose answers are written beforehand; a request out of order, or one that never comes, fails the test.
 final class ScriptedCloud: HTTPClient {
     /// A text that the request must have in its method, URL or body, and what it gets.
-    typealias Step = (wanted: String, outcome: Result<HTTPAnswer, ProviderError>)
+    typealias Step = (wanted: String, outcome: Result<HTTPAnswer, HTTPError>)
 
     static let machine = MachineMark(owner: "home-1", name: "small-1", token: "0123456789abcdef")
     static let patience = CloudTimeouts(pauses: [.zero, .zero])
@@ -25,9 +26,9 @@ final class ScriptedCloud: HTTPClient {
         (wanted, .success(HTTPAnswer(status: status, headers: headers, body: Array(body.utf8))))
     }
 
-    static func lost(_ wanted: String) -> Step { (wanted, .failure(ProviderError(.uncertain, "no answer"))) }
+    static func lost(_ wanted: String) -> Step { (wanted, .failure(HTTPError(.uncertain, "no answer"))) }
 
-    func send(_ request: HTTPRequest) throws(ProviderError) -> HTTPAnswer {
+    func send(_ request: HTTPRequest) throws(HTTPError) -> HTTPAnswer {
         let step = state.withLock { state in
             state.requests.append(request)
             return state.steps.isEmpty ? nil : state.steps.removeFirst()
@@ -35,7 +36,7 @@ final class ScriptedCloud: HTTPClient {
         let text = "\(request.method) \(request.url) \(request.body ?? "")"
         guard let step, text.contains(step.wanted) else {
             Issue.record("expected \(step?.wanted ?? "nothing"), got \(text.prefix(200))")
-            throw ProviderError(.uncertain, "not in the script")
+            throw HTTPError(.uncertain, "not in the script")
         }
         return try step.outcome.get()
     }

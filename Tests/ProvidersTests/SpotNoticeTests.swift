@@ -1,3 +1,4 @@
+import HTTPClient
 import ClusterModel
 import Providers
 import Testing

@@ -1,6 +1,6 @@
 import JobModel
 import ClusterState
-import Providers
+import HTTPClient
 import Replication
 import Synchronization
 import Testing
@@ -16,7 +16,7 @@ struct NotificationsTests {
 
         init(_ statuses: [Int]) { self.statuses = Mutex(statuses) }
 
-        func send(_ request: HTTPRequest) async throws(ProviderError) -> HTTPAnswer {
+        func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPAnswer {
             HTTPAnswer(status: statuses.withLock { $0.removeFirst() })
         }
     }

@@ -1,5 +1,5 @@
 import JobModel
-import Providers
+import HTTPClient
 import Synchronization
 import Testing
 
@@ -13,7 +13,7 @@ struct ObjectStorageTests {
 
         init(_ answers: HTTPAnswer...) { self.answers = Mutex(answers.reversed()) }
 
-        func send(_ request: HTTPRequest) async throws(ProviderError) -> HTTPAnswer {
+        func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPAnswer {
             requests.withLock { $0.append(request) }
             return answers.withLock { $0.popLast() } ?? HTTPAnswer(status: 200)
         }

@@ -1,6 +1,6 @@
 import JobModel
 import LinuxSystem
-import Providers
+import HTTPClient
 import Testing
 
 @testable import Files

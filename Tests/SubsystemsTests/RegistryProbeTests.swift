@@ -1,5 +1,5 @@
 import Containers
-import Providers
+import HTTPClient
 import Synchronization
 import Testing
 

@@ -1,6 +1,5 @@
 package import AgentConfiguration
 package import ClusterModel
-import struct Containers.HeldFrames
 import ControlMessages
 import FoundationEssentials
 package import Methods

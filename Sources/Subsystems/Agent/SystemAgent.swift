@@ -77,7 +77,7 @@ struct SystemAgent: Sendable {
             link: peers,
             address: try AgentProgram.advertisedAddress(configuration, port: configuration.listen.port),
             signer: tls.server,
-            lease: LeaseFile(configuration),
+            lease: LeaseFile(path: SystemContainerHost.containersConfiguration(configuration).leaseFile),
             monitor: monitor,
             group: group,
             network: (SystemNetwork(), configuration),

@@ -2,7 +2,6 @@ import AgentConfiguration
 import SubsystemCore
 package import ClusterModel
 import ClusterState
-import struct Containers.HeldFrames
 package import Peers
 package import Raft
 import Replication

@@ -2,7 +2,6 @@ package import AgentConfiguration
 package import SubsystemCore
 package import ClusterModel
 import ClusterState
-import struct Containers.HeldFrames
 package import Gossip
 package import Logging
 package import Peers

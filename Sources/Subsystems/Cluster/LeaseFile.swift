@@ -1,7 +1,4 @@
-package import AgentConfiguration
 import ClusterModel
-import Containers
-import Jobs
 import LinuxSystem
 import Synchronization
 
@@ -25,12 +22,8 @@ package final class LeaseFile: Sendable {
     /// The latest end that this object has written; nil when it has written none since the lease was unlimited.
     private let written = Mutex<Int64?>(nil)
 
-    init(path: String) { self.path = path }
-
-    /// The file that the containers of an agent with this configuration are bound to.
-    package convenience init(_ configuration: AgentConfiguration) {
-        self.init(path: SystemContainerHost.containersConfiguration(configuration).leaseFile)
-    }
+    /// `path` is the file that the node's shims read.
+    package init(path: String) { self.path = path }
 
     /// Lets containers run until this moment; one that is no later than what has been promised changes nothing.
     ///

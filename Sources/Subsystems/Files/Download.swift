@@ -1,7 +1,7 @@
 import JobModel
 import Digests
 import LinuxSystem
-import Providers
+import HTTPClient
 import Synchronization
 
 /// Fetches what a server has into the store.
@@ -125,7 +125,7 @@ final class Shared<Value: Sendable>: Sendable {
 }
 
 extension FileProblem {
-    init(_ error: ProviderError) { self.init(error.description, mayPass: error.kind == .uncertain) }
+    init(_ error: HTTPError) { self.init(error.description, mayPass: error.kind == .uncertain) }
 
     /// Of an answer that is no success.
     init(_ answer: HTTPAnswer) {

@@ -3,7 +3,7 @@ import ClusterState
 package import Containers
 import Jobs
 import LinuxSystem
-import Providers
+import HTTPClient
 import Secrets
 import Transport
 

@@ -7,7 +7,7 @@ import LinuxSystem
 package import Logging
 import Methods
 package import Peers
-import Providers
+import HTTPClient
 package import Replication
 package import Secrets
 import ServiceLifecycle

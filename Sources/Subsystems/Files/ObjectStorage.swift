@@ -3,7 +3,7 @@ import Digests
 import FoundationEssentials
 import Glibc
 import LinuxSystem
-import Providers
+import HTTPClient
 import Synchronization
 
 /// S3-compatible storage, as a user's secret describes it.
@@ -86,7 +86,7 @@ struct ObjectStorage: Sendable {
         _ make: () throws -> HTTPRequest
     ) async throws -> HTTPAnswer {
         func ask(_ request: HTTPRequest) async throws -> HTTPAnswer {
-            do throws(ProviderError) { return try await http.send(request) } catch {
+            do throws(HTTPError) { return try await http.send(request) } catch {
                 try Task.checkCancellation()
                 throw FileProblem(error)
             }

@@ -1,7 +1,7 @@
 import Containers
 import FoundationEssentials
 import LinuxSystem
-import Providers
+import HTTPClient
 
 /// Asks a registry for the digest of a tag with HEAD, which skopeo cannot do and Docker Hub does not count as a pull.
 ///

@@ -2,7 +2,7 @@ package import JobModel
 package import ClusterState
 import FoundationEssentials
 import LinuxSystem
-package import Providers
+package import HTTPClient
 
 /// Makes one try to deliver a notification.
 package struct Notifier: Sendable {

@@ -1,3 +1,4 @@
+internal import HTTPClient
 internal import ClusterModel
 internal import Glibc
 internal import LinuxSystem

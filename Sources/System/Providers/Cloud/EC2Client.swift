@@ -1,3 +1,5 @@
+internal import HTTPClient
+
 /// Calls of EC2's Query API.
 struct EC2Client: Sendable {
     /// Why a call has failed.
@@ -22,7 +24,7 @@ struct EC2Client: Sendable {
             var attempt = 0
             while true {
                 let key = try AWSKey(from: configuration.credentials, profile: configuration.profile)
-                let answer = try await http.send(request(action, parameters, key))
+                let answer = try await http.call(request(action, parameters, key))
                 let root = XMLElement.parse(answer.body)
                 if answer.isSuccess, let root, root.name == "\(action)Response" { return root }
                 let code = root?.descendant("Code")?.text ?? ""

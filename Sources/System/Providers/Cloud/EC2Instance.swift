@@ -1,3 +1,4 @@
+internal import HTTPClient
 internal import ClusterModel
 
 /// An instance as EC2 describes it.

@@ -1,3 +1,5 @@
+package import HTTPClient
+
 /// Machines that are instances of Amazon's EC2, on demand or spot.
 ///
 /// Tags carry the mark, and a client token made of it lets EC2 itself refuse a second instance.

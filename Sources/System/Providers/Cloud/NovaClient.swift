@@ -1,3 +1,4 @@
+internal import HTTPClient
 internal import FoundationEssentials
 internal import Synchronization
 
@@ -102,7 +103,7 @@ final class NovaClient: Sendable {
         request.caFile = configuration.caFile ?? credentials["CACERT"]
         var attempt = 0
         while true {
-            let answer = try await http.send(request)
+            let answer = try await http.call(request)
             guard answer.status == 429, try await configuration.patience.pause(after: attempt) else { return answer }
             attempt += 1
         }

@@ -1,3 +1,4 @@
+internal import HTTPClient
 internal import ClusterModel
 
 /// A server as Nova describes it.

@@ -1,3 +1,4 @@
+internal import HTTPClient
 internal import ClusterModel
 
 /// The variables `OS_*` with which OpenStack's own tools log in.

@@ -1,3 +1,4 @@
+package import HTTPClient
 internal import ClusterModel
 
 /// Machines that are servers of an OpenStack cloud.

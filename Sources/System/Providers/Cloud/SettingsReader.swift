@@ -1,3 +1,4 @@
+internal import HTTPClient
 internal import ClusterModel
 
 /// The kinds of values that the settings of clouds share.

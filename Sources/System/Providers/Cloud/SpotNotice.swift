@@ -1,3 +1,4 @@
+package import HTTPClient
 package import ClusterModel
 internal import FoundationEssentials
 
@@ -43,7 +44,7 @@ package struct SpotNotice: Sendable {
         var request = request
         // A proxy would tell of its own machine.
         request.isDirect = true
-        return try await http.send(request)
+        return try await http.call(request)
     }
 
     private func failure(_ wanted: String, _ answer: HTTPAnswer) -> ProviderError {

@@ -6,7 +6,7 @@ package final class CurlClient: HTTPClient {
     /// The one that providers share, so that its bound holds for all of them together.
     package static let shared = CurlClient()
 
-    private typealias Outcome = Result<HTTPAnswer, ProviderError>
+    private typealias Outcome = Result<HTTPAnswer, HTTPError>
 
     private final class Call: Sendable {
         let request: HTTPRequest
@@ -33,7 +33,7 @@ package final class CurlClient: HTTPClient {
         (self.timeLimit, self.answerLimitBytes, self.threadLimit) = (timeLimit, answerLimitBytes, threadLimit)
     }
 
-    package func send(_ request: HTTPRequest) async throws(ProviderError) -> HTTPAnswer {
+    package func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPAnswer {
         guard !Task.isCancelled else { throw .cancelled }
         // A stream ends when its reader is cancelled, so the caller never waits for the thread to notice.
         let (outcomes, continuation) = AsyncStream.makeStream(of: Outcome.self)
@@ -44,11 +44,11 @@ package final class CurlClient: HTTPClient {
         throw .cancelled
     }
 
-    private func enqueue(_ call: Call) throws(ProviderError) {
-        try state.withLock { state throws(ProviderError) in
+    private func enqueue(_ call: Call) throws(HTTPError) {
+        try state.withLock { state throws(HTTPError) in
             if state.threadCount < threadLimit {
                 do throws(SystemError) { try SystemThread.start(name: "http") { self.work() } } catch {
-                    throw ProviderError(.uncertain, error.description)
+                    throw HTTPError(.uncertain, error.description)
                 }
                 state.threadCount += 1
             }
@@ -59,7 +59,7 @@ package final class CurlClient: HTTPClient {
     private func work() {
         while let call = next() {
             let transfer = CurlTransfer(limitBytes: answerLimitBytes) { call.isAbandoned.load(ordering: .relaxed) }
-            do throws(ProviderError) {
+            do throws(HTTPError) {
                 call.outcome.yield(.success(try transfer.run(call.request, within: call.deadline - .now)))
             } catch {
                 call.outcome.yield(.failure(error))

@@ -13,13 +13,13 @@ final class CurlTransfer {
         (self.limitBytes, self.isAbandoned) = (limitBytes, isAbandoned)
     }
 
-    func run(_ request: HTTPRequest, within time: Duration) throws(ProviderError) -> HTTPAnswer {
+    func run(_ request: HTTPRequest, within time: Duration) throws(HTTPError) -> HTTPAnswer {
         guard !isAbandoned() else { throw .cancelled }
         self.request = request
         // Zero would mean no limit to libcurl.
         guard time >= .milliseconds(1) else { throw failure(CURLE_OPERATION_TIMEDOUT, request) }
         guard godwit_curl_load(), let handle = unsafe godwit_curl_open() else {
-            throw ProviderError(.refused, "libcurl.so.4 cannot be loaded; install libcurl4 and restart the agent")
+            throw HTTPError(.refused, "libcurl.so.4 cannot be loaded; install libcurl4 and restart the agent")
         }
         var headers: UnsafeMutablePointer<curl_slist>? = nil
         defer {
@@ -30,12 +30,12 @@ final class CurlTransfer {
             let line = "\(name): \(value)"
             guard line.utf8.allSatisfy({ (32..<127).contains($0) }),
                 let longer = unsafe godwit_curl_append(headers, line)
-            else { throw ProviderError(.refused, "the header \(name) has characters that HTTP does not allow") }
+            else { throw HTTPError(.refused, "the header \(name) has characters that HTTP does not allow") }
             unsafe headers = longer
         }
         guard unsafe describe(request, within: time, to: handle), unsafe listen(to: handle),
             unsafe godwit_curl_set_pointer(handle, CURLOPT_HTTPHEADER, headers) == CURLE_OK
-        else { throw ProviderError(.refused, "this libcurl lacks what is needed; install 7.85 or newer, with TLS") }
+        else { throw HTTPError(.refused, "this libcurl lacks what is needed; install 7.85 or newer, with TLS") }
         let code = unsafe godwit_curl_perform(handle)
         guard code == CURLE_OK else { throw failure(code, request) }
         answer.status = unsafe godwit_curl_status(handle)
@@ -129,26 +129,26 @@ final class CurlTransfer {
         return bytes.count
     }
 
-    private func failure(_ code: CURLcode, _ request: HTTPRequest) -> ProviderError {
+    private func failure(_ code: CURLcode, _ request: HTTPRequest) -> HTTPError {
         let server = printable(request.url.split(separator: "/").prefix(2).joined(separator: "//"))
         switch code {
-        case CURLE_OPERATION_TIMEDOUT: return ProviderError(.uncertain, "\(server) has not answered in time")
-        case CURLE_WRITE_ERROR: return ProviderError(.uncertain, "\(server) answers with more than \(limitBytes) bytes")
+        case CURLE_OPERATION_TIMEDOUT: return HTTPError(.uncertain, "\(server) has not answered in time")
+        case CURLE_WRITE_ERROR: return HTTPError(.uncertain, "\(server) answers with more than \(limitBytes) bytes")
         // It says the same of a server that does not answer in HTTP.
         case CURLE_UNSUPPORTED_PROTOCOL where !request.url.hasPrefix("http"), CURLE_URL_MALFORMAT:
-            return ProviderError(.refused, "\(server) is no address with http or https")
+            return HTTPError(.refused, "\(server) is no address with http or https")
         case CURLE_PEER_FAILED_VERIFICATION:
             let remedy =
                 request.sink == nil && request.source == nil
                 ? "check its name, or name its authority in the setting caFile"
                 : "check its name, or have the node trust its authority"
-            return ProviderError(.refused, "the certificate of \(server) is not trusted; \(remedy)")
+            return HTTPError(.refused, "the certificate of \(server) is not trusted; \(remedy)")
         case CURLE_TOO_MANY_REDIRECTS,
             CURLE_UNSUPPORTED_PROTOCOL where request.followsRedirects:
-            return ProviderError(.refused, "\(server) redirects too often, from https to http, or speaks no HTTP")
+            return HTTPError(.refused, "\(server) redirects too often, from https to http, or speaks no HTTP")
         case CURLE_SSL_CACERT_BADFILE:
-            return ProviderError(.refused, "no certificates can be read from \(request.caFile ?? "the system's file")")
-        default: return ProviderError(.uncertain, "\(server): \(unsafe String(cString: godwit_curl_reason(code)))")
+            return HTTPError(.refused, "no certificates can be read from \(request.caFile ?? "the system's file")")
+        default: return HTTPError(.uncertain, "\(server): \(unsafe String(cString: godwit_curl_reason(code)))")
         }
     }
 }

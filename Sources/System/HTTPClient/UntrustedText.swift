@@ -1,10 +1,10 @@
 internal import ClusterModel
 
-/// Somebody else's words as one short line without secrets.
+/// Text from a server or another program as one short line without secrets.
 ///
 /// Servers quote what they were sent, also in part or encoded as it came, so every twelve bytes in a row that a secret
 /// has too are left out.
-func printable(_ words: String, hiding secrets: [String] = []) -> String {
+package func printable(_ words: String, hiding secrets: [String] = []) -> String {
     let (limit, window) = (300, 12)
     // A little more than is shown, so that a secret is still recognised where the cut goes through it.
     let bytes = Array(words.utf8.prefix(limit + window))
@@ -33,6 +33,6 @@ func printable(_ words: String, hiding secrets: [String] = []) -> String {
 }
 
 /// The text without white space at its ends.
-func trimmed(_ text: some StringProtocol) -> String {
+package func trimmed(_ text: some StringProtocol) -> String {
     String(text.drop(while: \.isWhitespace).reversed().drop(while: \.isWhitespace).reversed())
 }

@@ -1,38 +1,24 @@
-/// An access key of AWS.
-package struct AWSKey: Sendable {
-    /// What a request shows of it.
-    package let id: String
-    /// What it is signed with.
-    package let secret: String
-    /// Of temporary keys.
-    package let sessionToken: String?
+internal import HTTPClient
 
-    /// Takes it from the variables that AWS's programs read; nil when they hold none.
-    package init?(variables: [String: String]) { try? self.init(from: .environment(variables), profile: "") }
-
+extension AWSKey {
     init(from source: CredentialSource, profile: String) throws(ProviderError) {
         let values: [String: String]
         switch source {
         case .environment(let variables): values = variables
         case .file(let path): values = Self.section(profile, of: try CredentialSource.lines(of: path))
         }
-        guard let id = values["AWS_ACCESS_KEY_ID"], !id.isEmpty, let secret = values["AWS_SECRET_ACCESS_KEY"],
-            !secret.isEmpty
-        else {
-            let words =
-                if case .file = source {
+        guard let key = AWSKey(variables: values) else {
+            let message =
+                if ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].allSatisfy({ values[$0]?.isEmpty == false }) {
+                    "the access key's id in \(source) has spaces or the like; copy it again"
+                } else if case .file = source {
                     "\(source) needs aws_access_key_id and aws_secret_access_key under [\(printable(profile))]"
                 } else {
                     "no credentials; name a file in credentials, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
                 }
-            throw ProviderError(.refused, words)
+            throw ProviderError(.refused, message)
         }
-        // It becomes part of a header that libcurl does not check.
-        guard id.utf8.allSatisfy({ (33..<127).contains($0) }) else {
-            throw ProviderError(.refused, "the access key's id in \(source) has spaces or the like; copy it again")
-        }
-        (self.id, self.secret) = (id, secret)
-        sessionToken = values["AWS_SESSION_TOKEN"].flatMap { $0.isEmpty ? nil : $0 }
+        self = key
     }
 
     /// The values of a profile by their names in capitals, which are those of the environment.

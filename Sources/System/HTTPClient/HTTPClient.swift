@@ -1,7 +1,27 @@
 /// Sends one request and gives its answer; tests put scripted answers in its place.
 package protocol HTTPClient: Sendable {
     /// Any status is an answer. An error is `refused` only when nothing was sent and asking again would not help.
-    func send(_ request: HTTPRequest) async throws(ProviderError) -> HTTPAnswer
+    func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPAnswer
+}
+
+/// Why a request got no answer.
+package struct HTTPError: Error, Sendable, Equatable, CustomStringConvertible {
+    /// Whether a retry may help.
+    package enum Kind: Sendable, Equatable {
+        /// The request cannot be made as it stands: a bad URL or header, or an untrusted certificate.
+        case refused
+        /// The server may or may not have acted on it; a retry may succeed.
+        case uncertain
+    }
+
+    package var kind: Kind
+    /// One line with the remedy, where there is one; never a secret.
+    package var description: String
+
+    package init(_ kind: Kind, _ description: String) { (self.kind, self.description) = (kind, description) }
+
+    /// The calling task was cancelled.
+    package static let cancelled = HTTPError(.uncertain, "the call was cancelled")
 }
 
 /// What is asked of a server; it may hold secrets.
