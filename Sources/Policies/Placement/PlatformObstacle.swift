@@ -19,6 +19,17 @@ package enum PlatformObstacle: Sendable, Equatable {
     /// Its kernel is older.
     case kernel(NodePlatform.Version, wanted: NodePlatform.Version)
 
+    /// Its stable name in the details of a `Reason`.
+    var code: String {
+        switch self {
+        case .architecture: "architecture"
+        case .pages: "pageSize"
+        case .processor, .state: "processor"
+        case .criu: "criu"
+        case .kernel: "kernel"
+        }
+    }
+
     /// What is said after the name of a node.
     package var text: String {
         switch self {

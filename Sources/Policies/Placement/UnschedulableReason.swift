@@ -52,6 +52,35 @@ package enum UnschedulableReason: Sendable, Equatable {
         }
     }
 
+    /// Its stable name in the details of a `Reason`.
+    var code: String {
+        switch self {
+        case .absent(let state): state.rawValue
+        case .suspect: "suspect"
+        case .cordoned: "cordoned"
+        case .draining: "draining"
+        case .reserved: "reserved"
+        case .site: "site"
+        case .role: "role"
+        case .name: "name"
+        case .label: "label"
+        case .queue: "queue"
+        case .gpuKind: "gpuKind"
+        case .capability: "capability"
+        case .takesNoJobs: "takesNoJobs"
+        case .fullDisk: "diskFull"
+        case .checkpoint: "checkpoint"
+        case .platform(let obstacle): obstacle.code
+        case .vcpus, .pinned, .tooSmall: "vcpus"
+        case .memory: "memory"
+        case .disk: "disk"
+        case .devices: "gpus"
+        case .bridge: "bridge"
+        case .subnet: "subnet"
+        case .addresses: "addresses"
+        }
+    }
+
     /// What is said about one node, after its name.
     package var text: String {
         switch self {

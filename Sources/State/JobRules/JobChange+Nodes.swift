@@ -31,12 +31,13 @@ extension JobChange {
         decide(.placed, reason, reason: Reason(.assigned, node: node))
     }
 
-    mutating func unassign(because reason: String) throws(Refusal) {
+    mutating func unassign(because reason: String, _ cause: Reason? = nil) throws(Refusal) {
         guard record.state == .queued, record.assignment != nil else {
             throw refuse("only a queued job that has a node can be taken from it", "There is nothing to do.")
         }
         record.assignment = nil
         enter(.queued, reason)
+        report(wait: cause)
         decide(.placed, reason)
     }
 

@@ -108,10 +108,11 @@ extension JobChange {
         }
     }
 
-    mutating func wait(because reason: String) throws(Refusal) {
+    mutating func wait(because reason: String, _ cause: Reason?) throws(Refusal) {
         guard record.state == .queued else { throw refuse("only a queued job waits", "There is nothing to do.") }
         guard record.message != reason, !record.isGated else { return }
         enter(.queued, reason)
+        report(wait: cause)
         decide(.queued, reason)
     }
 

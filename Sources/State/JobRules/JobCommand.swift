@@ -11,11 +11,13 @@ package enum JobCommand: SubsystemCommand {
     /// Without a grace the job and each of its children have their own; version 9.
     case requestCancel(job: JobID, grace: Duration?, by: UserID, time: Timestamp)
     /// Says why a queued job still waits.
-    case waiting(job: JobID, reason: String, time: Timestamp)
+    ///
+    /// Before version 10 every replica ignores `cause`, as 0.4.0 does, so the command needs no newer version.
+    case waiting(job: JobID, reason: String, time: Timestamp, cause: Reason? = nil)
     /// Chooses the node that a queued job is to be begun on.
     case assign(job: JobID, node: NodeID, reason: String, time: Timestamp)
-    /// Takes the choice back.
-    case unassign(job: JobID, reason: String, time: Timestamp)
+    /// Takes the choice back; `cause` is as in `waiting`.
+    case unassign(job: JobID, reason: String, time: Timestamp, cause: Reason? = nil)
     /// Gives a queued job its next incarnation on a node.
     ///
     /// `network` is what the node offers, for a job that has an address of its own; version 5.
@@ -75,8 +77,8 @@ package enum JobCommand: SubsystemCommand {
 
     package var time: Timestamp? {
         switch self {
-        case .requestCancel(_, _, _, let time), .waiting(_, _, let time), .assign(_, _, _, let time),
-            .unassign(_, _, let time), .begin(_, _, let time, _), .started(_, _, let time), .adopted(_, _, let time),
+        case .requestCancel(_, _, _, let time), .waiting(_, _, let time, _), .assign(_, _, _, let time),
+            .unassign(_, _, let time, _), .begin(_, _, let time, _), .started(_, _, let time), .adopted(_, _, let time),
             .exited(_, _, _, _, let time, _), .ledger(_, let time), .allocate(_, let time), .prune(let time):
             time
         case .submit(let submission): submission.time
@@ -97,14 +99,14 @@ extension JobTable {
             }
         case .requestCancel(let job, let grace, let user, let time):
             try cancel(job, grace: grace, by: user, at: time, in: cluster)
-        case .waiting(let job, let reason, let time):
-            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.wait(because: reason) }
+        case .waiting(let job, let reason, let time, let cause):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.wait(because: reason, cause) }
         case .assign(let job, let node, let reason, let time):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in
                 try change.assign(to: node, because: reason)
             }
-        case .unassign(let job, let reason, let time):
-            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.unassign(because: reason) }
+        case .unassign(let job, let reason, let time, let cause):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.unassign(because: reason, cause) }
         case .begin(let job, let node, let time, let network):
             try begin(job, on: node, offering: network, at: time, in: cluster)
         case .started(let job, let incarnation, let time):
@@ -139,6 +141,8 @@ package struct Submission: Sendable, Codable, Equatable {
     package var account: Account?
     /// What the leader has found out about its ties to other jobs; version 9.
     @Rare package var flow: Flow?
+    /// The wait reason that the admission describes; ignored before version 10.
+    @Rare package var waitReason: Reason?
 
     /// Takes the values as they are; `apply(_:)` checks them.
     package init(

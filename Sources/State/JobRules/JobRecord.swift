@@ -27,7 +27,11 @@ package struct JobRecord: Sendable, Codable, Equatable {
     package internal(set) var state: JobState = .queued
     package internal(set) var stateSince: Timestamp
     /// Why the job is in this state: one plain sentence, with the remedy where there is one.
-    package internal(set) var message: String = ""
+    package internal(set) var message: String = "" {
+        didSet { reportedWait = nil }
+    }
+    /// The wait reason that ``message`` describes, if the scheduler or a node has reported it; version 10.
+    @Rare package internal(set) var reportedWait: Reason?
 
     /// The node that runs the job, or ran it last.
     package internal(set) var node: NodeID?

@@ -249,6 +249,7 @@ extension JobTable {
         }
         var change = JobChange(JobRecord(submission), at: submission.time, in: cluster)
         change.submitted()
+        change.report(wait: submission.waitReason)
         try link(&change)
         var acceptance = Acceptance()
         acceptance.submitted = submission.id

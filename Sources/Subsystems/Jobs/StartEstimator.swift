@@ -133,8 +133,8 @@ package actor StartEstimator: Service {
         return jobs.map { forecast[$0] ?? told[$0] }
     }
 
-    /// Why a job that stands in line waits.
-    package func reason(for job: JobID) -> String? { scheduler.reason(for: job) }
+    /// Why jobs or arrays in the queue wait, as of the last estimates.
+    package func reasons(for jobs: [JobID]) -> [WaitReason?] { scheduler.reasons(for: jobs) }
 
     private func look() async {
         let state = await replica.state

@@ -5,8 +5,7 @@ import Elasticity
 /// The machines that are not running, to tell a job that no present node can take which class it waits for, and why.
 struct AbsentMachines: Sendable {
     private var machines: [(view: NodeView, className: String)] = []
-    /// By class: the machine that is booting, or what keeps the class from starting one.
-    private var progress: [String: String] = [:]
+    private var status: [String: ClassStatus] = [:]
 
     init(in state: ClusterState, now: Timestamp) {
         guard !state.machines.classes.isEmpty else { return }
@@ -16,34 +15,50 @@ struct AbsentMachines: Sendable {
             guard let node = supposed.node(inventory.records[number].name) else { continue }
             machines.append((NodeView(node), inventory.settings(of: number).name))
         }
-        for kind in inventory.classes.indices { progress[inventory.classes[kind].name] = inventory.progress(of: kind) }
+        for kind in inventory.classes.indices { status[inventory.classes[kind].name] = inventory.status(of: kind) }
     }
 
     /// Nil when no class has a machine for the job, or a present node will do once it has room.
-    func reason(for job: PlacementCandidate, beside present: [NodeView]) -> String? {
+    func reason(for job: PlacementCandidate, beside present: [NodeView]) -> WaitReason? {
         let classes = Set(machines.filter { UnschedulableReason.first(to: job, on: $0.view) == nil }.map(\.className))
             .sorted()
         let isOnlyFull = { (view: NodeView) in
-            UnschedulableReason.first(to: job, on: view)?.shortage.map { $0.total >= $0.wanted }
+            UnschedulableReason.first(to: job, on: view).flatMap { Shortage($0, on: view.record.node)?.isPassing }
         }
         guard !classes.isEmpty, !present.contains(where: { isOnlyFull($0) == true }) else { return nil }
-        let news = classes.compactMap { progress[$0] }.prefix(3)
-        return (["Waits for a node: it needs a machine of class \(classes.joined(separator: " or "))."] + news)
-            .joined(separator: " ")
+        return .machine(classes: classes, status: Array(classes.compactMap { status[$0] }.prefix(3)))
     }
+}
+
+/// The machine that a class is booting, or what keeps the class from starting one.
+package struct ClassStatus: Sendable {
+    enum Kind: String { case booting, paused, unavailable, overBudget, backoff }
+
+    var kind: Kind
+    var message: String
+    /// Why the last start failed, or why none is possible.
+    var error: String?
 }
 
 extension MachineInventory {
     /// Nil when a machine is started as soon as the queue needs one.
-    fileprivate func progress(of kind: Int) -> String? {
+    fileprivate func status(of kind: Int) -> ClassStatus? {
         let settings = classes[kind]
-        let complaint = state.machines.histories[settings.name]?.complaint
+        let error = state.machines.histories[settings.name]?.complaint
         if let booting = fleet.machines(of: kind).first(where: { records[$0].power == .booting }) {
-            return "Machine \(records[booting].name) is booting." + (complaint.map { " Before that: \($0)" } ?? "")
+            let before = error.map { " Before that: \($0)" } ?? ""
+            let message = "Machine \(records[booting].name) is booting.\(before)"
+            return ClassStatus(kind: .booting, message: message, error: error)
         }
-        if settings.isPaused { return "Class \(settings.name) is paused; `godwit scale resume` ends that." }
-        return state.obstacle(to: settings) ?? budgetShortfall(of: kind)
-            ?? complaint.map { "Class \(settings.name) tries again after a pause. \($0)" }
+        if settings.isPaused {
+            let message = "Class \(settings.name) is paused; `godwit scale resume` ends that."
+            return ClassStatus(kind: .paused, message: message)
+        }
+        if let why = state.obstacle(to: settings) { return ClassStatus(kind: .unavailable, message: why, error: why) }
+        if let shortfall = budgetShortfall(of: kind) { return ClassStatus(kind: .overBudget, message: shortfall) }
+        return error.map {
+            ClassStatus(kind: .backoff, message: "Class \(settings.name) tries again after a pause. \($0)", error: $0)
+        }
     }
 
     /// Says so when a class has no machine, and its budget does not pay for a start.

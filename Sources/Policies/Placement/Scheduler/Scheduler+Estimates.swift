@@ -8,8 +8,8 @@ package struct DryRun: Sendable {
     package var start: Scheduler.Start?
     /// Whether only a pass of the leader may give it that room: two submissions at once would both find it free.
     package var needsPass: Bool
-    /// Why it would wait.
-    package var reason = ""
+    /// Why it would wait; nil when it would start at once.
+    package var reason: WaitReason?
     /// A node that it may get later without anybody's help.
     package var later: NodeID?
     /// Nil when it would begin at once.
@@ -58,11 +58,17 @@ extension Scheduler {
         }
     }
 
-    /// Why a job waits; nil when it does not stand in line, or is about to start.
-    package func reason(for id: JobID) -> String? {
+    /// Why jobs wait, or the first waiting tasks of arrays; nil for one that is not in the queue or is about to start.
+    package func reasons(for ids: [JobID]) -> [WaitReason?] {
         var copy = self
         let booked = copy.pass(limit: 512).booked
-        return copy.line.waiting(id).flatMap { _ in state.job(id) }.map { copy.reason(for: $0, booked) }
+        return ids.map { id in
+            let record =
+                state.job(id)?.tasks == nil
+                ? state.job(id) : state.jobs(in: .next(of: id)).first { copy.line.waiting($0.id) != nil }
+            guard let record, copy.line.waiting(record.id) != nil else { return nil }
+            return copy.reason(for: record, booked)
+        }
     }
 
     /// Tries a job on a copy; its estimate is rehearsed unless more than `limit` jobs are before it.

@@ -133,7 +133,7 @@ extension Scheduler {
 
     // MARK: Why a job waits
 
-    private mutating func reasons(_ booked: [Pass.Booked]) -> [(record: JobRecord, reason: String)] {
+    private mutating func reasons(_ booked: [Pass.Booked]) -> [(record: JobRecord, reason: WaitReason)] {
         guard !untold.isEmpty else { return [] }
         let records = untold.intersection(explained).filter { !line.isRunning($0) }.compactMap(state.job)
         untold = []
@@ -143,10 +143,10 @@ extension Scheduler {
         }
     }
 
-    private func command(telling record: JobRecord, _ reason: String) -> Command? {
+    private func command(telling record: JobRecord, _ wait: WaitReason) -> Command? {
         guard let node = record.assignedNode else {
-            return Placement.isSameReason(record.message, reason)
-                ? nil : .job(.waiting(job: record.id, reason: reason, time: now))
+            return wait.isReported(in: record)
+                ? nil : .job(.waiting(job: record.id, reason: wait.message, time: now, cause: wait.reason))
         }
         // A node that only hesitates may keep what nobody else can take, and one that knows more of what is in the way
         // says it itself. It must not keep what the line has given to others meanwhile: vCPUs and quota.
@@ -155,7 +155,7 @@ extension Scheduler {
         {
             return nil
         }
-        return .job(.unassign(job: record.id, reason: reason, time: now))
+        return .job(.unassign(job: record.id, reason: wait.message, time: now, cause: wait.reason))
     }
 
     /// Whether a job takes something that only the line counts, and no node.
@@ -163,18 +163,12 @@ extension Scheduler {
         record.holdsCPU || Room(state.shares.rules(of: record.shareAccount).quota) != .unlimited
     }
 
-    mutating func reason(for record: JobRecord, _ booked: [Pass.Booked]) -> String {
+    mutating func reason(for record: JobRecord, _ booked: [Pass.Booked]) -> WaitReason {
         let terms = record.specification.terms
         let own = terms.reservation.flatMap(state.shares.reservation).flatMap { $0.end > now ? $0 : nil }
-        if let own, own.start > now {
-            return "Waits for its reservation: '\(own.name)' begins at \(own.start.secondsText)."
-        }
-        if let queue = terms.queue, state.shares.queue(queue)?.isStopped == true {
-            return "Waits for its queue: '\(queue)' is stopped."
-        }
-        if record.awaitsMachine {
-            return "Waits for a machine that keeps its deadline; `godwit scale status` shows it."
-        }
+        if let own, own.start > now { return .reservationPending(own.name, start: own.start) }
+        if let queue = terms.queue, state.shares.queue(queue)?.isStopped == true { return .queueStopped(queue) }
+        if record.awaitsMachine { return .machineForDeadline }
         let (ticket, job) = (ticket(for: record), PlacementCandidate(record, now: now))
         let hindrance = line.hindrance(to: ticket, now: now.seconds)
         switch hindrance {
@@ -186,39 +180,32 @@ extension Scheduler {
                 jobs: Double(room.jobs)
             )
             let limit = state.shares.rules(of: record.shareAccount).quota.exceeded(by: amounts) ?? "no more"
-            return "Waits for its quota: account '\(record.shareAccount)' may have \(limit) at once."
+            return .quota(record.shareAccount, limit: limit)
         case .vcpus(let node, let free):
-            return
-                "Waits for vCPUs: it needs \(VCPUCount(record.demand.vcpus)); \(roster.node(node)) has the most free, \(VCPUCount(Double(free) / 1000))."
-        case .jobs(let node): return "Waits for a node: \(roster.node(node)) runs as many jobs as it may."
+            let needed = VCPUCount(record.demand.vcpus)
+            return .vcpus(needed: needed, free: VCPUCount(Double(free) / 1000), on: roster.node(node))
+        case .jobs(let node): return .jobLimit(roster.node(node))
         case .reservation(let part, let from):
             let node = roster.node(part)
             let others = state.shares.reservations.filter { $0.nodes.contains(node) && $0.end.seconds > from }
             guard let other = others.min(by: { $0.start < $1.start }) else { break }
-            let remedy =
-                other.start > now
-                ? " If it can end before \(other.start.secondsText), say so with `longestRun`."
-                : ""
-            return "Waits for the end of reservation '\(other.name)' of \(node), at \(other.end.secondsText).\(remedy)"
+            return .nodeReserved(node, by: other.name, start: other.start > now ? other.start : nil, end: other.end)
         case .nodes, .turn: break
         }
         roster.refresh(roster.present, for: job, state, now: now)
         let views = roster.present.map { roster.views[$0] }.filter { own?.nodes.contains($0.record.node) ?? true }
         guard views.contains(where: { UnschedulableReason.first(to: job, on: $0) == nil }) else {
             if absentMachines == nil { absentMachines = AbsentMachines(in: state, now: now) }
-            return Placement.unfitNodes(for: job, of: record, among: views)
-                ?? (own == nil ? absentMachines?.reason(for: job, beside: views) : nil)
-                ?? Placement.obstacles(to: job, among: views)
+            if let nodes = IncompatibleNodes(for: job, of: record, among: views) { return .incompatibleNodes(nodes) }
+            return (own == nil ? absentMachines?.reason(for: job, beside: views) : nil)
+                ?? .obstacles(NodeObstacles(to: job, among: views))
         }
         let fit = roster.present.filter { UnschedulableReason.first(to: job, on: roster.views[$0]) == nil }
-        if fit.allSatisfy({ isInTheWayOfPromises(job, on: $0, booked) }) {
-            return "Waits for vCPUs: admitted deadlines need those that are to be held for it."
-        }
-        guard case .turn(let nodes) = hindrance else { return "Waits for room in its reservation." }
+        if fit.allSatisfy({ isInTheWayOfPromises(job, on: $0, booked) }) { return .guaranteedVCPUs }
+        guard case .turn(let nodes) = hindrance else { return .reservationFull }
         guard let first = booked.first(where: { nodes.contains($0.node) }), let other = self.record(first.job) else {
-            return "Waits for its turn: what is free is kept for a job before it."
+            return .priority(keptFor: nil)
         }
-        return
-            "Waits for its turn: what is free on \(roster.node(first.node)) is kept for '\(other.specification.name)', which this job might delay."
+        return .priority(keptFor: (other.id, other.specification.name, roster.node(first.node)))
     }
 }

@@ -12,6 +12,14 @@ package struct SubmissionForecast: Sendable {
     /// The node where it would begin, as far as that is known.
     package var node: NodeID?
 
+    /// Why it would wait, if the admission's reason starts with that.
+    package private(set) var obstacle: WaitReason?
+    /// What follows the obstacle in the admission's reason.
+    private var addendum = ""
+
+    /// The admission's reason, worded for a job that is not submitted.
+    package var refusal: String { obstacle.map { $0.refusal + addendum } ?? admission.reason }
+
     /// Whether it would not begin at once.
     package var isWaiting: Bool { prospect.start == nil }
 
@@ -30,7 +38,7 @@ package struct SubmissionForecast: Sendable {
         suspects: Set<NodeID>,
         now: Timestamp
     ) {
-        if isWaiting { wait(because: prospect.reason, mayPass: prospect.later != nil) }
+        if let reason = prospect.reason { wait(because: reason, mayPass: prospect.later != nil) }
         if admission.verdict == .infeasible { addMachine(for: job, in: state, suspects: suspects, now: now) }
         guard admission.verdict.isPromise, !state.promisedArrays(at: now).isEmpty else { return }
         var after = state
@@ -38,7 +46,7 @@ package struct SubmissionForecast: Sendable {
         let submission = Submission(id: id, specification: job, submitter: user, time: now, admission: admission)
         _ = after.apply(.job(.submit(submission)))
         guard let array = Placement.array(lateIn: after, since: state, suspects: suspects, now: now) else { return }
-        (admission.verdict, admission.predictedEnd, isLate) = (.infeasible, nil, true)
+        (admission.verdict, admission.predictedEnd, isLate, obstacle) = (.infeasible, nil, true, nil)
         admission.reason = "The admitted deadline of '\(array.specification.name)' needs the vCPUs that it would take."
     }
 
@@ -57,14 +65,14 @@ package struct SubmissionForecast: Sendable {
                 now: now
             )
         else { return }
-        (admission, isLate, node) = (better, false, nil)
+        (admission, isLate, node, obstacle) = (better, false, nil, nil)
         (prospect.start, prospect.estimate) = (nil, nil)
     }
 
     /// Lets the job wait; `mayPass` says whether the obstacle ends without anybody's help.
-    package mutating func wait(because obstacle: String, mayPass: Bool) {
-        prospect.start = nil
-        admission.reason = mayPass && isLate ? "\(obstacle) \(admission.reason)" : obstacle
+    package mutating func wait(because reason: WaitReason, mayPass: Bool) {
+        (prospect.start, obstacle, addendum) = (nil, reason, mayPass && isLate ? " \(admission.reason)" : "")
+        defer { admission.reason = reason.message + addendum }
         admission.predictedEnd = nil
         if !mayPass { admission.verdict = .infeasible }
         guard !isLate, let deadline = admission.deadline, let end = prospect.end else { return }
@@ -72,7 +80,7 @@ package struct SubmissionForecast: Sendable {
         if end <= deadline || prospect.isBound { admission.predictedEnd = end }
         guard end > deadline, prospect.isBound else { return }
         (admission.verdict, isLate) = (.infeasible, true)
-        admission.reason += " It would be done \((end - deadline).text) after its deadline."
+        addendum = " It would be done \((end - deadline).text) after its deadline."
     }
 }
 

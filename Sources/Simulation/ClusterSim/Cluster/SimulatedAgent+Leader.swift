@@ -32,8 +32,8 @@ extension SimulatedAgent {
         for command in Placement.plan(machine.state, suspects: suspects, now: wall) {
             switch command {
             case .job(.assign(let job, _, _, _)): proposeHere(command, as: "\(job) assign")
-            case .job(.unassign(let job, _, _)): proposeHere(command, as: "\(job) unassign")
-            case .job(.waiting(let job, _, _)): proposeHere(command, as: "\(job) waiting")
+            case .job(.unassign(let job, _, _, _)): proposeHere(command, as: "\(job) unassign")
+            case .job(.waiting(let job, _, _, _)): proposeHere(command, as: "\(job) waiting")
             default: world.checkers.report("placement: proposes \(command)")
             }
         }

@@ -1,0 +1,44 @@
+import JobModel
+import ClusterState
+
+/// Why no node can restore the checkpoint that a job waits with.
+///
+/// The job waits however long that takes: only its owner knows whether the work done is worth less than the time.
+package struct IncompatibleNodes: Sendable {
+    let generation: CheckpointGeneration
+    private let jobName: String
+    private var nodes: [(node: NodeID, obstacle: PlatformObstacle)] = []
+    /// The first compatible node that is lost.
+    private var lost: NodeID?
+
+    /// Nil if a node is compatible and only lacks capacity.
+    init?(for job: PlacementCandidate, of record: JobRecord, among views: [NodeView]) {
+        guard let resumption = record.resumption, job.platform != nil else { return nil }
+        (generation, jobName) = (resumption.generation, record.specification.name)
+        for view in views where view.record.state != .left {
+            if case .platform(let obstacle) = UnschedulableReason.first(to: job, on: view) {
+                nodes.append((view.record.node, obstacle))
+            } else if job.platformObstacle(on: view.record) == nil {
+                guard view.record.state == .lost else { return nil }
+                lost = lost ?? view.record.node
+            }
+        }
+        if nodes.isEmpty { return nil }
+    }
+
+    var reason: Reason {
+        Reason(
+            .noCompatibleNode,
+            node: lost,
+            numbers: ["generation": Double(generation.rawValue), "nodeCount": Double(nodes.count)],
+            lists: ["nodes": nodes.prefix(3).map(\.node.rawValue), "obstacles": nodes.prefix(3).map(\.obstacle.code)]
+        )
+    }
+
+    var explanation: String {
+        let list = nodes.prefix(3).map { "\($0.node) \($0.obstacle.text)" }.joined(separator: "; ")
+        let others = nodes.count > 3 ? "; so it is with \(nodes.count - 3) more" : ""
+        return "\(list)\(others). Add one that can, \(lost.map { "bring \($0) back, " } ?? "")"
+            + "or begin the job anew with `godwit job restore \(jobName) --from-beginning`."
+    }
+}

@@ -1,0 +1,149 @@
+import JobModel
+import ClusterState
+
+/// Why no node can take a job.
+///
+/// If only capacity is missing, it names the node that comes closest. Otherwise it counts the nodes by obstacle.
+package struct NodeObstacles: Sendable {
+    private var found: [(node: NodeID, obstacle: UnschedulableReason)]
+    private let hasNodes: Bool
+    /// The first node that the job names and that does not exist, and the one that was probably meant.
+    private var unknown: (node: NodeID, closest: String?)?
+    /// That of the closest node, if all nodes that lack capacity lack the same resource.
+    private(set) var shortage: Shortage?
+
+    init(to job: PlacementCandidate, among nodes: [NodeView]) {
+        hasNodes = !nodes.isEmpty
+        found = nodes.compactMap { node in UnschedulableReason.first(to: job, on: node).map { (node.record.node, $0) } }
+        // Nodes that the job does not name are of no interest if one that it names exists.
+        if found.contains(where: { $0.obstacle != .name }) { found.removeAll { $0.obstacle == .name } }
+        let known = nodes.map(\.record.node.rawValue)
+        unknown = job.specification.constraints.nodes.first { !known.contains($0.rawValue) }
+            .map { ($0, closestText(to: $0.rawValue, among: known)) }
+        let all = shortages
+        guard all.allSatisfy({ $0.resource == all[0].resource }) else { return }
+        // Of equal ones the first by name.
+        shortage =
+            all.filter(\.isPassing).min { (-$0.free, $0.node) < (-$1.free, $1.node) }
+            ?? all.min { (-$0.total, $0.node) < (-$1.total, $1.node) }
+    }
+
+    private var shortages: [Shortage] { found.compactMap { Shortage($0.obstacle, on: $0.node) } }
+
+    /// The obstacles that ``shortage`` does not stand for.
+    private var others: [UnschedulableReason] {
+        found.filter { shortage == nil || Shortage($0.obstacle, on: $0.node) == nil }.map(\.obstacle)
+    }
+
+    var reason: Reason {
+        var lists = ["obstacles": Set(others.map(\.code)).sorted()]
+        guard let shortage else {
+            lists["unknownNode"] = unknown.map { [$0.node.rawValue] }
+            return Reason(.noEligibleNode, node: found.count == 1 ? found[0].node : nil, lists: lists)
+        }
+        let unit = shortage.resource.unit
+        return Reason(
+            shortage.isPassing ? shortage.resource.code : .nodesTooSmall,
+            node: shortage.node,
+            numbers: ["needed\(unit)": shortage.needed, "free\(unit)": shortage.free, "total\(unit)": shortage.total],
+            lists: lists
+        )
+    }
+
+    var explanation: String {
+        guard hasNodes else { return "the cluster has none yet." }
+        if let shortage { return explanation(of: shortage) }
+        let hint = unknown.map { node, closest in
+            " There is no node '\(node)'" + (closest.map { "; did you mean '\($0)'?" } ?? ".")
+        }
+        if let only = found.first, found.count == 1 { return "\(only.node) \(only.obstacle.text).\(hint ?? "")" }
+        let obstacles = others
+        let remedy =
+            obstacles.contains(where: \.isPassing)
+            ? ""
+            : obstacles.allSatisfy { $0 == .bridge }
+                ? " Run `godwit network enable`, or set network.bridge on a node."
+                : " None of this passes by itself: change the job's constraints, or undrain or add a node."
+        let common = obstacles.first.flatMap { first in obstacles.allSatisfy { $0.isLike(first) } ? first : nil }
+        let which = common.map { "all \(found.count) are \($0.summary)" } ?? "of \(found.count), \(count(obstacles))"
+        return "\(which).\(remedy)\(hint ?? "")"
+    }
+
+    private func explanation(of best: Shortage) -> String {
+        let (others, text) = (others, best.resource.text)
+        let head = "it needs \(text(best.needed)); "
+        let rest = others.isEmpty ? "" : " Other nodes: \(count(others))."
+        if best.isPassing {
+            let has = "\(text(best.free)) of \(text(best.total))"
+            let isOnly = shortages.count(where: \.isPassing) == 1
+            return head + (isOnly ? "\(best.node) has \(has) free." : "\(best.node) has the most free, \(has).") + rest
+        }
+        let largest =
+            !others.isEmpty
+            ? "the largest node that may run it, \(best.node),"
+            : found.count == 1 ? "\(best.node)" : "the largest node, \(best.node),"
+        let advice = others.contains(where: \.isPassing) ? "" : " Ask for less, or add a node that has more."
+        return head + (best.total > 0 ? "\(largest) has \(text(best.total))." : "no node has any.") + rest + advice
+    }
+
+    /// The nodes counted by obstacle.
+    private func count(_ obstacles: [UnschedulableReason]) -> String {
+        var counts: [(obstacle: UnschedulableReason, count: Int)] = []
+        for obstacle in obstacles {
+            if let index = counts.firstIndex(where: { $0.obstacle.isLike(obstacle) }) {
+                counts[index].count += 1
+            } else {
+                counts.append((obstacle, 1))
+            }
+        }
+        return counts.map { "\($0.count) \($0.obstacle.summary)" }.joined(separator: ", ")
+    }
+}
+
+/// A resource that a node has too little of.
+struct Shortage {
+    enum Resource: String, CaseIterable {
+        case memory
+        case gpus = "GPUs"
+        case vcpus = "vCPUs"
+
+        /// The end of the names of its numbers in a `Reason`.
+        var unit: String { self == .memory ? "Bytes" : self == .gpus ? "GPUs" : "VCPUs" }
+
+        var code: Reason.Code {
+            self == .memory ? .insufficientMemory : self == .gpus ? .insufficientGPUs : .insufficientVCPUs
+        }
+
+        func text(_ amount: Double) -> String {
+            switch self {
+            case .memory: ByteCount(rawValue: Int64(amount)).description
+            case .gpus: amount.text(decimals: 0)
+            case .vcpus: VCPUCount(amount).description
+            }
+        }
+    }
+
+    let node: NodeID
+    let resource: Resource
+    let free: Double
+    let total: Double
+    let needed: Double
+
+    /// Whether the node has enough once other jobs have ended.
+    var isPassing: Bool { total >= needed }
+
+    /// Nil if the obstacle is something else.
+    init?(_ obstacle: UnschedulableReason, on node: NodeID) {
+        self.node = node
+        switch obstacle {
+        case .memory(let left, let all, let wanted):
+            (resource, free) = (.memory, Double(left.rawValue))
+            (total, needed) = (Double(all.rawValue), Double(wanted.rawValue))
+        case .devices(let left, let all, let wanted):
+            (resource, free, total, needed) = (.gpus, Double(left), Double(all), Double(wanted))
+        case .pinned(let all, let wanted), .tooSmall(let all, let wanted):
+            (resource, free, total, needed) = (.vcpus, all.rawValue, all.rawValue, wanted.rawValue)
+        default: return nil
+        }
+    }
+}

@@ -1,0 +1,153 @@
+package import JobModel
+package import ClusterState
+
+/// Why the scheduler does not start a job.
+///
+/// People read its ``message``. Programs and the replicated state get its ``reason``.
+package enum WaitReason: Sendable {
+    case reservationPending(ReservationID, start: Timestamp)
+    case reservationFull
+    /// `start` is nil once the reservation has begun.
+    case nodeReserved(NodeID, by: ReservationID, start: Timestamp?, end: Timestamp)
+    case queueStopped(QueueID)
+    case quota(AccountID, limit: String)
+    /// The node is the one with the most free vCPUs.
+    case vcpus(needed: VCPUCount, free: VCPUCount, on: NodeID)
+    case guaranteedVCPUs
+    case jobLimit(NodeID)
+    /// The job that the free capacity is kept for, if that is known.
+    case priority(keptFor: (job: JobID, name: String, node: NodeID)?)
+    case machineForDeadline
+    case machine(classes: [String], status: [ClassStatus])
+    case obstacles(NodeObstacles)
+    case incompatibleNodes(IncompatibleNodes)
+
+    /// The reason in words, with the numbers that decide.
+    package var message: String { "Waits for \(subject)\(explanation)" }
+
+    /// The same for somebody who asks before the job is submitted.
+    package var refusal: String {
+        switch self {
+        case .vcpus, .guaranteedVCPUs: "No node has enough vCPUs for it\(explanation)"
+        case .obstacles(let nodes) where nodes.shortage != nil: "No node has enough \(subject) for it\(explanation)"
+        case .obstacles, .jobLimit, .machine: "No node can run it\(explanation)"
+        default: message
+        }
+    }
+
+    private var subject: String {
+        switch self {
+        case .reservationPending: "its reservation"
+        case .reservationFull: "room in its reservation"
+        case .nodeReserved(let node, let name, _, _): "the end of reservation '\(name)' of \(node)"
+        case .queueStopped: "its queue"
+        case .quota: "its quota"
+        case .vcpus, .guaranteedVCPUs: "vCPUs"
+        case .jobLimit, .machine: "a node"
+        case .priority: "its turn"
+        case .machineForDeadline: "a machine that keeps its deadline"
+        case .obstacles(let nodes): nodes.shortage?.resource.rawValue ?? "a node"
+        case .incompatibleNodes(let nodes): "a node that can go on from checkpoint \(nodes.generation)"
+        }
+    }
+
+    /// The rest of the message, from the punctuation after the subject.
+    private var explanation: String {
+        switch self {
+        case .reservationPending(let name, let start): ": '\(name)' begins at \(start.secondsText)."
+        case .reservationFull: "."
+        case .nodeReserved(_, _, nil, let end): ", at \(end.secondsText)."
+        case .nodeReserved(_, _, let start?, let end):
+            ", at \(end.secondsText). If it can end before \(start.secondsText), say so with `longestRun`."
+        case .queueStopped(let queue): ": '\(queue)' is stopped."
+        case .quota(let account, let limit): ": account '\(account)' may have \(limit) at once."
+        case .vcpus(let needed, let free, let node): ": it needs \(needed); \(node) has the most free, \(free)."
+        case .guaranteedVCPUs: ": admitted deadlines need those that are to be held for it."
+        case .jobLimit(let node): ": \(node) runs as many jobs as it may."
+        case .priority(nil): ": what is free is kept for a job before it."
+        case .priority(let other?):
+            ": what is free on \(other.node) is kept for '\(other.name)', which this job might delay."
+        case .machineForDeadline: "; `godwit scale status` shows it."
+        case .machine(let classes, let status):
+            ": it needs a machine of class \(classes.joined(separator: " or "))."
+                + status.map { " \($0.message)" }.joined()
+        case .obstacles(let nodes): ": \(nodes.explanation)"
+        case .incompatibleNodes(let nodes): ": \(nodes.explanation)"
+        }
+    }
+
+    /// The code and its details.
+    package var reason: Reason {
+        switch self {
+        case .reservationPending(let name, let start):
+            return Reason(
+                .reservationPending,
+                numbers: ["startUnixSeconds": start.seconds],
+                names: ["reservation": name.rawValue]
+            )
+        case .reservationFull: return Reason(.reservationFull)
+        case .nodeReserved(let node, let name, let start, let end):
+            let times = ["startUnixSeconds": start, "endUnixSeconds": end].compactMapValues { $0?.seconds }
+            return Reason(.nodeReserved, node: node, numbers: times, names: ["reservation": name.rawValue])
+        case .queueStopped(let queue): return Reason(.queueStopped, names: ["queue": queue.rawValue])
+        case .quota(let account, let limit):
+            return Reason(.quotaReached, names: ["account": account.rawValue, "limit": limit])
+        case .vcpus(let needed, let free, let node):
+            let amounts = ["neededVCPUs": needed.rawValue, "freeVCPUs": free.rawValue]
+            return Reason(.insufficientVCPUs, node: node, numbers: amounts)
+        case .guaranteedVCPUs: return Reason(.guaranteedVCPUs)
+        case .jobLimit(let node): return Reason(.nodeJobLimit, node: node)
+        case .priority(let other):
+            return Reason(.priority, node: other?.node, job: other?.job, names: other.map { ["job": $0.name] } ?? [:])
+        case .machineForDeadline: return Reason(.machineForDeadline)
+        case .machine(let classes, let status):
+            let lists = [
+                "classes": classes, "status": status.map(\.kind.rawValue), "errors": status.compactMap(\.error),
+            ]
+            return Reason(.machineNeeded, lists: lists)
+        case .obstacles(let nodes): return nodes.reason
+        case .incompatibleNodes(let nodes): return nodes.reason
+        }
+    }
+
+    /// Whether the job's record gives this reason already.
+    package func isReported(in record: JobRecord) -> Bool { record.reports(reason, message: message) }
+}
+
+extension JobRecord {
+    /// Whether the record gives a wait reason already, apart from details that change whenever another job ends.
+    package func reports(_ reason: Reason, message: String) -> Bool {
+        if message == self.message { return true }
+        if let reportedWait { return reportedWait.essence == reason.essence }
+        // Before state version 10 only the sentence is stored. Its amounts and their units may change.
+        func words(_ text: String) -> [Substring] {
+            text.split(separator: " ").filter { !$0.contains(where: \.isNumber) && !$0.contains("iB") }
+        }
+        return words(message) == words(self.message)
+    }
+}
+
+extension Reason {
+    /// Joins each list with commas, and leaves out the empty ones.
+    init(_ code: Code, node: NodeID? = nil, numbers: [String: Double] = [:], lists: [String: [String]]) {
+        let names = lists.compactMapValues { $0.isEmpty ? nil : $0.joined(separator: ",") }
+        self.init(code, node: node, numbers: numbers, names: names)
+    }
+
+    /// The details whose change is worth another line in a job's history.
+    fileprivate var essence: Reason {
+        var essence = self
+        switch code {
+        case .insufficientVCPUs, .insufficientMemory, .insufficientGPUs, .nodesTooSmall:
+            essence.node = nil
+            for unit in Shortage.Resource.allCases.map(\.unit) {
+                (essence.numbers["free\(unit)"], essence.numbers["total\(unit)"]) = (nil, nil)
+            }
+        // The next task of an array, or the next of some numbered jobs, is no news.
+        case .priority: essence = Reason(code, names: names.mapValues { $0.filter { !$0.isNumber } })
+        case .nodeJobLimit: essence.node = nil
+        default: break
+        }
+        return essence
+    }
+}

@@ -1,0 +1,73 @@
+package import JobModel
+
+extension JobRecord {
+    /// Why the job waits; nil unless it is queued, and for a parent that only waits for its children.
+    package var waitReason: Reason? {
+        guard state == .queued else { return nil }
+        if isOnHold { return Reason(.held) }
+        if let awaited = flow?.awaited, let open = awaited.first(where: \.isBroken) ?? awaited.first(where: { !$0.isMet })
+        {
+            return Reason(open.isBroken ? .dependencyFailed : .dependency, job: open.job)
+        }
+        if isThrottled { return Reason(.throttled, job: parent) }
+        if isParent { return nil }
+        if let reportedWait { return reportedWait }
+        if let notBefore { return Reason(.backoff, numbers: ["retryUnixSeconds": notBefore.seconds]) }
+        return Reason(awaitsMachine ? .machineForDeadline : .queued, node: assignedNode)
+    }
+}
+
+extension JobChange {
+    /// Stores the reason that the job's message describes; replicas before version 10 have no place for it.
+    mutating func report(wait reason: Reason?) {
+        if usesVersion10Rules { record.reportedWait = reason }
+    }
+}
+
+// Why a job waits.
+extension Reason.Code {
+    /// No more specific reason is stored.
+    package static let queued = Self(rawValue: "queued")
+    /// A user has held or paused the job.
+    package static let held = Self(rawValue: "held")
+    /// A job that it depends on has not ended.
+    package static let dependency = Self(rawValue: "dependency")
+    /// A job that it depends on has ended in the wrong state.
+    package static let dependencyFailed = Self(rawValue: "dependencyFailed")
+    /// Its array or schedule runs as many children as it may.
+    package static let throttled = Self(rawValue: "throttled")
+    /// It pauses before its next attempt.
+    package static let backoff = Self(rawValue: "backoff")
+    /// Its queue is stopped.
+    package static let queueStopped = Self(rawValue: "queueStopped")
+    /// Its account has reached a quota.
+    package static let quotaReached = Self(rawValue: "quotaReached")
+    /// The free capacity is kept for a job ahead of it.
+    package static let priority = Self(rawValue: "priority")
+    /// Its reservation has not begun.
+    package static let reservationPending = Self(rawValue: "reservationPending")
+    /// Its reservation has no free capacity.
+    package static let reservationFull = Self(rawValue: "reservationFull")
+    /// The node that could run it is reserved for others.
+    package static let nodeReserved = Self(rawValue: "nodeReserved")
+    /// Too few vCPUs are free.
+    package static let insufficientVCPUs = Self(rawValue: "insufficientVCPUs")
+    /// Too little memory is free.
+    package static let insufficientMemory = Self(rawValue: "insufficientMemory")
+    /// Too few GPUs are free.
+    package static let insufficientGPUs = Self(rawValue: "insufficientGPUs")
+    /// Admitted deadlines need the vCPUs that it would hold.
+    package static let guaranteedVCPUs = Self(rawValue: "guaranteedVCPUs")
+    /// The node runs as many jobs as it may.
+    package static let nodeJobLimit = Self(rawValue: "nodeJobLimit")
+    /// It asks for more than any eligible node has in total.
+    package static let nodesTooSmall = Self(rawValue: "nodesTooSmall")
+    /// Constraints or node states rule out every node.
+    package static let noEligibleNode = Self(rawValue: "noEligibleNode")
+    /// No node can restore its checkpoint.
+    package static let noCompatibleNode = Self(rawValue: "noCompatibleNode")
+    /// Only a machine that is not running can take it.
+    package static let machineNeeded = Self(rawValue: "machineNeeded")
+    /// Its deadline was admitted with a machine that is still to come.
+    package static let machineForDeadline = Self(rawValue: "machineForDeadline")
+}
