@@ -569,6 +569,16 @@ struct DepartureTests {
         #expect(bench.state.nodes.count == 2)
     }
 
+    /// A machine that hands over its kept output drops a label just when the leader stops it.
+    @Test func aRegistrationThatIsOvertakenByTheDepartureChangesNothing() {
+        var bench = Bench()
+        bench.register(1, 2)
+        bench.apply(leave(1))
+        let before = bench.state
+        bench.apply(.node(.registerNode(Bench.registration(1, at: 99))))
+        #expect(bench.state == before)
+    }
+
     @Test func aNameThatLeftIsFree() {
         var bench = Bench()
         bench.register(1, 2)

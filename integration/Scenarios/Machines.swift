@@ -169,7 +169,7 @@ private struct Story {
         let told = try await submit(
             "name: due, command: [/counter, '0.2', '1'], resources: {cpus: 1}, objective: {cpuTime: 5s, frame: 5m}"
         )
-        try expectInTime(
+        try expect(
             told.contains("waits for a machine: on time with one more `burst`, about"),
             "the user was told: \(told)"
         )

@@ -40,6 +40,12 @@ extension ClusterState {
 
     private mutating func register(_ registration: NodeRegistration) throws(Refusal) -> Acceptance {
         let node = registration.node
+        // The agent sent this before it learned that it has left. Taking it would bring back a node that is gone.
+        if version >= 10, registration.isReady, let known = nodeTable[node], known.state == .left,
+            known.member == registration.member
+        {
+            return Acceptance()
+        }
         var registration = registration
         registration.network = registration.network ?? network.offer(of: node)
         let wasLost = nodeTable[node]?.state == .lost
