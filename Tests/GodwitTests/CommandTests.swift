@@ -166,13 +166,21 @@ struct CommandTests {
         let planned = await execute("job", "plan", "-", agent: ScriptedAgent().answer(plan), input: "name: late")
         #expect(planned.status == .refused && planned.output.contains("It needs 3.00 vCPUs"))
 
-        let refusing = ScriptedAgent().answer(plan).fail(failure(.conflict, "the deadline of 'late' cannot be kept"))
+        let refusal = WireFailure.with {
+            ($0.code, $0.message, $0.reason.code) = (.conflict, "the deadline of 'late' cannot be kept", "infeasible")
+        }
+        let refusing = ScriptedAgent().fail(CommandFailure(refusal))
         let refused = await execute("job", "submit", "-", agent: refusing, input: "name: late")
         #expect(refused.status == .refused)
         #expect(refused.diagnostics == "godwit: the deadline of 'late' cannot be kept\n")
+        #expect(refusing.requests(WireJobPlanRequest.self).isEmpty)
 
-        let feasible = ScriptedAgent().answer(WireJobPlanReply.with { $0.admission.verdict = .feasible })
-            .fail(failure(.conflict, "there is a job 'late' already"))
+        // An agent of 0.4.0 sends only the text.
+        let text = "'late' was not submitted. Submit it with --allow-infeasible to have it tried all the same"
+        let older = ScriptedAgent().fail(failure(.conflict, text))
+        #expect(await execute("job", "submit", "-", agent: older, input: "name: late").status == .refused)
+
+        let feasible = ScriptedAgent().fail(failure(.conflict, "there is a job 'late' already"))
         #expect(await execute("job", "submit", "-", agent: feasible, input: "name: late").status == .failure)
     }
 

@@ -6,7 +6,7 @@ import Testing
 /// A job that waits says why, with the numbers that decide, and says it once.
 struct WaitingReasonTests {
     private static func messages(_ commands: [Command]) -> [String] {
-        commands.compactMap { if case .job(.waiting(_, let reason, _)) = $0 { reason } else { nil } }
+        commands.compactMap { if case .job(.waiting(_, let reason, _, _)) = $0 { reason } else { nil } }
     }
 
     @Test func aJobThatIsTooLargeNamesTheLargestNode() {
@@ -67,7 +67,8 @@ struct WaitingReasonTests {
         }
         // A node that says it in its own words gets no answer.
         let own = "Waits for memory: it asks for 8 GiB, and 4 GiB of 8 GiB are promised to other jobs."
-        bench.apply(.job(.waiting(job: Bench.id(15), reason: own, time: Bench.at(5))))
+        let cause = Reason(.insufficientMemory, numbers: ["neededBytes": 0x1p33])
+        bench.apply(.job(.waiting(job: Bench.id(15), reason: own, time: Bench.at(5), cause: cause)))
         #expect(bench.plan(at: 6) == [])
         // Another reason is told, once.
         for number in 1...2 { bench.apply(.node(.cordon(node: Bench.node(number), by: Bench.user, time: Bench.at(7)))) }
@@ -75,15 +76,41 @@ struct WaitingReasonTests {
         #expect(bench.plan(at: 9) == [])
     }
 
-    @Test func anotherReasonIsNewsAndAnotherNumberIsNot() {
-        let memory = "Waits for memory: it needs 20 GiB; node1 has 4 GiB of 32 GiB free."
-        let disk = "Waits for room on the disk. /var/lib/godwit has 992 KiB free."
-        #expect(Placement.isSameReason(memory, memory.replacing("4 GiB", with: "5 GiB")))
-        #expect(!Placement.isSameReason(memory, memory.replacing("20 GiB", with: "10 GiB")), "it was resized")
-        #expect(Placement.isSameReason(disk, disk.replacing("992 KiB", with: "1.1 MiB")))
-        #expect(!Placement.isSameReason(memory, disk))
-        let unfit = "Waits for a node that can go on from checkpoint 3: node1 has another processor."
-        #expect(!Placement.isSameReason(unfit, unfit.replacing("node1", with: "node2")))
+    @Test func theRecordKeepsTheCodeUntilItsMessageChanges() {
+        var bench = Bench()
+        bench.node(1)
+        bench.job(1) { $0.resources.memory = .gibibytes(16) }
+        #expect(bench.state.job(Bench.id(1))?.waitReason == Reason(.queued))
+        bench.plan()
+        let amounts = ["neededBytes": 0x1p34, "freeBytes": 0x1p33, "totalBytes": 0x1p33]
+        #expect(
+            bench.state.job(Bench.id(1))?.waitReason == Reason(.nodesTooSmall, node: Bench.node(1), numbers: amounts)
+        )
+        let resize = Resize(job: Bench.id(1), memory: .gibibytes(12), by: Bench.user, time: Bench.at(2))
+        bench.apply(.job(.requestResize(resize)))
+        #expect(Self.messages(bench.plan(at: 3)).count == 1, "another request is another reason")
+        bench.node(2) { $0.memory = .gibibytes(32) }
+        bench.plan(at: 4)
+        #expect(bench.state.job(Bench.id(1))?.waitReason == Reason(.queued, node: Bench.node(2)))
+    }
+
+    @Test func besideAnOlderNodeOnlyTheSentenceIsStoredAndCompared() {
+        var bench = Bench()
+        bench.node(1) { $0.speaks = 9 }
+        bench.job(1) { $0.resources.memory = .gibibytes(16) }
+        #expect(Self.messages(bench.plan()).count == 1)
+        #expect(bench.state.job(Bench.id(1))?.reportedWait == nil, "a replica of 0.4.0 has none")
+        bench.node(1) { ($0.speaks, $0.memory) = (9, .mebibytes(512)) }
+        #expect(bench.plan(at: 2) == [])
+        bench.node(1) { ($0.speaks, $0.takesJobs) = (9, false) }
+        #expect(Self.messages(bench.plan(at: 3)).count == 1)
+    }
+
+    @Test func anArrayHasTheReasonOfItsFirstWaitingTask() {
+        var (cloud, scheduler) = (Cloud(vcpus: 4), Scheduler())
+        let array = cloud.submit { ($0.array, $0.resources.memory) = (.init(indices: .init(count: 3)), .gibibytes(16)) }
+        scheduler.look(at: cloud.state, now: cloud.time)
+        #expect(scheduler.reasons(for: [array]).map { $0?.reason.code } == [.nodesTooSmall])
     }
 
     @Test func vcpusThatAreHeldForAJobMustBeThere() {
@@ -105,16 +132,20 @@ struct WaitingReasonTests {
     @Test func whoAsksBeforehandIsToldThatNoNodeCanRunIt() {
         var bench = Bench()
         bench.node(1)
-        let choice = bench.choice { $0.constraints.nodes = [Bench.node(9)] }
-        #expect(!choice.mayPass)
+        func refusal(_ change: (inout JobSpecification) -> Void) -> String? {
+            var (job, scheduler) = (JobSpecification(name: "new", kind: .batch, image: .rootFolder(path: "/r")), Scheduler())
+            change(&job)
+            scheduler.look(at: bench.state, now: Bench.at(1))
+            let dryRun = scheduler.prospect(of: job, by: Bench.user, limit: 0)
+            #expect(dryRun.later == nil)
+            return dryRun.reason?.refusal
+        }
         #expect(
-            Placement.refusal(for: choice.reason)
+            refusal { $0.constraints.nodes = [Bench.node(9)] }
                 == "No node can run it: node1 is not among the nodes that the job names. There is no node 'node9'; did you mean 'node1'?"
         )
-        let large = bench.choice { $0.resources.memory = .gibibytes(9) }
-        #expect(!large.mayPass)
         #expect(
-            Placement.refusal(for: large.reason)
+            refusal { $0.resources.memory = .gibibytes(9) }
                 == "No node has enough memory for it: it needs 9 GiB; node1 has 8 GiB. Ask for less, or add a node that has more."
         )
     }

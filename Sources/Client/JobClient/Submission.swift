@@ -1,3 +1,4 @@
+import ClusterModel
 package import ControlMessages
 package import ForeignJobs
 import FoundationEssentials
@@ -124,19 +125,11 @@ package struct Submission {
             }
         } catch let error as any AgentFailure {
             let failure = error.rpcFailure
-            if failure.problems.isEmpty, error.isRefusal, failure.code != .forbidden, !request.allowInfeasible,
-                await isInfeasible(request.document)
-            {
+            if failure.reason.code == .infeasible, !request.allowInfeasible {
                 throw SubmissionFailure.infeasible(failure)
             }
             throw error
         }
-    }
-
-    /// Whether the agent said no because the job is not possible: its failure has no code for that, its plan has.
-    private func isInfeasible(_ document: WireDocument) async -> Bool {
-        let reply = try? await withConnection { try await $0.call(.jobPlan, .with { $0.document = document }) }
-        return reply?.admission.verdict == .infeasible
     }
 
     func withConnection<Value>(_ body: (any AgentConnection) async throws -> Value) async throws -> Value {

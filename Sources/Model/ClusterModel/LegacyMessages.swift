@@ -9,6 +9,9 @@ package enum LegacyMessages {
         if message.contains("The name '"), let holder = word(after: ["belongs", "to", "job"], in: words) {
             return Reason(.nameTaken, job: JobID(rawValue: holder))
         }
+        if message.contains("--allow-infeasible") || message.contains("' can never run here: ") {
+            return Reason(.infeasible)
+        }
         if message.contains("Not every node runs a version") { return Reason(.upgradeNeeded) }
         if message.contains("`notify."), message.contains("is not allowed here") { return Reason(.notifyForbidden) }
         return message.contains("has expired: ") ? Reason(.certificateExpired) : nil
@@ -49,6 +52,19 @@ package enum LegacyMessages {
         if message.hasPrefix("The certificate of ") { return Reason(.ownCertificateExpiring) }
         if message.hasPrefix("Node ") { return Reason(.peerRefused) }
         return message.hasPrefix("Job '") ? Reason(.jobProblem) : nil
+    }
+
+    /// Whether the message of a waiting job says that no node can restore its checkpoint.
+    package static func awaitsCompatibleNode(_ message: String) -> Bool {
+        message.hasPrefix("Waits for a node that can go on from checkpoint ")
+    }
+
+    /// Whether two wait messages differ at most in amounts, their units, and numbered names.
+    package static func areSameWait(_ first: String, _ second: String) -> Bool {
+        func outline(_ message: String) -> [Substring] {
+            message.split(separator: " ").filter { !$0.contains(where: \.isNumber) && !$0.contains("iB") }
+        }
+        return outline(first) == outline(second)
     }
 
     /// What a resize changed: its message without the user.

@@ -4,6 +4,8 @@ extension Reason.Code {
 
     /// A job that has not ended has the name.
     package static let nameTaken = Self(rawValue: "nameTaken")
+    /// A job was not submitted, because its deadline cannot be met or it cannot start.
+    package static let infeasible = Self(rawValue: "infeasible")
     /// Some node runs a release that does not know the request.
     package static let upgradeNeeded = Self(rawValue: "upgradeNeeded")
     /// Administrators do not allow the job's notification address.

@@ -119,11 +119,8 @@ extension JobRecord {
     package func reports(_ reason: Reason, message: String) -> Bool {
         if message == self.message { return true }
         if let reportedWait { return reportedWait.essence == reason.essence }
-        // Before state version 10 only the sentence is stored. Its amounts and their units may change.
-        func words(_ text: String) -> [Substring] {
-            text.split(separator: " ").filter { !$0.contains(where: \.isNumber) && !$0.contains("iB") }
-        }
-        return words(message) == words(self.message)
+        // Before state version 10 only the sentence is stored.
+        return LegacyMessages.areSameWait(message, self.message)
     }
 }
 

@@ -38,7 +38,7 @@ extension JobChange {
         record.assignment = nil
         enter(.queued, reason)
         report(wait: cause)
-        decide(.placed, reason)
+        decide(.placed, reason, reason: cause)
     }
 
     /// Lets only the assigned node begin the job; an agent that never registered is alone and begins what it likes.

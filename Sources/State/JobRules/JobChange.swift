@@ -113,7 +113,7 @@ extension JobChange {
         guard record.message != reason, !record.isGated else { return }
         enter(.queued, reason)
         report(wait: cause)
-        decide(.queued, reason)
+        decide(.queued, reason, reason: cause)
     }
 
     /// Puts the job back into the queue; its node keeps no claim on it.

@@ -12,6 +12,7 @@ extension JobRecord {
         if isThrottled { return Reason(.throttled, job: parent) }
         if isParent { return nil }
         if let reportedWait { return reportedWait }
+        if LegacyMessages.awaitsCompatibleNode(message) { return Reason(.noCompatibleNode) }
         if let notBefore { return Reason(.backoff, numbers: ["retryUnixSeconds": notBefore.seconds]) }
         return Reason(awaitsMachine ? .machineForDeadline : .queued, node: assignedNode)
     }

@@ -1,5 +1,7 @@
+import ClusterModel
 import ControlMessages
 public import FoundationEssentials
+import Transport
 
 /// A job at one moment.
 public struct JobStatus: Sendable, Hashable, Identifiable {
@@ -39,6 +41,8 @@ public struct JobStatus: Sendable, Hashable, Identifiable {
     public let outputWarning: String?
     /// What holds up its start, or what was asked of it; nil when nothing does.
     public let waitsFor: String?
+    /// Why the job is queued, for programs; agents up to 0.4.0 give none.
+    public let waitReason: GodwitReason?
     /// Where it runs or ran; nil when it has no node.
     public let node: String?
     /// Nil without a deadline, and while nothing can be said.
@@ -66,6 +70,7 @@ public struct JobStatus: Sendable, Hashable, Identifiable {
 
     init(_ wire: WireJobSummary) {
         (id, name, user, message) = (wire.id, wire.name, wire.user, wire.message)
+        waitReason = Reason(wire.waitReason).map(GodwitReason.init)
         (waitsFor, node) = (wire.waitsFor.unlessEmpty, wire.node.unlessEmpty)
         outputWarning = wire.outputWarning.unlessEmpty
         state = State(rawValue: wire.state) ?? .unknown
