@@ -141,6 +141,7 @@ struct ControlServiceTests {
             #expect(failure?.code == .conflict)
             #expect(failure?.message.hasPrefix("'late' was not submitted. The deadline cannot be kept") == true)
             #expect(failure?.message.contains("--allow-infeasible") == true)
+            #expect(failure?.reason == Reason(.infeasible, names: ["cause": "deadlineTooEarly"]))
             #expect(await control.bench.replica.state.jobCount == 1)
             let plan = try await control.ask { try await $0.call(.jobPlan, .with { $0.document = .text(text) }) }
             #expect(plan.admission.verdict == .infeasible)

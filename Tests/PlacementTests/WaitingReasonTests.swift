@@ -133,7 +133,9 @@ struct WaitingReasonTests {
         var bench = Bench()
         bench.node(1)
         func refusal(_ change: (inout JobSpecification) -> Void) -> String? {
-            var (job, scheduler) = (JobSpecification(name: "new", kind: .batch, image: .rootFolder(path: "/r")), Scheduler())
+            var (job, scheduler) = (
+                JobSpecification(name: "new", kind: .batch, image: .rootFolder(path: "/r")), Scheduler()
+            )
             change(&job)
             scheduler.look(at: bench.state, now: Bench.at(1))
             let dryRun = scheduler.prospect(of: job, by: Bench.user, limit: 0)

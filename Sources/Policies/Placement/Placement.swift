@@ -47,7 +47,7 @@ extension Placement {
         return PlacementChoice(
             node: selection.map { nodes[$0.index].record.node },
             keepsDeadline: job.deadline == nil ? nil : selection?.keepsDeadline,
-            reason: selection.map { sentence(job, $0, among: nodes) } 
+            reason: selection.map { sentence(job, $0, among: nodes) }
                 ?? WaitReason.obstacles(NodeObstacles(to: job, among: nodes)).message,
             refusals: refusals.sorted { $0.node < $1.node }
         )

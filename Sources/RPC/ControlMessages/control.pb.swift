@@ -2041,52 +2041,79 @@ package nonisolated struct WireJobSubmitRequest: Sendable {
   fileprivate var _document: WireDocument? = nil
 }
 
-package nonisolated struct WireJobSubmitReply: Sendable {
+package nonisolated struct WireJobSubmitReply: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  package var id: String = String()
+  package var id: String {
+    get {_storage._id}
+    set {_uniqueStorage()._id = newValue}
+  }
 
-  package var name: String = String()
+  package var name: String {
+    get {_storage._name}
+    set {_uniqueStorage()._name = newValue}
+  }
 
   package var admission: WireAdmission {
-    get {_admission ?? WireAdmission()}
-    set {_admission = newValue}
+    get {_storage._admission ?? WireAdmission()}
+    set {_uniqueStorage()._admission = newValue}
   }
   /// Returns true if `admission` has been explicitly set.
-  package var hasAdmission: Bool {self._admission != nil}
+  package var hasAdmission: Bool {_storage._admission != nil}
   /// Clears the value of `admission`. Subsequent reads from it will return its default value.
-  package mutating func clearAdmission() {self._admission = nil}
+  package mutating func clearAdmission() {_uniqueStorage()._admission = nil}
 
   /// where it begins; empty while it waits
-  package var node: String = String()
+  package var node: String {
+    get {_storage._node}
+    set {_uniqueStorage()._node = newValue}
+  }
 
   /// why no node begins it yet, one sentence; empty when one does
-  package var waitsFor: String = String()
+  package var waitsFor: String {
+    get {_storage._waitsFor}
+    set {_uniqueStorage()._waitsFor = newValue}
+  }
+
+  /// the same for programs
+  package var waitReason: WireReason {
+    get {_storage._waitReason ?? WireReason()}
+    set {_uniqueStorage()._waitReason = newValue}
+  }
+  /// Returns true if `waitReason` has been explicitly set.
+  package var hasWaitReason: Bool {_storage._waitReason != nil}
+  /// Clears the value of `waitReason`. Subsequent reads from it will return its default value.
+  package mutating func clearWaitReason() {_uniqueStorage()._waitReason = nil}
 
   /// a path that it needs there and that is not there; empty when nothing is missing, or when another node than the answering one begins it
-  package var missing: String = String()
+  package var missing: String {
+    get {_storage._missing}
+    set {_uniqueStorage()._missing = newValue}
+  }
 
   /// absent when it starts at once
   package var estimate: WireEstimate {
-    get {_estimate ?? WireEstimate()}
-    set {_estimate = newValue}
+    get {_storage._estimate ?? WireEstimate()}
+    set {_uniqueStorage()._estimate = newValue}
   }
   /// Returns true if `estimate` has been explicitly set.
-  package var hasEstimate: Bool {self._estimate != nil}
+  package var hasEstimate: Bool {_storage._estimate != nil}
   /// Clears the value of `estimate`. Subsequent reads from it will return its default value.
-  package mutating func clearEstimate() {self._estimate = nil}
+  package mutating func clearEstimate() {_uniqueStorage()._estimate = nil}
 
   /// one sentence when every node that may run it has fewer vCPUs than it asks for
-  package var sizeWarning: String = String()
+  package var sizeWarning: String {
+    get {_storage._sizeWarning}
+    set {_uniqueStorage()._sizeWarning = newValue}
+  }
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 
-  fileprivate var _admission: WireAdmission? = nil
-  fileprivate var _estimate: WireEstimate? = nil
+  fileprivate var _storage = _StorageClass.defaultInstance
 }
 
 package nonisolated struct WireJobPlanRequest: Sendable {
@@ -2465,6 +2492,16 @@ package nonisolated struct WireJobSummary: @unchecked Sendable {
   package var hasEstimate: Bool {_storage._estimate != nil}
   /// Clears the value of `estimate`. Subsequent reads from it will return its default value.
   package mutating func clearEstimate() {_uniqueStorage()._estimate = nil}
+
+  /// why it, or the first waiting task of an array, is queued; agents up to 0.4.0 send none
+  package var waitReason: WireReason {
+    get {_storage._waitReason ?? WireReason()}
+    set {_uniqueStorage()._waitReason = newValue}
+  }
+  /// Returns true if `waitReason` has been explicitly set.
+  package var hasWaitReason: Bool {_storage._waitReason != nil}
+  /// Clears the value of `waitReason`. Subsequent reads from it will return its default value.
+  package mutating func clearWaitReason() {_uniqueStorage()._waitReason = nil}
 
   /// what is missing in its stored output; for a parent, the latest warning of a child
   package var outputWarning: String {
@@ -7509,68 +7546,125 @@ nonisolated extension WireJobSubmitRequest: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension WireJobSubmitReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobSubmitReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}admission\0\u{1}node\0\u{3}waits_for\0\u{1}missing\0\u{2}\u{e}estimate\0\u{4}\u{a}size_warning\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}admission\0\u{1}node\0\u{3}waits_for\0\u{1}missing\0\u{2}\u{e}estimate\0\u{4}\u{a}size_warning\0\u{4}\u{a}wait_reason\0")
+
+  fileprivate class _StorageClass {
+    var _id: String = String()
+    var _name: String = String()
+    var _admission: WireAdmission? = nil
+    var _node: String = String()
+    var _waitsFor: String = String()
+    var _waitReason: WireReason? = nil
+    var _missing: String = String()
+    var _estimate: WireEstimate? = nil
+    var _sizeWarning: String = String()
+
+      // This property is used as the initial default value for new instances of the type.
+      // The type itself is protecting the reference to its storage via CoW semantics.
+      // This will force a copy to be made of this reference when the first mutation occurs;
+      // hence, it is safe to mark this as `nonisolated(unsafe)`.
+      static nonisolated(unsafe) let defaultInstance = _StorageClass()
+
+    private init() {}
+
+    init(copying source: _StorageClass) {
+      _id = source._id
+      _name = source._name
+      _admission = source._admission
+      _node = source._node
+      _waitsFor = source._waitsFor
+      _waitReason = source._waitReason
+      _missing = source._missing
+      _estimate = source._estimate
+      _sizeWarning = source._sizeWarning
+    }
+  }
+
+  fileprivate mutating func _uniqueStorage() -> _StorageClass {
+    if !isKnownUniquelyReferenced(&_storage) {
+      _storage = _StorageClass(copying: _storage)
+    }
+    return _storage
+  }
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    while let fieldNumber = try decoder.nextFieldNumber() {
-      // The use of inline closures is to circumvent an issue where the compiler
-      // allocates stack space for every case branch when no optimizations are
-      // enabled. https://github.com/apple/swift-protobuf/issues/1034
-      switch fieldNumber {
-      case 1: try { try decoder.decodeSingularStringField(value: &self.id) }()
-      case 2: try { try decoder.decodeSingularStringField(value: &self.name) }()
-      case 3: try { try decoder.decodeSingularMessageField(value: &self._admission) }()
-      case 4: try { try decoder.decodeSingularStringField(value: &self.node) }()
-      case 5: try { try decoder.decodeSingularStringField(value: &self.waitsFor) }()
-      case 6: try { try decoder.decodeSingularStringField(value: &self.missing) }()
-      case 20: try { try decoder.decodeSingularMessageField(value: &self._estimate) }()
-      case 30: try { try decoder.decodeSingularStringField(value: &self.sizeWarning) }()
-      default: break
+    _ = _uniqueStorage()
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      while let fieldNumber = try decoder.nextFieldNumber() {
+        // The use of inline closures is to circumvent an issue where the compiler
+        // allocates stack space for every case branch when no optimizations are
+        // enabled. https://github.com/apple/swift-protobuf/issues/1034
+        switch fieldNumber {
+        case 1: try { try decoder.decodeSingularStringField(value: &_storage._id) }()
+        case 2: try { try decoder.decodeSingularStringField(value: &_storage._name) }()
+        case 3: try { try decoder.decodeSingularMessageField(value: &_storage._admission) }()
+        case 4: try { try decoder.decodeSingularStringField(value: &_storage._node) }()
+        case 5: try { try decoder.decodeSingularStringField(value: &_storage._waitsFor) }()
+        case 6: try { try decoder.decodeSingularStringField(value: &_storage._missing) }()
+        case 20: try { try decoder.decodeSingularMessageField(value: &_storage._estimate) }()
+        case 30: try { try decoder.decodeSingularStringField(value: &_storage._sizeWarning) }()
+        case 40: try { try decoder.decodeSingularMessageField(value: &_storage._waitReason) }()
+        default: break
+        }
       }
     }
   }
 
   package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    // The use of inline closures is to circumvent an issue where the compiler
-    // allocates stack space for every if/case branch local when no optimizations
-    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
-    // https://github.com/apple/swift-protobuf/issues/1182
-    if !self.id.isEmpty {
-      try visitor.visitSingularStringField(value: self.id, fieldNumber: 1)
-    }
-    if !self.name.isEmpty {
-      try visitor.visitSingularStringField(value: self.name, fieldNumber: 2)
-    }
-    try { if let v = self._admission {
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 3)
-    } }()
-    if !self.node.isEmpty {
-      try visitor.visitSingularStringField(value: self.node, fieldNumber: 4)
-    }
-    if !self.waitsFor.isEmpty {
-      try visitor.visitSingularStringField(value: self.waitsFor, fieldNumber: 5)
-    }
-    if !self.missing.isEmpty {
-      try visitor.visitSingularStringField(value: self.missing, fieldNumber: 6)
-    }
-    try { if let v = self._estimate {
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 20)
-    } }()
-    if !self.sizeWarning.isEmpty {
-      try visitor.visitSingularStringField(value: self.sizeWarning, fieldNumber: 30)
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every if/case branch local when no optimizations
+      // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+      // https://github.com/apple/swift-protobuf/issues/1182
+      if !_storage._id.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._id, fieldNumber: 1)
+      }
+      if !_storage._name.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._name, fieldNumber: 2)
+      }
+      try { if let v = _storage._admission {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 3)
+      } }()
+      if !_storage._node.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._node, fieldNumber: 4)
+      }
+      if !_storage._waitsFor.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._waitsFor, fieldNumber: 5)
+      }
+      if !_storage._missing.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._missing, fieldNumber: 6)
+      }
+      try { if let v = _storage._estimate {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 20)
+      } }()
+      if !_storage._sizeWarning.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._sizeWarning, fieldNumber: 30)
+      }
+      try { if let v = _storage._waitReason {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 40)
+      } }()
     }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireJobSubmitReply, rhs: WireJobSubmitReply) -> Bool {
-    if lhs.id != rhs.id {return false}
-    if lhs.name != rhs.name {return false}
-    if lhs._admission != rhs._admission {return false}
-    if lhs.node != rhs.node {return false}
-    if lhs.waitsFor != rhs.waitsFor {return false}
-    if lhs.missing != rhs.missing {return false}
-    if lhs._estimate != rhs._estimate {return false}
-    if lhs.sizeWarning != rhs.sizeWarning {return false}
+    if lhs._storage !== rhs._storage {
+      let storagesAreEqual: Bool = withExtendedLifetime((lhs._storage, rhs._storage)) { (_args: (_StorageClass, _StorageClass)) in
+        let _storage = _args.0
+        let rhs_storage = _args.1
+        if _storage._id != rhs_storage._id {return false}
+        if _storage._name != rhs_storage._name {return false}
+        if _storage._admission != rhs_storage._admission {return false}
+        if _storage._node != rhs_storage._node {return false}
+        if _storage._waitsFor != rhs_storage._waitsFor {return false}
+        if _storage._waitReason != rhs_storage._waitReason {return false}
+        if _storage._missing != rhs_storage._missing {return false}
+        if _storage._estimate != rhs_storage._estimate {return false}
+        if _storage._sizeWarning != rhs_storage._sizeWarning {return false}
+        return true
+      }
+      if !storagesAreEqual {return false}
+    }
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -7770,7 +7864,7 @@ nonisolated extension WireAdmission.Verdict: SwiftProtobuf._ProtoNameProviding {
 
 nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobSummary"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}kind\0\u{1}state\0\u{1}node\0\u{1}policy\0\u{3}submitted_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{3}predicted_end_unix_seconds\0\u{3}slack_seconds\0\u{1}progress\0\u{3}consumed_cpu_seconds\0\u{3}desired_cpu_seconds\0\u{3}allocation_vcpus\0\u{3}usage_vcpus\0\u{3}memory_bytes\0\u{1}condition\0\u{1}message\0\u{1}incarnation\0\u{1}user\0\u{3}completed_iterations\0\u{3}total_iterations\0\u{3}checkpoint_count\0\u{1}retries\0\u{1}address\0\u{3}waits_for\0\u{2}\u{c}estimate\0\u{2}\u{a}account\0\u{1}queue\0\u{1}reservation\0\u{1}priority\0\u{3}longest_run_seconds\0\u{3}run_seconds\0\u{1}halt\0\u{2}\u{e}counts\0\u{3}parent_id\0\u{4}\u{13}output_warning\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}kind\0\u{1}state\0\u{1}node\0\u{1}policy\0\u{3}submitted_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{3}predicted_end_unix_seconds\0\u{3}slack_seconds\0\u{1}progress\0\u{3}consumed_cpu_seconds\0\u{3}desired_cpu_seconds\0\u{3}allocation_vcpus\0\u{3}usage_vcpus\0\u{3}memory_bytes\0\u{1}condition\0\u{1}message\0\u{1}incarnation\0\u{1}user\0\u{3}completed_iterations\0\u{3}total_iterations\0\u{3}checkpoint_count\0\u{1}retries\0\u{1}address\0\u{3}waits_for\0\u{2}\u{c}estimate\0\u{2}\u{a}account\0\u{1}queue\0\u{1}reservation\0\u{1}priority\0\u{3}longest_run_seconds\0\u{3}run_seconds\0\u{1}halt\0\u{2}\u{e}counts\0\u{3}parent_id\0\u{4}\u{13}output_warning\0\u{4}\u{a}wait_reason\0")
 
   fileprivate class _StorageClass {
     var _id: String = String()
@@ -7811,6 +7905,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
     var _address: String = String()
     var _waitsFor: String = String()
     var _estimate: WireEstimate? = nil
+    var _waitReason: WireReason? = nil
     var _outputWarning: String = String()
 
       // This property is used as the initial default value for new instances of the type.
@@ -7860,6 +7955,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
       _address = source._address
       _waitsFor = source._waitsFor
       _estimate = source._estimate
+      _waitReason = source._waitReason
       _outputWarning = source._outputWarning
     }
   }
@@ -7918,6 +8014,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
         case 70: try { try decoder.decodeSingularMessageField(value: &_storage._counts) }()
         case 71: try { try decoder.decodeSingularStringField(value: &_storage._parentID) }()
         case 90: try { try decoder.decodeSingularStringField(value: &_storage._outputWarning) }()
+        case 100: try { try decoder.decodeSingularMessageField(value: &_storage._waitReason) }()
         default: break
         }
       }
@@ -8047,6 +8144,9 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
       if !_storage._outputWarning.isEmpty {
         try visitor.visitSingularStringField(value: _storage._outputWarning, fieldNumber: 90)
       }
+      try { if let v = _storage._waitReason {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 100)
+      } }()
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -8094,6 +8194,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
         if _storage._address != rhs_storage._address {return false}
         if _storage._waitsFor != rhs_storage._waitsFor {return false}
         if _storage._estimate != rhs_storage._estimate {return false}
+        if _storage._waitReason != rhs_storage._waitReason {return false}
         if _storage._outputWarning != rhs_storage._outputWarning {return false}
         return true
       }

@@ -100,13 +100,16 @@ extension JobTable {
         case .requestCancel(let job, let grace, let user, let time):
             try cancel(job, grace: grace, by: user, at: time, in: cluster)
         case .waiting(let job, let reason, let time, let cause):
-            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.wait(because: reason, cause) }
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.wait(because: reason, cause)
+            }
         case .assign(let job, let node, let reason, let time):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in
                 try change.assign(to: node, because: reason)
             }
         case .unassign(let job, let reason, let time, let cause):
-            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.unassign(because: reason, cause) }
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.unassign(because: reason, cause)
+            }
         case .begin(let job, let node, let time, let network):
             try begin(job, on: node, offering: network, at: time, in: cluster)
         case .started(let job, let incarnation, let time):

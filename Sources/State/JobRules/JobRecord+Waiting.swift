@@ -5,7 +5,8 @@ extension JobRecord {
     package var waitReason: Reason? {
         guard state == .queued else { return nil }
         if isOnHold { return Reason(.held) }
-        if let awaited = flow?.awaited, let open = awaited.first(where: \.isBroken) ?? awaited.first(where: { !$0.isMet })
+        if let awaited = flow?.awaited,
+            let open = awaited.first(where: \.isBroken) ?? awaited.first(where: { !$0.isMet })
         {
             return Reason(open.isBroken ? .dependencyFailed : .dependency, job: open.job)
         }
@@ -57,6 +58,12 @@ extension Reason.Code {
     package static let insufficientMemory = Self(rawValue: "insufficientMemory")
     /// Too few GPUs are free.
     package static let insufficientGPUs = Self(rawValue: "insufficientGPUs")
+    /// Too little of the node's disk is not promised to other jobs.
+    package static let insufficientDisk = Self(rawValue: "insufficientDisk")
+    /// The disk of its node is full.
+    package static let diskFull = Self(rawValue: "diskFull")
+    /// The address that it needs is not free.
+    package static let noAddress = Self(rawValue: "noAddress")
     /// Admitted deadlines need the vCPUs that it would hold.
     package static let guaranteedVCPUs = Self(rawValue: "guaranteedVCPUs")
     /// The node runs as many jobs as it may.

@@ -79,20 +79,20 @@ extension NodeController {
     }
 
     /// Puts into a job's story why it waits, unless that is known.
-    func tell(_ record: JobRecord, waitsFor reason: String) {
-        guard !Placement.isSameReason(record.message, reason) else { return }
+    func tell(_ record: JobRecord, waitsFor wait: (reason: Reason, message: String)) {
+        guard !record.reports(wait.reason, message: wait.message) else { return }
         let runner = runner(for: record.id)
         runner.operate(.report) { [self] in
-            await runner.report([.job(.waiting(job: record.id, reason: reason, time: now()))])
+            await runner.report([.job(.waiting(job: record.id, reason: wait.message, time: now(), cause: wait.reason))])
         }
     }
 
     /// Why a queued job does not begin now; nil when it does.
-    func obstacle(toBeginning record: JobRecord, _ state: ClusterState) -> String? {
+    func obstacle(toBeginning record: JobRecord, _ state: ClusterState) -> (reason: Reason, message: String)? {
         if let obstacle = roomObstacle(record.specification, memoryLimit: record.memoryLimit) { return obstacle }
         // Who has which address is known where the job begins; asked here for the words.
         return state.addressObstacle(to: record, on: settings.network ?? state.network.offer(of: node)).map {
-            "Waits for an address: \($0)."
+            (Reason(.noAddress, node: node), "Waits for an address: \($0).")
         }
     }
 
@@ -105,7 +105,7 @@ extension NodeController {
     ///
     /// The promise is made before anything is written, so that two jobs that come at once do not get the same room.
     func claimRoom(for job: JobID, _ specification: JobSpecification, memoryLimit: ByteCount?) -> String? {
-        if let obstacle = roomObstacle(specification, memoryLimit: memoryLimit) { return obstacle }
+        if let obstacle = roomObstacle(specification, memoryLimit: memoryLimit) { return obstacle.message }
         claim(job, specification, memoryLimit: memoryLimit)
         return nil
     }
@@ -125,32 +125,45 @@ extension NodeController {
     }
 
     /// Why a job cannot begin now; nil when it can.
-    private func roomObstacle(_ specification: JobSpecification, memoryLimit: ByteCount?) -> String? {
+    private func roomObstacle(
+        _ specification: JobSpecification,
+        memoryLimit: ByteCount?
+    ) -> (reason: Reason, message: String)? {
         guard settings.startsContainers else {
-            return "Waits: this node starts no containers (limits.schedulesJobs), and there is no other."
+            let message = "Waits: this node starts no containers (limits.schedulesJobs), and there is no other."
+            return (Reason(.noEligibleNode, node: node), message)
         }
-        if let problem = settings.diskProblem() { return "Waits for room on the disk. \(problem)" }
+        if let problem = settings.diskProblem() {
+            return (Reason(.diskFull, node: node), "Waits for room on the disk. \(problem)")
+        }
         let claims = claims
         guard claims.count < settings.containerLimit else {
             let others = claims.count == 1 ? "1 job has a container" : "\(claims.count) jobs have containers"
-            return "Waits: \(others) here, and `limits.containers` allows no more."
+            return (Reason(.nodeJobLimit, node: node), "Waits: \(others) here, and `limits.containers` allows no more.")
         }
         let promised = claims.reduce(ByteCount.zero) { $0 + $1.memory }
         let wanted = memoryLimit ?? .zero
         guard promised + wanted <= settings.memory else {
-            return
+            return (
+                Reason(.insufficientMemory, node: node, numbers: ["neededBytes": Double(wanted.rawValue)]),
                 "Waits for memory: it asks for \(wanted), and \(promised) of \(settings.memory) are promised to other jobs."
+            )
         }
         if let wanted = specification.container.disk, let total = settings.disk {
             let promised = claims.reduce(ByteCount.zero) { $0 + ($1.disk ?? .zero) }
             guard promised + wanted <= total else {
-                return "Waits for disk: it asks for \(wanted), and \(promised) of \(total) are promised to other jobs."
+                return (
+                    Reason(.insufficientDisk, node: node, numbers: ["neededBytes": Double(wanted.rawValue)]),
+                    "Waits for disk: it asks for \(wanted), and \(promised) of \(total) are promised to other jobs."
+                )
             }
         }
-        let free = freeDevices(for: specification).count
-        guard specification.resources.gpus <= free else {
-            return
-                "Waits for GPUs: it asks for \(specification.resources.gpus), and \(free) of \(settings.devices.count) are free."
+        let (gpus, free) = (specification.resources.gpus, freeDevices(for: specification).count)
+        guard gpus <= free else {
+            return (
+                Reason(.insufficientGPUs, node: node, numbers: ["neededGPUs": Double(gpus)]),
+                "Waits for GPUs: it asks for \(gpus), and \(free) of \(settings.devices.count) are free."
+            )
         }
         return nil
     }

@@ -157,7 +157,10 @@ extension CommandFailure {
         switch error as? SubmissionFailure {
         case nil: return (error as? RPCFailure).map { CommandFailure($0.wire) } ?? error
         case .usage(let message): return CommandFailure(.usage, message)
-        case .infeasible(let failure): return CommandFailure(.refused, failure.message)
+        case .infeasible(let failure):
+            var refused = CommandFailure(failure.wire)
+            refused.status = .refused
+            return refused
         case .differs(let kind, let differences):
             let all = differences.map(\.rawValue).joined(separator: ",")
             return CommandFailure(

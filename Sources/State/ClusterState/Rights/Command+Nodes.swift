@@ -50,7 +50,8 @@ extension Command {
 extension JobCommand {
     fileprivate var claim: NodeClaim? {
         switch self {
-        case .waiting(let job, _, _, _), .started(let job, _, _), .adopted(let job, _, _), .exited(let job, _, _, _, _, _):
+        case .waiting(let job, _, _, _), .started(let job, _, _), .adopted(let job, _, _),
+            .exited(let job, _, _, _, _, _):
             .job(job)
         case .begin(let job, let node, _, _): .jobOn(job, node)
         // The node carries it out, and takes back what its kernel refuses.

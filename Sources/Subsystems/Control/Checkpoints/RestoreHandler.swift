@@ -2,7 +2,6 @@ import ClusterState
 import ControlMessages
 import JobModel
 import Methods
-import Placement
 import Replication
 import Transport
 
@@ -79,7 +78,7 @@ struct RestoreHandler: Sendable {
         switch job.state {
         case .completed, .failed, .cancelled, .suspended: true
         case .running: job.incarnation >= next
-        case .queued: job.restoreObstacle != nil && job.incarnation >= next || Placement.isWithoutFitNode(job.message)
+        case .queued: job.restoreObstacle != nil && job.incarnation >= next || job.waitReason?.code == .noCompatibleNode
         case .starting, .restoring, .checkpointing, .migrating, .stopping: false
         }
     }

@@ -36,16 +36,19 @@ package struct JobSummaries: Sendable {
 
     /// Waiting jobs in an answer that has no pages: as many as there could be when no answer had any.
     static let unpagedLimit = 1000
+    /// Arrays in one answer that get a wait reason; each costs a look at every node.
+    private static let explainedArrayLimit = 64
 
     func summary(_ record: JobRecord) async -> WireJobSummary {
         let status = await controller.standing(of: record.id)
         var summary = await summaries([record], status.map { [record.id: $0] } ?? [:])[0]
         // Only the first of a long line have it in their records.
-        if summary.hasEstimate, record.onlyWaits, await replica.state.waitingJobCount > 1 || record.isTask,
-            let reason = await controller.estimator.reason(for: record.id),
-            !Placement.isSameReason(reason, record.message)
+        if summary.hasEstimate, record.onlyWaits, !record.isParent,
+            await replica.state.waitingJobCount > 1 || record.isTask,
+            let wait = await controller.estimator.reasons(for: [record.id])[0]
         {
-            summary.waitsFor = reason
+            summary.waitReason = wait.reason.wire
+            if !wait.isReported(in: record) { summary.waitsFor = wait.message }
         }
         return summary
     }
@@ -78,7 +81,7 @@ package struct JobSummaries: Sendable {
         return elsewhere.reduce(into: own) { $0[$1.id] = told[$1.id.rawValue].map(JobRuntimeStatus.init) }
     }
 
-    /// Gives the jobs that stand in line their estimates.
+    /// Adds the estimates of queued jobs, and the wait reasons of the first arrays that have not started.
     func addEstimates(to rows: inout [JobRow]) async {
         let waiting = rows.indices.filter { rows[$0].standsInLine }
         guard !waiting.isEmpty else { return }
@@ -89,6 +92,14 @@ package struct JobSummaries: Sendable {
             wire.overtakenBy = estimate.overtakers.map { state.job($0)?.specification.name ?? $0.rawValue }
             rows[index].summary.estimate = wire
         }
+        let arrays = waiting.filter { rows[$0].isUnstartedArray }.prefix(Self.explainedArrayLimit)
+        guard !arrays.isEmpty else { return }
+        for case (let index, let wait?) in zip(
+            arrays,
+            await controller.estimator.reasons(for: arrays.map { rows[$0].mark.id })
+        ) {
+            (rows[index].summary.waitsFor, rows[index].summary.waitReason) = (wait.message, wait.reason.wire)
+        }
     }
 }
 
@@ -97,6 +108,7 @@ struct JobRow {
     let mark: JobMark
     var summary: WireJobSummary
     var standsInLine = false
+    var isUnstartedArray = false
 }
 
 extension JobRow {
@@ -105,6 +117,8 @@ extension JobRow {
         self.init(mark: record.mark, summary: record.wireSummary(status: status, now: now))
         guard record.state == .queued else { return }
         if record.shownState == .queued { summary.waitsFor = record.haltSentence ?? record.message }
+        if let reason = record.waitReason { summary.waitReason = reason.wire }
+        isUnstartedArray = record.tasks != nil && record.shownState == .queued
         standsInLine = record.assignment == nil && !record.isOnHold
     }
 }

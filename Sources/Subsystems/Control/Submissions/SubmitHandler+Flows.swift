@@ -43,6 +43,7 @@ extension SubmitHandler {
             ($0.id, $0.name) = (record.id.rawValue, record.specification.name)
             if let admission = record.admission { $0.admission = admission.wire }
             if let estimate { $0.estimate = estimate.wire }
+            if let reason = record.waitReason { $0.waitReason = reason.wire }
             $0.waitsFor = (record.hasPromise ? "" : "Was submitted. ") + (ofDeadline ?? record.message)
         }
     }
@@ -53,10 +54,11 @@ extension SubmitHandler {
         _ call: RPCCall
     ) async throws -> (JobRecord?, Estimate?) {
         var all = try await submissions(of: work, .submission, call)
-        if !request.allowInfeasible, let reason = await obstacle(to: all, searches: request.refuseMissing) {
+        if !request.allowInfeasible, let (cause, message) = await obstacle(to: all, searches: request.refuseMissing) {
             throw RPCFailure(
                 .conflict,
-                "nothing was submitted. \(reason) Submit it with --allow-infeasible to have it tried all the same"
+                "nothing was submitted. \(message) Submit it with --allow-infeasible to have it tried all the same",
+                reason: .infeasible(Reason(cause, node: node.node))
             )
         }
         all[0].idempotencyKey = request.idempotencyKey.isEmpty ? nil : request.idempotencyKey
@@ -72,7 +74,7 @@ extension SubmitHandler {
         let remark = try await checks.dryRun(all, mayBeSubmitted: maySubmit)
         var admission = all[0].admission
         admission?.reason += remark
-        if let reason = await obstacle(to: all, searches: maySubmit) {
+        if let reason = await obstacle(to: all, searches: maySubmit)?.message {
             admission = AdmissionSummary(verdict: .infeasible, reason: reason)
         }
         let estimate = await forecaster.estimate(ofArray: all[0], isThorough: true)
@@ -109,17 +111,21 @@ extension SubmitHandler {
     }
 
     /// Why one of these cannot start however long it waits, as far as this node can tell.
-    private func obstacle(to submissions: [Submission], searches: Bool) async -> String? {
+    private func obstacle(to submissions: [Submission], searches: Bool) async -> (cause: Reason.Code, message: String)?
+    {
         let state = await replica.state
         for submission in submissions where submission.flow?.steps == nil && submission.flow?.templates == nil {
             let job = submission.specification
             if let impossible = await controller.impossibility(job) {
-                return "'\(job.name)' can never run here: \(impossible)."
+                return (.noEligibleNode, "'\(job.name)' can never run here: \(impossible).")
             }
             // What runs later may need what is made meanwhile; and the search is root's.
             guard searches, state.nodes.count <= 1, submission.account == nil, job.after == nil else { continue }
             if let missing = await controller.host.missing(of: job.pathsOnNode) {
-                return "There is no \(missing) on node \(node.node), and '\(job.name)' cannot start without it."
+                return (
+                    .missingPath,
+                    "There is no \(missing) on node \(node.node), and '\(job.name)' cannot start without it."
+                )
             }
         }
         return nil

@@ -33,7 +33,11 @@ struct SubmitHandler: Sendable {
         guard let job = work.single else { return try await submit(work, request, call) }
         let (specification, account) = try await checks.admit(job, .submission, call)
         if let impossible = await controller.impossibility(specification) {
-            throw RPCFailure(.invalid, "job '\(specification.name)' can never run here: \(impossible)")
+            throw RPCFailure(
+                .invalid,
+                "job '\(specification.name)' can never run here: \(impossible)",
+                reason: .infeasible(Reason(.noEligibleNode, node: node.node))
+            )
         }
         // A job without an objective is promised nothing, so nobody needs to see it first, and many share one write.
         var reply =
@@ -69,17 +73,19 @@ struct SubmitHandler: Sendable {
             // The search is root's, and would tell of folders that an account cannot enter.
             let searches = request.refuseMissing && account == nil
             let lack = isInfeasible || !searches ? nil : await lack(specification, on: forecast.node)
-            if let reason = isInfeasible ? Placement.refusal(for: admission.reason) : lack {
+            if let reason = isInfeasible ? forecast.refusal : lack {
                 // More time helps only where time is what is missing.
                 let remedy = isInfeasible && forecast.isLate ? "Allow more time, or submit it" : "Submit it"
+                let cause = forecast.isLate ? Reason(.deadlineTooEarly) : forecast.obstacle?.reason
                 throw RPCFailure(
                     .conflict,
-                    "'\(specification.name)' was not submitted. \(reason) \(remedy) with --allow-infeasible to have it tried all the same"
+                    "'\(specification.name)' was not submitted. \(reason) \(remedy) with --allow-infeasible to have it tried all the same",
+                    reason: .infeasible(isInfeasible ? cause : Reason(.missingPath, node: forecast.node))
                 )
             }
         }
         var generator = SystemRandomNumberGenerator()
-        let submission = Submission(
+        var submission = Submission(
             id: JobID.random(using: &generator),
             specification: specification,
             submitter: user,
@@ -88,6 +94,7 @@ struct SubmitHandler: Sendable {
             admission: admission,
             account: account
         )
+        submission.waitReason = forecast.obstacle?.reason
         // Submission and first start are one write to the disk when there is room at once.
         var commands: [Command] = [.job(.submit(try await secrets.sealed(submission)))]
         if let start = forecast.prospect.start, !forecast.prospect.needsPass {
@@ -112,6 +119,7 @@ struct SubmitHandler: Sendable {
             // What keeps it from running stands first in what was said of it.
             if reply.node.isEmpty, forecast.isWaiting || !forecast.prospect.needsPass {
                 reply.waitsFor = forecast.isWaiting ? admission.reason : record.message
+                if let reason = submission.waitReason ?? record.waitReason { reply.waitReason = reason.wire }
             }
             if reply.node.isEmpty, id == submission.id, let estimate = forecast.prospect.estimate {
                 reply.estimate = estimate.wire
@@ -132,8 +140,8 @@ struct SubmitHandler: Sendable {
         let remark = try await checks.dryRun([trial], mayBeSubmitted: maySubmit)
         let forecast = await forecaster.forecast(for: specification, by: call.user, at: moment, isThorough: true)
         var admission = forecast.admission
+        if admission.verdict == .infeasible { admission.reason = forecast.refusal }
         if let start = forecast.prospect.start, !start.reason.isEmpty { admission.reason += " " + start.reason }
-        if admission.verdict == .infeasible { admission.reason = Placement.refusal(for: admission.reason) }
         if let impossible = await controller.impossibility(specification) {
             admission.verdict = .infeasible
             admission.reason = "It can never run here: \(impossible)."
@@ -189,4 +197,20 @@ struct SubmitHandler: Sendable {
             if let admission = record.admission { reply.admission = admission.wire }
         }
     }
+}
+
+extension Reason {
+    /// The reason of a refused submission: the details of its cause, and that cause's code under the name `cause`.
+    static func infeasible(_ cause: Reason?) -> Reason {
+        var reason = cause ?? Reason(.infeasible)
+        (reason.code, reason.names["cause"]) = (.infeasible, cause?.code.rawValue)
+        return reason
+    }
+}
+
+extension Reason.Code {
+    /// The job would end after its deadline, or make an admitted one late.
+    static let deadlineTooEarly = Self(rawValue: "deadlineTooEarly")
+    /// The node lacks the job's image or a folder that it mounts.
+    static let missingPath = Self(rawValue: "missingPath")
 }
