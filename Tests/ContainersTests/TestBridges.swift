@@ -7,6 +7,9 @@ import Synchronization
 /// Two bridges, each in a namespace of its own and joined by a wire, and a namespace beside the first from which
 /// clients speak.
 struct TestBridges {
+    /// Numbers the namespaces, so that tests which run at the same time never share one.
+    private static let count = Atomic(0)
+
     private let name: String
 
     var first: ContainerBridge { ContainerBridge(name: "br0", namespace: "\(name)-one") }
@@ -16,7 +19,7 @@ struct TestBridges {
 
     /// Makes the namespaces, runs the test, and removes them.
     static func run(_ body: (TestBridges) async throws -> Void) async throws {
-        let bridges = TestBridges(name: "gwtest-\(getpid())-\(UInt32.random(in: 0..<0xFFFF))")
+        let bridges = TestBridges(name: "gwtest-\(getpid())-\(count.add(1, ordering: .relaxed).newValue)")
         do {
             try await bridges.make()
             try await body(bridges)

@@ -279,22 +279,13 @@ actor AgentProcess {
     private static func freePort() throws -> Int {
         for _ in 0..<1000 {
             let port = UInt16.random(in: 20_000..<32_000)
-            if isFree(port, Int32(SOCK_STREAM.rawValue)), isFree(port, Int32(SOCK_DGRAM.rawValue)), reserve(port) {
+            // Reserved first: the probe binds the port, which could keep its owner from binding it.
+            guard reserve(Int(port), among: "ports") else { continue }
+            if isFree(port, Int32(SOCK_STREAM.rawValue)), isFree(port, Int32(SOCK_DGRAM.rawValue)) {
                 return Int(port)
             }
         }
         throw Broken("there is no free port from 20000 to 31999")
-    }
-
-    /// Keeps other agents of scenarios off a port until this process ends: who is to use it binds it later, and lets it
-    /// go while it is dead.
-    private static func reserve(_ port: UInt16) -> Bool {
-        let file = unsafe open("/tmp/godwit-scenario-ports", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
-        var range = flock(l_type: Int16(F_WRLCK), l_whence: Int16(SEEK_SET), l_start: Int(port), l_len: 1, l_pid: 0)
-        // fcntl(2): 37 is F_OFD_SETLK, which counts within a process, too.
-        if unsafe fcntl(file, 37, &range) == 0 { return true }
-        close(file)
-        return false
     }
 
     private static func isFree(_ port: UInt16, _ kind: Int32) -> Bool {

@@ -34,11 +34,11 @@ struct ScenarioNetwork: Sendable {
         // 198.18.0.0/15 is for tests of network devices (RFC 2544): no machine is reached there.
         let used = Set(Machine.addresses())
         // Its last 32 are those of the provider `local`.
-        let subnets = (0..<480).map { ($0 + Int(getpid())) % 480 }.map { "198.\(18 + $0 / 256).\($0 % 256)" }
-        guard let subnet = subnets.first(where: { !used.contains("\($0).254") }) else {
-            throw Broken("no subnet of 198.18.0.0/15 is free")
-        }
-        let network = ScenarioNetwork(count: count, subnet: subnet)
+        func subnet(_ number: Int) -> String { "198.\(18 + number / 256).\(number % 256)" }
+        let free = (0..<480).map { ($0 + Int(getpid())) % 480 }
+            .first { !used.contains("\(subnet($0)).254") && reserve($0, among: "subnets") }
+        guard let free else { throw Broken("no subnet of 198.18.0.0/15 is free") }
+        let network = ScenarioNetwork(count: count, subnet: subnet(free))
         do {
             try await network.build()
         } catch {

@@ -78,8 +78,10 @@ private struct ClusterStory {
         try await leader.start()
         chapter("\(leader.name) is started again")
 
-        promised += try await useAgain(workers + [leader])
-        chapter("\(workers[0].name), \(workers[1].name) and \(leader.name) have jobs again")
+        // One of the two workers may have been elected since it came back.
+        let returned = workers.filter { $0 !== leader } + [leader]
+        promised += try await useAgain(returned)
+        chapter("\(returned.map(\.name).joined(separator: ", ")) have jobs again")
         promised += try await stopLeader(chapter)
         promised += try await killAll(chapter)
         try await endAll(promised, chapter)
@@ -236,7 +238,7 @@ private struct ClusterStory {
         let done = try await load.value
         let after = done.filter { $0.acknowledged > began }
         guard let soonest = after.map(\.acknowledged).min() else {
-            throw Broken("every submission was acknowledged before the leader was killed: nothing was proved")
+            throw OutOfTime("every submission was acknowledged before the leader was killed: nothing was proved")
         }
         let longest = done.map(\.took).max() ?? .zero
         run.note(
