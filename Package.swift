@@ -379,15 +379,8 @@ let generated: Set = ["RPCMessages", "ControlMessages"]
 
 let shipped: Set = ["godwit", "godwitd", "godwit-init", "godwit-shim"]
 
-// These mostly wait for others. Optimised for size, they are compiled sooner.
-let waiting: Set = [
-    "godwit", "Agent", "AgentConfiguration", "Certificates", "Cluster", "Containers", "Files", "ForeignJobs",
-    "HTTPClient", "Network",
-    "JobClient", "Notifications", "Providers", "Reports", "Scaling", "Secrets", "Tunnels",
-]
-
-// Tests simulate whole clusters with these, for longer than it takes to optimise them; their assertions stay. Each one
-// more lengthens the quickstart, which shares the tests' build.
+// Optimised in debug builds, with their assertions: without that, the simulations in the tests take several times as
+// long as optimising these does. Each further one slows the quickstart, which shares the tests' build.
 let simulated: Set = ["ClusterSim", "ClusterState", "JobRules", "NodeRules", "QoS", "Raft", "SWIM"]
 
 for target in package.targets where target.type != .system {
@@ -403,15 +396,12 @@ for target in package.targets where target.type != .system {
         ]
     if !generated.contains(target.name) {
         target.swiftSettings?.append(.strictMemorySafety())
-    } else {
-        // It checks an access for each field of each message; debug builds still do.
-        target.swiftSettings?.append(.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release)))
     }
     if simulated.contains(target.name) {
         target.swiftSettings?.append(.unsafeFlags(["-Osize", "-assert-config", "Debug"], .when(configuration: .debug)))
     }
-    // No table of symbols that nobody looks up, and equal functions once: a smaller file that starts sooner.
-    // Swift's runtime finds its sections by their bounds, so those stay.
+    // Measured together with the removal of GRDB: 79 MB of programs instead of 131. No symbols are exported, and equal
+    // functions are folded. `-znostart-stop-gc` is required: Swift's runtime finds its sections by their bounds.
     if shipped.contains(target.name) {
         let loader = target.name == "godwit-init" ? ["--no-dynamic-linker"] : []
         let options = (["--no-export-dynamic", "--icf=safe", "-znostart-stop-gc"] + loader).flatMap {
@@ -420,7 +410,7 @@ for target in package.targets where target.type != .system {
         target.linkerSettings =
             (target.linkerSettings ?? []) + [.unsafeFlags(["-use-ld=lld"] + options, .when(configuration: .release))]
     }
-    // Without any library, so that it runs in every image; the linker is told through the Swift compiler.
+    // Required: it runs in every image, so it links no library. The linker is told through the Swift compiler.
     if target.name == "godwit-init" {
         target.cSettings = [
             .unsafeFlags([
@@ -436,13 +426,11 @@ for target in package.targets where target.type != .system {
         )
     }
     #if arch(x86_64)
-    // Only where that was tried. The toolchain keeps the embedded library among the shared ones.
+    // As Embedded Swift the shim has 0.1 MB instead of 5.6, and starts in 1 ms instead of 3; tested on x86-64 only.
+    // That needs `-wmo`, and the toolchain keeps the embedded library among the shared ones.
     if target.name == "godwit-shim" {
         target.swiftSettings? += [.enableExperimentalFeature("Embedded"), .unsafeFlags(["-wmo", "-no-static-stdlib"])]
         target.linkerSettings?.append(.unsafeFlags(["-no-static-stdlib"]))
     }
     #endif
-    if waiting.contains(target.name) {
-        target.swiftSettings?.append(.unsafeFlags(["-Osize"], .when(configuration: .release)))
-    }
 }
