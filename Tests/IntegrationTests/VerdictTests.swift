@@ -16,6 +16,12 @@ struct VerdictTests {
         #expect(throws: Broken.self) { try expect(false, "x") }
     }
 
+    @Test func aScriptRunsAgainOnlyAfterATimeout() {
+        #expect(Verdict.isTimeout(inScript: "godwit job wait a --timeout 2s: status 7, not 7 with 'goes on': "))
+        #expect(Verdict.isTimeout(inScript: "godwit job show a: waited in vain for 'running': queued"))
+        #expect(!Verdict.isTimeout(inScript: "godwit job exec a sh: status 0, not 5 with 'inside': "))
+    }
+
     /// Statuses as wait(2) returns them: the exit status above the signal.
     static let statuses: [(Int32, Verdict)] = [
         (0, .kept), (1 << 8, .broken), (2 << 8, .broken), (3 << 8, .late), (9, .broken), (3 << 8 | 6, .broken),

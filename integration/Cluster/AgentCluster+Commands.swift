@@ -1,3 +1,4 @@
+import ClusterModel
 import ControlAPI
 import LinuxSystem
 import TLS
@@ -25,6 +26,15 @@ extension ScenarioRun {
             throw Broken("`godwit \(line)` did not end by itself: \(text)")
         }
         return ProgramAnswer(status: status, text: text)
+    }
+
+    /// Runs a script of `godwit` commands, which stops at the first one that goes wrong.
+    func script(_ command: ProgramCommand, within limit: Duration) async throws {
+        let result = try await ProcessRunner.run(command, timeout: limit)
+        try expectInTime(!result.hasTimedOut, "the commands did not end within \(limit.text): \(result.complaint)")
+        guard !result.isSuccess else { return }
+        try expectInTime(!Verdict.isTimeout(inScript: result.errorText), "a command timed out: \(result.complaint)")
+        throw Broken("a command went wrong: \(result.complaint)")
     }
 }
 

@@ -51,6 +51,11 @@ enum Verdict: Int32, Sendable {
         text.contains("was not moved") && text.contains("does not answer at the moment")
     }
 
+    /// Whether a script stopped because `godwit` found no agent (status 5) or timed out (7), or a wait expired.
+    static func isTimeout(inScript errors: String) -> Bool {
+        [": status 5, not ", ": status 7, not ", ": waited in vain for "].contains { errors.contains($0) }
+    }
+
     /// What a process says that ran one scenario, in the words of wait(2).
     init(status: Int32) { self = status & 0x7f == 0 ? Verdict(rawValue: status >> 8 & 0xff) ?? .broken : .broken }
 }

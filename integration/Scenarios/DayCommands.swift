@@ -106,8 +106,6 @@ struct DayCommands: Scenario {
         let start = "godwit=\"\(programs)/godwit\"; export GODWIT_IDENTITY=\"$2\" GODWIT_AGENT=\"$4\"\n"
         let words = try ["-ec", start + Self.script, "godwit"] + cluster.words(asking: agent)
         let command = ProgramCommand("/bin/sh", words, workingDirectory: folder)
-        let result = try await ProcessRunner.run(command, timeout: .seconds(90))
-        try expectInTime(!result.hasTimedOut, "the commands did not end within 90 s: \(result.complaint)")
-        try expect(result.isSuccess, "a command went wrong: \(result.complaint)")
+        try await run.script(command, within: .seconds(90))
     }
 }

@@ -45,9 +45,7 @@ struct FilesInAndOut: Scenario {
         func type(_ part: String) async throws {
             let script = here + "integration/workloads/files-in-and-out"
             let command = ProgramCommand("env", variables + [script, part], workingDirectory: folder)
-            let result = try await ProcessRunner.run(command, timeout: .seconds(240))
-            try expectInTime(!result.hasTimedOut, "the commands did not end within 240 s: \(result.complaint)")
-            try expect(result.isSuccess, "a command went wrong: \(result.complaint)")
+            try await run.script(command, within: .seconds(240))
         }
         try await type("first")
         try await agents[1].end(SIGKILL)

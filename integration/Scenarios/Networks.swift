@@ -289,8 +289,9 @@ private struct NetworkStory {
             }
         }
         _ = try await run.eventually("the job on \(other.name)", within: .seconds(30), every: .milliseconds(50)) {
-            let shown = try await other.ask { try await $0.job(job).job }
-            return try shown.runs() && shown.node == other.name ? true : nil
+            let shown = try await other.ask { try await $0.job(job) }
+            // The next move is refused until this one is complete.
+            return try shown.job.runs() && shown.job.node == other.name && !shown.hasMigration ? true : nil
         }
         let stall = try await stream.flow(run)
         let told = try await other.ask { try await $0.decisions(job) }

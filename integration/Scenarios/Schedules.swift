@@ -15,8 +15,6 @@ struct Schedules: Scenario {
         try await agent.start()
         for user in ["admin", "ada"] { try agent.credentials(user).identity.save(to: "\(folder)/\(user).pem") }
         let words = ["integration/workloads/schedules", run.programs, folder, "\(agent.host):\(agent.port)"]
-        let result = try await ProcessRunner.run(ProgramCommand("bash", words), timeout: .seconds(120))
-        try expectInTime(!result.hasTimedOut, "the commands did not end within 120 s: \(result.complaint)")
-        try expect(result.isSuccess, "a command went wrong: \(result.complaint)")
+        try await run.script(ProgramCommand("bash", words), within: .seconds(120))
     }
 }

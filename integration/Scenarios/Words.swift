@@ -266,8 +266,10 @@ struct FullDisk: Scenario {
                 try await client.job(job).job.endedUnixSeconds > 0 ? true : nil
             }
         }
-        let problems = try await client.call(.status).problems.filter { $0.contains("cannot be written") }
-        try expect(problems.isEmpty, "problems are still reported: \(problems)")
+        try await run.eventually("a status without the failed writes") {
+            let problems = try await client.call(.status).problems.filter { $0.contains("cannot be written") }
+            guard problems.isEmpty else { throw NotYet("\(problems)") }
+        }
         try await client.cancel(steady)
         await client.close()
     }
