@@ -13,6 +13,22 @@ struct SubmissionTests {
         )
     }
 
+    @Test(arguments: [nil, Reason(.insufficientMemory)])
+    func anAdmissionWithoutADeadlineSaysSoUnlessTheJobWaits(wait: Reason?) {
+        var bench = Bench()
+        bench.apply(.node(.registerNode(Bench.registration(1) { $0.speaks = ClusterState.newestVersion })))
+        var submission = Submission(
+            id: Bench.id(1),
+            specification: Bench.specification(),
+            submitter: Bench.user,
+            time: Bench.start,
+            admission: AdmissionSummary(verdict: .bestEffort, reason: "Any words.")
+        )
+        submission.waitReason = wait
+        bench.apply(.job(.submit(submission)))
+        #expect(bench.decisions.map(\.reason) == [wait ?? Reason(.noDeadline)])
+    }
+
     @Test func theKeysOfBatchScriptsWaitForNodesThatKnowThem() {
         var bench = Bench()
         for number in 1...2 { bench.apply(.node(.registerNode(Bench.registration(number) { $0.speaks = 9 }))) }

@@ -86,7 +86,7 @@ struct JobChange {
 // MARK: Submission and waiting
 
 extension JobChange {
-    mutating func submitted() {
+    mutating func submitted(_ submission: Submission) {
         if let admission = record.admission {
             var numbers = [
                 Decision.Number(name: "requiredVCPUs", value: admission.required.rawValue),
@@ -95,12 +95,11 @@ extension JobChange {
             if let end = admission.predictedEnd, let deadline = admission.deadline {
                 numbers.append(.init(name: "slackSeconds", value: (deadline - end).inSeconds))
             }
-            decide(
-                .admitted,
-                admission.reason,
-                numbers,
-                reason: LegacyMessages.reason(ofDecision: "admitted", admission.reason)
-            )
+            let isPlain = submission.flow == nil && submission.specification.objective == nil
+            var reason = submission.waitReason ?? (isPlain ? Reason(.noDeadline) : nil)
+            // An older leader may have written the submission, without a wait reason.
+            if !usesVersion10Rules { reason = LegacyMessages.reason(ofDecision: "admitted", admission.reason) }
+            decide(.admitted, admission.reason, numbers, reason: reason)
             enter(.queued, admission.reason)
         } else {
             decide(.admitted, "Accepted from \(record.submitter).")

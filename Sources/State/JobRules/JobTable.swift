@@ -248,7 +248,7 @@ extension JobTable {
             )
         }
         var change = JobChange(JobRecord(submission), at: submission.time, in: cluster)
-        change.submitted()
+        change.submitted(submission)
         change.report(wait: submission.waitReason)
         try link(&change)
         var acceptance = Acceptance()
