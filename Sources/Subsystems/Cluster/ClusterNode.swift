@@ -167,7 +167,10 @@ package final class ClusterNode: CallRouting, Service {
                         memory: offer.memory,
                         deviceCount: offer.deviceCount,
                         version: productVersion,
-                        labels: Dictionary(offer.labels.map { ($0.key, $0.value) }) { first, _ in first }
+                        labels: Dictionary(offer.labels(isFull: !offer.hasRoom()).map { ($0.key, $0.value) }) {
+                            first,
+                            _ in first
+                        }
                     )
                     let answer = try await peers.join(request, at: seed, timeout: .seconds(15))
                     directory.replace(with: answer.members, from: .joined)
@@ -203,9 +206,7 @@ package final class ClusterNode: CallRouting, Service {
         await repeatUntilShutdown(every: fence.configuration.period, unless: replica.idleBackoff) {
             let isPausing = await self.look()
             await self.registerInBackground()
-            // A single node renews no lease; with a full disk it has to say soon that there is room again.
-            if await self.replica.state.isSingleNode, self.offer.hasRoom() { return .cluster }
-            return isPausing ? .jobs : nil
+            return await self.replica.state.isStandalone ? .cluster : isPausing ? .jobs : nil
         }
         inboxEntry.finish()
     }
@@ -371,6 +372,8 @@ package final class ClusterNode: CallRouting, Service {
 
     /// What the cluster's oldest member could not read is left out until that is upgraded.
     private func registration(in state: ClusterState) -> NodeRegistration {
+        // Jobs have no other node to go to from a standalone one, which tells them itself what its disk lacks.
+        let isFull = !state.isStandalone && !offer.hasRoom()
         var registration = NodeRegistration(
             node: facts.node,
             member: replica.member.rawValue,
@@ -380,10 +383,10 @@ package final class ClusterNode: CallRouting, Service {
             vcpus: offer.vcpus,
             memory: offer.memory,
             deviceCount: offer.deviceCount,
-            takesJobs: offer.takesJobs && offer.hasRoom(),
+            takesJobs: offer.takesJobs && !isFull,
             network: offer.network,
             platform: offer.platform,
-            labels: offer.labels,
+            labels: offer.labels(isFull: isFull),
             speaks: state.versionToRegister,
             time: now()
         )

@@ -48,8 +48,8 @@ package struct NodeOffer: Sendable {
     }
 
     /// What of it the others see as labels, by key.
-    var labels: [Label] {
-        passingLabels() + (hasRoom() ? [] : [UnschedulableReason.fullDiskLabel])
+    func labels(isFull: Bool) -> [Label] {
+        passingLabels() + (isFull ? [UnschedulableReason.fullDiskLabel] : [])
             + Self.labels(isIssuer: isIssuer, mayVote: mayVote)
     }
 
