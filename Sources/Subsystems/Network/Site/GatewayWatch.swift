@@ -7,7 +7,7 @@ import Tunnels
 
 /// Exchanges heartbeats with the gateways of this site, and on a gateway does what their election says.
 ///
-/// It has a thread of its own, so that a busy agent is not taken for dead. A heartbeat is an Ethernet frame on the VXLAN,
+/// It has its own thread, so that a busy agent is not taken for dead. A heartbeat is an Ethernet frame on the VXLAN,
 /// which no container can send: the header, the rank, and 0, 1 for a holder or 2 for a worker, who is only answered, to
 /// show that the way works.
 final class GatewayWatch: Sendable {
