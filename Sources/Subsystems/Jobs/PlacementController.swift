@@ -7,20 +7,19 @@ import Synchronization
 
 /// Assigns queued jobs to nodes.
 struct PlacementController: LeaderController {
-    /// Changed in place, because a duty is copied for each look.
+    /// Changed in place, because a controller is copied for each pass.
     ///
-    /// A scheduler reads again what it has proposed, so a
-    /// proposal that failed misleads it in nothing.
+    /// A scheduler rereads the jobs for which it has proposed something, so a failed proposal does not mislead it.
     private final class Memory: Sendable {
         let scheduler = Mutex(Scheduler())
     }
 
     let name = "job.placement"
-    /// The leader's own node, whose jobs begin in the write that assigns them.
-    private let controller: NodeController
+    /// The leader's own node, whose jobs begin in the write that assigns them; nil only assigns.
+    private let controller: NodeController?
     private var memory: Memory?
 
-    init(controller: NodeController) { self.controller = controller }
+    init(controller: NodeController? = nil) { self.controller = controller }
 
     func isConcerned(by jobs: [JobID], in state: ClusterState) -> Bool { state.jobCount(in: .queued) > 0 }
 
@@ -35,11 +34,12 @@ struct PlacementController: LeaderController {
     }
 
     func propose(_ commands: [Command], to replica: Replica, in term: Term) async throws -> [Outcome] {
-        try await controller.proposeAndBegin(commands, in: term)
+        guard let controller else { return try await replica.propose(commands, in: term) }
+        return try await controller.proposeAndBegin(commands, in: term)
     }
 }
 
-/// Clears reserved room, by `ReservationPlan`.
+/// Frees reserved capacity, by `ReservationPlan`.
 struct ReservationController: LeaderController {
     let name = "reservation.clear"
 
