@@ -371,7 +371,7 @@ package final class ClusterNode: CallRouting, Service {
     }
 
     /// What the cluster's oldest member could not read is left out until that is upgraded.
-    private func registration(in state: ClusterState) -> NodeRegistration {
+    func registration(in state: ClusterState) -> NodeRegistration {
         // Jobs have no other node to go to from a standalone one, which tells them itself what its disk lacks.
         let isFull = !state.isStandalone && !offer.hasRoom()
         var registration = NodeRegistration(
