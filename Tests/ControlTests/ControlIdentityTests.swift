@@ -62,7 +62,6 @@ struct ControlIdentityTests {
 
     @Test func `The node that answers is not removed but told to leave`() async throws {
         try await ControlBench.with { control in
-            try await Self.register(Bench.node.rawValue, 1, on: control.bench)
             let refusal = await control.failure {
                 _ = try await $0.call(.nodeRemove, .with { $0.node = Bench.node.rawValue })
             }
