@@ -109,7 +109,7 @@ struct CopyKeeperTests {
             let (job, _) = try await Self.running("early", on: [first])
             let entry = try await Self.taken(job, on: [first])
             #expect(entry.seal?.key == 1)
-            #expect(await first.replica.state.nodes.isEmpty, "it has company already")
+            #expect(await first.replica.state.isSingleNode, "another node has joined already")
             let second = try await bench.agent("b", seeds: ["a"])
             _ = try await Self.copied(job, entry.generation, to: 2, among: [first, second])
             // The key was made for the first gossip key, so that one brings no other.
