@@ -59,6 +59,8 @@ final class SimulatedContainerHost: MigrationHost, NetworkHost {
         var waiters: [ContainerKey: [UInt64: CheckedContinuation<ContainerExit, Never>]] = [:]
         var lastWaiter: UInt64 = 0
         var arriving: [ContainerKey: [CheckedContinuation<PostCopyResult?, Never>]] = [:]
+        /// Kept for a caller that asks late, as the real host does.
+        var arrived: [ContainerKey: PostCopyResult] = [:]
         var found: [ContainerKey: [Int]] = [:]
         /// Containers that are left of a restore which did not get as far as running anything.
         var unborn: Set<ContainerKey> = []
@@ -227,21 +229,21 @@ final class SimulatedContainerHost: MigrationHost, NetworkHost {
 
     func memoryArrival(of key: ContainerKey) async -> PostCopyResult? {
         await withCheckedContinuation { continuation in
-            let isAwaited = state.withLock { state in
-                guard state.arriving[key] != nil else { return false }
+            state.withLock { state in
+                guard state.arriving[key] != nil else { return continuation.resume(returning: state.arrived[key]) }
                 state.arriving[key]?.append(continuation)
-                return true
             }
-            if !isAwaited { continuation.resume(returning: nil) }
         }
     }
 
     /// Ends the arrival of a container's memory.
     func endArrival(of key: ContainerKey, _ end: PostCopyResult.End) {
-        let waiters = state.withLock { $0.arriving.removeValue(forKey: key) ?? [] }
-        for waiter in waiters {
-            waiter.resume(returning: PostCopyResult(end: end, bytes: .gibibytes(1), duration: .seconds(2)))
+        let result = PostCopyResult(end: end, bytes: .gibibytes(1), duration: .seconds(2))
+        let waiters = state.withLock { state in
+            state.arrived[key] = result
+            return state.arriving.removeValue(forKey: key) ?? []
         }
+        for waiter in waiters { waiter.resume(returning: result) }
     }
 
     private func make(_ plan: ContainerPlan, images: String?) throws {

@@ -164,11 +164,18 @@ struct NodeControllerAdoptionTests {
     @Test func `A job that goes to another node leaves no gauges here`() async throws {
         let (bench, _) = try await beforeArrival()
         try await bench.start()
-        let id = try await bench.submit(Bench.iterative("leaves", count: 3))
+        // It waits without a node for as long as the only one that it may run on is cordoned.
+        let far = NodeID(rawValue: "far")
+        try await bench.propose(.node(.cordon(node: far, by: Bench.user, time: bench.time.now)))
+        var specification = Bench.iterative("leaves", count: 3)
+        specification.constraints.nodes = [far]
+        let id = try await bench.submit(specification)
         await bench.advance(5)
         #expect(bench.registry.render().contains(#"job="leaves""#))
-        let far = NodeID(rawValue: "far")
-        try await bench.propose(.job(.assign(job: id, node: far, reason: "It fits.", time: bench.time.now)))
+        try await bench.replica.propose([
+            .node(.undrain(node: far, by: Bench.user, time: bench.time.now)),
+            .job(.assign(job: id, node: far, reason: "It fits.", time: bench.time.now)),
+        ])
         // The controller hears of it in a task of its own.
         try await Bench.wait { await bench.controller.standing(of: id) == nil }
         await bench.advance(5)

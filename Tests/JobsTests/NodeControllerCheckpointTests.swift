@@ -451,7 +451,8 @@ struct NodeControllerCheckpointTests {
         #expect(record.lost == .seconds(5))
         #expect(
             try await bench.sentences(id, .restarted) == [
-                ExitDiagnosis(.lost, of: record).sentence + " It goes on from checkpoint 1."
+                ExitDiagnosis(.lost, of: record).sentence
+                    + " It goes on from checkpoint 1, which is on node knot. 5.0 s of CPU time is lost."
             ]
         )
         #expect(bench.registry.render().contains("godwit_restores_total 1.0\n"))
