@@ -10,11 +10,14 @@ private struct CommandSource {
     var submitted = 0
     /// Whether nodes come and go; without, an agent is alone.
     var hasNodes = false
+    /// The second half of a node's return, which is the next command.
+    var pending: Command?
 
     mutating func pick<Value>(_ values: [Value]) -> Value { values[Int(generator.next() % UInt64(values.count))] }
     mutating func below(_ bound: UInt64) -> Int { Int(generator.next() % bound) }
 
     mutating func next(_ state: ClusterState) -> Command {
+        if let command = pending.take() { return command }
         now = now + .milliseconds(Int64(generator.next() % 40_000))
         let known = state.jobs
         guard let job = known.isEmpty || below(12) == 0 ? nil : pick(known) else { return submission() }
@@ -114,16 +117,18 @@ private struct CommandSource {
             // Mostly the number it has, sometimes another.
             let member = below(5) == 0 ? UInt64(1 + below(6)) : state.node(node)?.member ?? UInt64(number)
             let (isReady, address, time) = (below(4) > 0, "10.0.0.\(below(3)):7420", now)
-            return .node(
-                .registerNode(
-                    Bench.registration(number) {
-                        $0.member = member
-                        $0.isReady = isReady
-                        $0.address = address
-                        $0.time = time
-                    }
-                )
-            )
+            var registration = Bench.registration(number) {
+                $0.member = member
+                $0.isReady = isReady
+                $0.address = address
+                $0.time = time
+            }
+            // A node that has left must join again before it can be ready.
+            if isReady, let known = state.node(node), known.state == .left, known.member == member {
+                pending = .node(.registerNode(registration))
+                registration.isReady = false
+            }
+            return .node(.registerNode(registration))
         case 3: return .node(.nodeLost(node: node, reason: "silent", time: now))
         case 4:
             let by = below(2) == 0 ? Bench.user : nil

@@ -73,7 +73,9 @@ struct GodwitClientTests {
             call.reply(WireJobSubmitReply.with { $0.id = "a1" })
         } body: { connect in
             let client = try await connect()
-            let script = JobDocument("#!/bin/sh\n#SBATCH -J fit\n#SBATCH --nodes=2\necho $WORD\n", folder: "/home/ada")
+            // The default output file has a random job number in its name, and a note names that file.
+            let text = "#!/bin/sh\n#SBATCH -J fit -o fit.out\n#SBATCH --nodes=2\necho $WORD\n"
+            let script = JobDocument(text, folder: "/home/ada")
             let ada = JobSubmitter(name: "ada", uid: 1234, gid: 99, environment: ["WORD": "from-ada"])
             var options = JobConversionOptions(image: "alpine")
             let refused = await refusal { _ = try await client.submit(script, from: ada, converting: options) }
