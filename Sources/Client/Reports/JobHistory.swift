@@ -107,8 +107,8 @@ extension WireDecision {
 
     /// Whether a reader of this job's history wants to know.
     ///
-    /// How much CPU a job gets changes all the time, and the history ends with what it came to. How its memory came after
-    /// a restore is told by decisions without a generation. A job without a deadline was promised nothing at its
+    /// How much CPU a job gets changes all the time, and the history ends with what it came to. How its memory came
+    /// after a restore is told by decisions without a generation. A job without a deadline was promised nothing at its
     /// admission.
     package func matters(to job: WireJobSummary) -> Bool {
         switch Decision.Kind(rawValue: kind) {

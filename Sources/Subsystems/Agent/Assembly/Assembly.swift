@@ -36,8 +36,8 @@ struct Assembly: Sendable {
 
     /// Makes the parts; none of their services runs yet.
     ///
-    /// An agent that is alone registers, takes over its containers here and lets users in. One among others has to find them
-    /// first.
+    /// A single agent registers, adopts its containers and accepts users here. A member of a cluster must find the
+    /// other agents first.
     init(_ base: AgentBase, _ dependencies: AgentDependencies) async throws {
         let (parts, settings) = (Parts(base, dependencies), base.settings)
         let endpoint = MigrationEndpoint(

@@ -179,6 +179,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         try remember(plan.key)
     }
 
+    /// Restores a container from checkpoint images; with `pages`, its memory is copied after it resumes.
     package func restore(
         _ plan: ContainerPlan,
         images folder: String,
@@ -224,10 +225,13 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         try remember(plan.key)
     }
 
+    /// Whether a container whose restore failed may have run all the same.
     package func mayHaveRun(_ key: ContainerKey) -> Bool { runtime.mayHaveRun(id(key)) }
 
+    /// Why this node cannot resume a container before its memory is copied; nil if it can.
     package var lazyRestoreObstacle: String? { runtime.lazyRestoreObstacle }
 
+    /// Waits until a container's post-copy has ended; nil if it has none.
     package func memoryArrival(of key: ContainerKey) async -> PostCopyResult? {
         guard let arrival = runtime.arrival(of: id(key)) else { return nil }
         let (result, duration) = await arrival.end()
