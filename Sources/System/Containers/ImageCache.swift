@@ -44,7 +44,7 @@ package actor ImageCache {
     ///   - source: where the image comes from.
     ///   - pinned: the only image that will do; nil takes what the source holds now. For restores: a tag that has moved
     ///     meanwhile must not give a checkpoint other files than those that it was dumped on.
-    ///   - confinement: the paths that may be read, and with whose rights; nil means all but Godwit's own.
+    ///   - securityContext: the paths that may be read, and with whose rights; nil means all but Godwit's own.
     ///   - access: the job's own means.
     /// - Returns: the image, unpacked.
     /// - Throws: ``ContainerError`` with what is wrong with the image and what to do; `imageMissing` too when neither

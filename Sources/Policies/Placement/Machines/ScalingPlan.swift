@@ -39,7 +39,7 @@ package struct ScalingPlan: Sendable {
     ///
     /// - Parameters:
     ///   - state: as of the last applied command; propose only as its leader.
-    ///   - sight: what the leader has heard.
+    ///   - observation: what the leader has heard.
     ///   - now: the present.
     ///   - token: draws 16 hexadecimal digits.
     /// - Returns: no command when nothing has changed.
