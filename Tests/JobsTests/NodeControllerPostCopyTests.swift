@@ -55,7 +55,8 @@ struct NodeControllerPostCopyTests {
             $0.state == .running && $0.incarnation.rawValue == 3
         }
         bench.host.endArrival(of: bench.key(id, 3), .complete)
-        #expect(record.ledger.total == .seconds(10))
+        // The new container may have run since, for part of those five seconds.
+        #expect(record.ledger.settled == .seconds(10))
         #expect(record.checkpoint(CheckpointGeneration(rawValue: 2))?.state == .damaged)
         #expect(try await bench.sentences(id, .warned).contains { $0.contains("region 7 is not what was written") })
         await bench.stop()
