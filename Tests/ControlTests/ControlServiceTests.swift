@@ -156,6 +156,8 @@ struct ControlServiceTests {
         try await ControlBench.with { control in
             // Each asks for 60 % of the node's two vCPUs.
             let more = "objective: {cpuTime: 120s, frame: 100s}\nresources: {cpus: 2}\n"
+            // Reading the history writes it; otherwise its timer could reach the gate before the first submission.
+            _ = try await control.bench.replica.decisions(of: nil, limit: 1)
             let gate = control.bench.disk.hold()
             async let first = control.failure {
                 _ = try await $0.call(.jobSubmit, .document(ControlBench.job("a", more)))
@@ -248,7 +250,8 @@ struct ControlServiceTests {
             let failure = await control.failure { _ = try await $0.call(.jobSubmit, .document(ControlBench.job())) }
             #expect(failure?.code == .conflict)
             #expect(failure?.message.contains("The name 'solver' belongs to job") == true)
-            #expect(await control.bench.controller.claims.count == 1)
+            // The refused job's room is freed by a task of its own.
+            try await Bench.wait { await control.bench.controller.claims.count == 1 }
         }
     }
 
