@@ -256,6 +256,8 @@ struct NodeControllerSamplingTests {
         let id = try await bench.running()
         await bench.quiet()
         await bench.advance(2)
+        // Writes the pending history now, so that only the exit can reach the gate.
+        _ = try await bench.decisions(of: id)
         let (gate, end) = (bench.disk.hold(), bench.time.now)
         bench.host.end(bench.key(id), .exited(code: 0))
         await gate.reached()
