@@ -18,7 +18,7 @@ package struct SchedulingOptions: Sendable, Codable, Hashable {
 
     /// The priorities of jobs and of queues.
     package static let priorities = -1000...1000
-    /// What a longest run may be.
+    /// The range of a time limit.
     package static let runs = Duration.seconds(1) ... .seconds(3650 * 86400)
 
     /// Nil is the account that has the owner's name.

@@ -49,7 +49,7 @@ enum InitProcess {
 
     /// The same arguments for a program that reads a file of the container as its standard input.
     ///
-    /// Where no init would run, it opens the file and then makes way for the program.
+    /// Where no init would run, it opens the file and then executes the program.
     static func redirecting(_ arguments: [String], from input: String) -> [String] {
         let option = "--stdin=" + input
         guard arguments.first == path else { return [path, option, "--exec"] + arguments }

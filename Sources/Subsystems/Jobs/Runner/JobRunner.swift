@@ -110,7 +110,7 @@ import Telemetry
             return
         }
         guard controller.isHere(record) else {
-            // Another node's now: what is left of it here has no right to run.
+            // The job belongs to another node now, so its container here must not run.
             if let status {
                 if status.exit == nil { end(status.key, grace: .zero) }
             } else {
