@@ -19,8 +19,9 @@ import Transport
 @Suite(.timeLimit(.minutes(5)))
 struct RightsTableTests {
     @Test func `The manual says what the methods declare`() async throws {
-        let page = URL(filePath: #filePath).appending(path: "../../../agents/rights.md").standardized
-        let head = "| method | number | subject | who may | recorded |\n|---|---|---|---|---|\n"
+        let page = URL(filePath: #filePath).appending(path: "../../../agents/docs/reference/permissions.md")
+            .standardized
+        let head = "| method | number | subject | callers | audit log |\n|---|---|---|---|---|\n"
         let parts = try String(contentsOf: page, encoding: .utf8).components(separatedBy: head)
         try #require(parts.count == 2)
         try await ClusterBench.with(["a"]) { _, agents in
@@ -46,10 +47,10 @@ struct RightsTableTests {
             case .own: "own secrets and files"
             case .output: "any job's output"
             case .caller: "the caller itself"
-            case .heldJob: "a job that the caller is given"
-            case .sealedCopy: "sealed files"
-            case .byVoters: "an order, which only voters may give"
-            case .content: "what it carries, each by its own rule"
+            case .heldJob: "a job assigned to the caller"
+            case .sealedCopy: "encrypted checkpoint files"
+            case .byVoters: "an instruction from a voter"
+            case .content: "the request that it carries"
             }
         let who =
             switch method.right {

@@ -77,7 +77,8 @@ struct LeastRights: Scenario {
 
     /// The methods of the manual with who may call each.
     private func table() throws -> [(method: WireMethod, who: Substring)] {
-        let rows = try FileSystem.readText("agents/rights.md").split(separator: "\n").compactMap { line in
+        let rows = try FileSystem.readText("agents/docs/reference/permissions.md").split(separator: "\n").compactMap {
+            line in
             let cells = line.split(separator: " | ")
             return cells.count < 4 ? nil : Int(cells[1]).flatMap(WireMethod.init).map { ($0, cells[3]) }
         }
