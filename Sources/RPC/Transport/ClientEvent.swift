@@ -1,0 +1,37 @@
+import ClusterModel
+import RPCMessages
+import NIO
+import SwiftProtobuf
+import TLS
+import WireFormat
+
+/// What becomes of a call's answer.
+enum ClientReceiver: Sendable {
+    /// Exactly one message.
+    case unary(@Sendable (Result<ByteBuffer, RPCFailure>) -> Void)
+    case stream(RPCStreamStorage)
+
+    /// Nil unless the call streams both ways.
+    var outbox: Outbox? { if case .stream(let storage) = self { storage.outbox } else { nil } }
+}
+
+/// What tasks tell a client connection.
+enum ClientEvent: Sendable {
+    case call(stream: UInt32, method: UInt16, ByteBuffer, timeoutMilliseconds: UInt32, ClientReceiver)
+    case cancel(stream: UInt32)
+    case credit(stream: UInt32, bytes: Int)
+    /// A further message, for which credit was taken already.
+    case send(stream: UInt32, ByteBuffer)
+    case finish(stream: UInt32)
+    case close
+}
+
+/// What both sides said when a connection was made.
+struct ClientGreeting: Sendable {
+    let peer: PeerIdentity
+    let certificate: CertificateSummary?
+    let version: ProtocolVersion
+    let software: String
+    let revocationsDigest: UInt64
+    let frameLimit: Int
+}

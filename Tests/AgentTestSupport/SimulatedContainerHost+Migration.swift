@@ -1,0 +1,77 @@
+import Checkpointing
+import JobModel
+import ClusterState
+import struct Containers.ContainerAlarm
+import struct Containers.HeldFrames
+import struct Containers.PreparedImage
+import ImageStore
+import LinuxSystem
+import ResourceSamples
+import Synchronization
+
+@testable import Copies
+@testable import Jobs
+
+// Simulated containers have no network, and no memory that could follow them.
+extension SimulatedContainerHost {
+    func image(for plan: ContainerPlan) async throws -> PreparedImage? { nil }
+    func supplies(for plan: ContainerPlan) async throws -> JobSupplies { ([], plan.specification.environment) }
+
+    func handOverNetwork(_ key: ContainerKey) async throws -> HeldFrames { HeldFrames() }
+    func cutNetwork(_ key: ContainerKey) async throws {}
+    func inject(_ held: HeldFrames, into key: ContainerKey) async throws {}
+    func announce(_ key: ContainerKey) async throws {}
+    func unlockNetwork(_ key: ContainerKey) async throws {}
+
+    /// It never does.
+    func mayHaveRun(_ key: ContainerKey) -> Bool { false }
+
+    /// As for a checkpoint.
+    func prepareMigration(
+        _ key: ContainerKey,
+        specification: JobSpecification,
+        isLazy: Bool
+    ) async throws -> CheckpointFolders {
+        try await prepareCheckpoint(key, specification: specification)
+    }
+
+    /// Only where containers can run before their memory is there.
+    func dumpLazily(
+        _ key: ContainerKey,
+        into folders: CheckpointFolders,
+        specification: JobSpecification,
+        whenReady: @escaping DumpPause
+    ) async throws -> any HeldMemory {
+        throw RestoreProblem.unavailable(reason: lazyRestoreObstacle ?? "it dumps all memory")
+    }
+
+    /// All of it is there.
+    func lacksMemory(_ folders: CheckpointFolders) -> Bool { false }
+
+    /// Containers in memory have no agent that comes after.
+    func markHeld(_ folders: CheckpointFolders, move: UInt64) throws {}
+
+    /// No archive.
+    func hasLayer(_ folders: CheckpointFolders) -> Bool { false }
+
+    /// None is known.
+    func dumpedMemory(in images: String) throws -> DumpedMemory {
+        throw RestoreProblem.unavailable(reason: "it dumps all memory")
+    }
+
+    /// Everything is here.
+    func storeOutput(
+        of key: ContainerKey,
+        for job: JobRecord,
+        under securityContext: SecurityContext?
+    ) async -> OutputReport {
+        OutputReport()
+    }
+
+    func prepareArrival(
+        _ specification: JobSpecification,
+        of job: JobID,
+        _ facts: MigrationFacts,
+        under securityContext: SecurityContext?
+    ) async throws {}
+}
