@@ -17,6 +17,7 @@ struct JobHookTests {
         let name: String
         let journal: Journal
         var fails = false
+        var gate: Gate?
 
         func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in runner: JobRunner) async throws {
             journal.lines.append("prestart \(name)")
@@ -26,6 +27,7 @@ struct JobHookTests {
 
         func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in runner: JobRunner) async {
             journal.lines.append("running \(name)")
+            try? await gate?.pass()
         }
 
         func exited(
@@ -54,6 +56,19 @@ struct JobHookTests {
             ]
         )
         #expect(try await bench.sentences(id, .transferred) == ["a", "b"])
+        await bench.stop()
+    }
+
+    @Test func `A program that ends before its start is reported has a start time`() async throws {
+        let (bench, journal, gate) = (Bench(), Journal(), Gate())
+        try await bench.start(hooks: [Hook(name: "a", journal: journal, gate: gate)])
+        let id = try await bench.submit()
+        try await Bench.wait { await journal.lines.contains("running a") }
+        bench.host.end(bench.key(id), .exited(code: 0))
+        try await Bench.wait { await bench.controller.runners[id]?.startReport.waitingCount == 1 }
+        gate.open()
+        let record = try await bench.until(id, "it completed") { $0.state == .completed }
+        #expect(record.firstStarted != nil)
         await bench.stop()
     }
 

@@ -104,7 +104,8 @@ struct QueueOrder: Scenario {
         var last = 0.0
         for name in ["urgent", "wide", "long"] {
             let ended = try await job(name, is: "completed")
-            try expect(ended.startedUnixSeconds >= last, "\(name) started before its turn on \(agent.name)")
+            let start = ended.startedUnixSeconds
+            try expect(start > last, "\(name) started at \(start) on \(agent.name), not after \(last)")
             last = ended.endedUnixSeconds
         }
     }

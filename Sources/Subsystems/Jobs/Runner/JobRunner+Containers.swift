@@ -101,12 +101,14 @@ extension JobRunner {
     /// Whether a restored one has got its limits is seen when they are written once more.
     func running(_ plan: ContainerPlan, of record: JobRecord, isRestored: Bool = false) async {
         let (cpuLimit, memoryLimit) = isRestored ? (nil, nil) : (plan.cpuLimit, plan.memoryLimit)
-        watch(plan.key, allocation: plan.allocation, cpuLimit: cpuLimit, memoryLimit: memoryLimit)
-        let moment = now()
-        // Before a leader is asked: there may be none.
-        for hook in controller.hooks { await hook.running(plan.key, of: record, since: moment, in: self) }
-        let outcome = await report([.job(.started(job: job, incarnation: plan.key.incarnation, time: moment))])
-        if let refusal = outcome.last?.refusal {
+        let outcomes = try? await startReport.run {
+            watch(plan.key, allocation: plan.allocation, cpuLimit: cpuLimit, memoryLimit: memoryLimit)
+            let moment = now()
+            // Before a leader is asked: there may be none.
+            for hook in controller.hooks { await hook.running(plan.key, of: record, since: moment, in: self) }
+            return await report([.job(.started(job: job, incarnation: plan.key.incarnation, time: moment))])
+        }
+        if let refusal = outcomes?.last?.refusal {
             // Somebody else's word is newer; this container has no right to run.
             logger.warning("job.start.stale", metadata: ["job": "\(plan.key)", "reason": "\(refusal)"])
             try? await host.stop(plan.key, grace: .zero)
@@ -151,6 +153,8 @@ extension JobRunner {
             runtimeStatus?.consumed = settled + last.cpuTime
         }
         recordSample(at: moment)
+        // A short program can end before its start is reported. The job would then have no start time.
+        try? await startReport.run {}
         var commands: [Command] = []
         for hook in controller.hooks {
             commands += await hook.exited(key, with: cause, lastSample: last, in: self)

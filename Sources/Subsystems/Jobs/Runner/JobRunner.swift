@@ -35,6 +35,8 @@ import Telemetry
 
     let job: JobID
     let controller: NodeController
+    /// Held while the start of a container is reported.
+    let startReport = AsyncMutex()
 
     var container: ContainerStatus?
     var operation: Operation?
