@@ -38,7 +38,7 @@ struct AccessTests {
         }
         try await ClusterBench.with(["north"], store: used) { _, agents in
             let open = try await agents[0].ask(.status, .init())
-            #expect(open.problems.isEmpty && open.warnings.first?.contains("`godwit access close`.") == true)
+            #expect(open.problems.isEmpty && open.warnings.first?.contains("`godwit access enforce`.") == true)
             let job = WireJobSubmitRequest.with {
                 $0.document.content = .init("{name: a, image: {rootfs: /r}, command: [a]}".utf8)
             }

@@ -43,7 +43,7 @@ struct SignedActsTests {
             right: .admin
         )
         let rows = [
-            (ofWorker, "godwit access open unsigned-acts"), (try signed(by: bo), "signed by user bo"),
+            (ofWorker, "godwit access relax signed-requests"), (try signed(by: bo), "signed by user bo"),
             (try signed(.nodeUndrain), "does not fit"), (changed, "does not fit"),
             (try signed(by: foreign), "does not fit"),
             (try signed(at: PeersBench.now - .seconds(301)), "Set the clock"),

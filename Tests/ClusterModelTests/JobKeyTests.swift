@@ -25,7 +25,7 @@ struct JobKeyTests {
             "onPartition": "continue",
             "notify": ["url": "https://example.org/hunter2", "mail": "ada@example.org", "on": "failure"],
         ],
-        ["name": "a", "image": ["ociArchive": "/i.tar"], "objective": ["cpuTime": "10s", "frame": "1m"]],
+        ["name": "a", "image": ["ociArchive": "/i.tar"], "objective": ["cpuTime": "10s", "deadline": "1m"]],
         ["name": "a", "image": ["rootfs": "/i"]], ["name": "a", "image": ["rootfsArchive": "/i.tar"]],
         ["name": "a", "image": ["registry": "alpine:3.20"]], SchedulingOptionsTests.whole, ContainerSetupTests.whole,
         JobFilesTests.whole,
@@ -52,7 +52,20 @@ struct JobKeyTests {
         }
     }
 
-    /// With the test above: a key that changes the job is written, or the job would not come back.
+    @Test func formerKeysAreAcceptedAndStayInWhatEarlierReleasesRead() throws {
+        let plain: Sketch = ["name": "a", "image": "/i"]
+        let limit: Sketch = ["time": "1h", "signal": "USR1"]
+        let current = plain.with("timeLimit", limit).with("objective", ["cpuTime": "10s", "deadline": "1m"])
+        let job = try #require(parse(current))
+        #expect(parse(plain.with("longestRun", limit).with("objective", ["cpuTime": "10s", "frame": "1m"])) == job)
+        #expect(parse(current.with("longestRun", limit)) == nil)
+        for key in ["longestRun", "frame"] {
+            #expect(job.document.jsonText.contains(key) && !job.editableDocument.jsonText.contains(key))
+        }
+        #expect(try JobSpecificationParser.parse(job.editableDocument, folder: "/", now: .epoch) == job)
+    }
+
+    /// With the first test: a key that changes the job is written, or the job would not come back.
     @Test func everyKeyChangesTheJob() {
         // The objective implies the only kind that is allowed.
         for key in JobKey.all where key.path != "kind" {

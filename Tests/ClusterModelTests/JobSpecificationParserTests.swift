@@ -187,7 +187,11 @@ struct JobSpecificationParserTests {
             at: "resources.name",
             "'name' belongs at the top level, not under 'resources'; move it there"
         )
-        expectProblem(minimal.with("checkpoint", ["frame": "1h"]), at: "checkpoint.frame", "belongs under 'objective'")
+        expectProblem(
+            minimal.with("checkpoint", ["deadline": "1h"]),
+            at: "checkpoint.deadline",
+            "belongs under 'objective'"
+        )
         expectProblem(minimal.with("readOnly", true), at: "readOnly", "belongs to an entry of 'mounts'; move it there")
     }
 
@@ -432,10 +436,14 @@ struct JobObjectiveTests {
     }
 
     @Test func halvesAndMixturesAreRefused() {
-        expectProblem(objective([:]), at: "objective", "write cpuTime and frame")
-        expectProblem(objective(["cpuTime": 1]), at: "objective.frame", "add deadline, or frame: 10s")
-        expectProblem(objective(["cpuTime": "20h"]), at: "objective.frame", "frame: ")
-        expectProblem(objective(["cpuTime": 1, "frame": 9, "deadline": 9]), at: "objective.frame", "keep one of them")
+        expectProblem(objective([:]), at: "objective", "write cpuTime and deadline")
+        expectProblem(objective(["cpuTime": 1]), at: "objective.deadline", "add deadline: 10s")
+        expectProblem(objective(["cpuTime": "20h"]), at: "objective.deadline", "add deadline: 20h")
+        expectProblem(
+            objective(["cpuTime": 1, "frame": 9, "deadline": 9]),
+            at: "objective.deadline",
+            "'frame' is another name"
+        )
         expectProblem(objective(["cpuTime": 1, "iterations": 9]), at: "objective", "two kinds of objective")
         expectProblem(
             objective(["cpuTime": 1, "frame": 9, "iterationTime": 1]),

@@ -5,7 +5,7 @@ import Testing
 struct SchedulingOptionsTests {
     static let whole: Sketch = [
         "name": "a", "image": "/i", "account": "lab", "queue": "fast", "reservation": "demo", "priority": -5,
-        "longestRun": ["time": "2h", "signal": "sigusr1", "grace": "1m"],
+        "timeLimit": ["time": "2h", "signal": "sigusr1", "grace": "1m"],
         "resources": ["gpus": ["count": 2, "model": "A100", "memory": "40GiB"]],
     ]
 
@@ -20,7 +20,7 @@ struct SchedulingOptionsTests {
             (["time": "20s", "signal": "USR2"], .init(signal: 12, grace: .seconds(10))),
         ]
         for (run, warning) in runs {
-            let job = try parse(Self.whole.with("longestRun", run).node)
+            let job = try parse(Self.whole.with("timeLimit", run).node)
             #expect(job.terms.warning == warning && job.terms.longestRun == .seconds(20) && job.terms.priority == -5)
             #expect(job.resources.gpuKind == GPUKind(model: "A100", memory: .gibibytes(40)))
             #expect(try parse(job.document) == job)
@@ -29,9 +29,9 @@ struct SchedulingOptionsTests {
 
     @Test func mistakesAreTold() {
         let cases: [(String, Sketch, String)] = [
-            ("longestRun", ["grace": "1s"], "add time: 2h"), ("longestRun", ["time": 5, "grace": 5], "less than 5s"),
-            ("longestRun", ["time": 5, "signal": "KILL"], "one of HUP"), ("priority", 1001, "not between"),
-            ("queue", "Fast", "cannot be a name"), ("time", "2h", "did you mean 'longestRun'"),
+            ("timeLimit", ["grace": "1s"], "add time: 2h"), ("timeLimit", ["time": 5, "grace": 5], "less than 5s"),
+            ("timeLimit", ["time": 5, "signal": "KILL"], "one of HUP"), ("priority", 1001, "not between"),
+            ("queue", "Fast", "cannot be a name"), ("time", "2h", "did you mean 'timeLimit'"),
             ("resources", ["gpus": ["model": "-"]], "godwit node show"),
         ]
         for (key, value, words) in cases {

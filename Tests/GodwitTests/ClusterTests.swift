@@ -317,7 +317,7 @@ struct ClusterTests {
         let file = "\(folder.path)/alice.pem"
         _ = await execute(["ca", "init", "--cluster", "lab"] + place)
         _ = await execute(
-            ["ca", "issue", "--user", "alice", "--right", "submit", "--lifetime", "2d", "--out", file] + place
+            ["ca", "issue", "--user", "alice", "--role", "submit", "--lifetime", "2d", "--out", file] + place
         )
         let before = try folder.read("alice.pem")
         func shown(_ file: String) async -> Substring? {

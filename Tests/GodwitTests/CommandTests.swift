@@ -401,7 +401,7 @@ struct CommandTests {
             "issue",
             "--user",
             "me",
-            "--right",
+            "--role",
             "admin",
             "--out",
             file,
@@ -415,7 +415,7 @@ struct CommandTests {
         let place = ["--folder", folder.path]
         #expect(await execute(["ca", "init", "--cluster", "lab"] + place).status == .success)
         let file = "\(folder.path)/alice.pem"
-        let issued = await execute(["ca", "issue", "--user", "alice", "--right", "submit", "--out", file] + place)
+        let issued = await execute(["ca", "issue", "--user", "alice", "--role", "submit", "--out", file] + place)
         #expect(issued.status == .success && issued.diagnostics.isEmpty)
         let shown = await execute(["ca", "show", file, "-o", "json"])
         let first = try #require(shown.output.split(separator: "\n").first)

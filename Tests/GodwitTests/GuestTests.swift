@@ -12,9 +12,9 @@ struct GuestTests {
         }
         let agent = ScriptedAgent().answer(reply)
         for wrong in ["--until=soon", "--endpoint=gw:7421", "--out=\(NSTemporaryDirectory())"] {
-            _ = await execute("site", "guest", "add", "ada", wrong, agent: agent)
+            _ = await execute("site", "vpn", "add", "ada", wrong, agent: agent)
         }
-        let lines = await execute("site", "guest", "add", "ada", agent: agent).output.split(separator: "\n")
+        let lines = await execute("site", "vpn", "add", "ada", agent: agent).output.split(separator: "\n")
         let key = try #require(
             lines.compactMap { Data(base64Encoded: String($0.dropFirst("PrivateKey = ".count))) }.first {
                 $0.count == 32
@@ -27,7 +27,7 @@ struct GuestTests {
 
     @Test func `An agent cannot add lines to the configuration`() async {
         let agent = ScriptedAgent().answer(WireGuestAddReply.with { $0.networks = ["10.0.0.0/8\nPostUp = true"] })
-        let result = await execute("site", "guest", "add", "ada", agent: agent)
+        let result = await execute("site", "vpn", "add", "ada", agent: agent)
         #expect(result.output.isEmpty && result.diagnostics.contains("more than addresses"))
     }
 
@@ -35,7 +35,7 @@ struct GuestTests {
         let reply = WireGuestAddReply.with {
             ($0.endpoint, $0.networks) = ("[fd01::1]:7421", ["10.208.0.0/12", "fd01::/64"])
         }
-        let output = await execute("site", "guest", "add", "ada", agent: ScriptedAgent().answer(reply)).output
+        let output = await execute("site", "vpn", "add", "ada", agent: ScriptedAgent().answer(reply)).output
         #expect(output.split(separator: "\n").contains("AllowedIPs = 10.208.0.0/12"))
     }
 }

@@ -150,7 +150,7 @@ struct RemedyTests {
     /// Whether the agent's configuration or a job document has the key.
     private static func isKey(_ path: String) -> Bool {
         if ConfigurationField.all.contains(where: { $0.path == path }) { return true }
-        return jobKeys.contains { $0 == path || $0.hasPrefix(path + ".") }
+        return jobKeys.contains { [$0, JobKey.compatibleName(of: $0)].contains(path) || $0.hasPrefix(path + ".") }
     }
 
     private static let jobKeys = JobKey.all.map { $0.path.replacing("[]", with: "") }

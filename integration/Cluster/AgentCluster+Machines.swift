@@ -12,7 +12,7 @@ extension AgentCluster {
         authority folder: String,
         providers: [String: String]
     ) async throws -> [String] {
-        let made = try await run.godwit("ca delegate --folder \(folder) --out \(run.folder)/issuer")
+        let made = try await run.godwit("ca intermediate --folder \(folder) --out \(run.folder)/issuer")
         try expect(made.status == 0, "no issuer was made: \(made.text)")
         try FileSystem.createFolder(run.folder + "/providers")
         for (name, text) in providers { try FileSystem.replace("\(run.folder)/providers/\(name).yaml", with: text) }

@@ -18,14 +18,14 @@ struct SubmitIsNotRoot: Scenario {
         for folder in [run.folder, data] { _ = unsafe chmod(folder, 0o755) }
 
         let reader = try endpoint.job("reader", "/ends, open, /given/closed", mounting: data)
-        try await endpoint.refuse("job plan \(reader)", saying: "godwit access accounts set bob")
-        try await endpoint.refuse("access accounts set bob 1000:1000", saying: "admin")
+        try await endpoint.refuse("job plan \(reader)", saying: "godwit access unix-users set bob")
+        try await endpoint.refuse("access unix-users set bob 1000:1000", saying: "admin")
         try await endpoint.cluster.refused(
-            "access accounts set bob 0:0",
+            "access unix-users set bob 0:0",
             asking: endpoint.agent,
             because: "--allow-root"
         )
-        try await endpoint.administer("access accounts set bob 1000:1000")
+        try await endpoint.administer("access unix-users set bob 1000:1000")
         for remedy in [
             "access paths add \(data) --user bob --writable", "access paths add \(endpoint.root) --user bob",
         ] {
@@ -41,21 +41,21 @@ struct SubmitIsNotRoot: Scenario {
         try await endpoint.wait(for: "job show key", saying: "open to no job")
         try await move(endpoint, mounting: data)
 
-        try await endpoint.administer("access open paths")
+        try await endpoint.administer("access relax paths")
         try await endpoint.cluster.expectStatus(
             "healthy",
             "n1: trusted like the authority",
-            "godwit access close",
+            "godwit access enforce",
             asking: endpoint.agent
         )
-        try await endpoint.administer("access close")
+        try await endpoint.administer("access enforce")
         try await endpoint.administer("access voters n2")
         try await endpoint.wait(for: "status", saying: "learns n2: trusted like the authority")
     }
 
     /// As the account 0, since CRIU needs CAP_SYS_RESOURCE for any other.
     private func move(_ endpoint: Endpoint, mounting data: String) async throws {
-        try await endpoint.administer("access accounts set bob 0:0 --allow-root")
+        try await endpoint.administer("access unix-users set bob 0:0 --allow-root")
         try await endpoint.submit(endpoint.job("mover", #"/counter, "1000", "0", "48""#, mounting: data))
         try await endpoint.wait(for: "job logs mover", saying: "count 2")
         try await endpoint.administer("job migrate mover")

@@ -21,7 +21,7 @@ struct ClusterLife: Scenario {
         try central.save(to: run.folder + "/ca")
         try western.save(to: run.folder + "/ca-west")
         let issuer = run.folder + "/issuer"
-        let delegated = try await run.godwit("ca delegate --folder \(run.folder)/ca --out \(issuer)")
+        let delegated = try await run.godwit("ca intermediate --folder \(run.folder)/ca --out \(issuer)")
         try expect(delegated.status == 0, "no issuer was made: \(delegated.text)")
         var agents: [AgentProcess] = []
         for number in 1...6 {

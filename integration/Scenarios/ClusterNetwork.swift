@@ -35,7 +35,7 @@ struct NetworkOfASite: NetworkScenario {
             "network set north --lan 10.1.0.0/24 --lan fd01::/64 --gateway-address 10.1.0.9 --gateway-address fd01::9",
             asking: worker
         )
-        try await cluster.done("site rule add --from site:north --to containers", asking: worker)
+        try await cluster.done("site firewall add --from site:north --to containers", asking: worker)
         try await endpoint.run("ip route add 10.208.0.0/12 via 10.1.0.9; ip route add fd67::/16 via fd01::9")
         for address in [server.address, server.address6] {
             try await sites.expectWay(from: endpoint, to: address, bytes: 9000)

@@ -31,7 +31,7 @@ struct Forwarding: SitesScenario {
         )
         try await sites.start()
         // Not every machine can move a job that is not root.
-        for line in ["access paths add \(root)", "access accounts set ada 0:0 --allow-root"] {
+        for line in ["access paths add \(root)", "access unix-users set ada 0:0 --allow-root"] {
             try await sites.cluster.done(line, asking: sites["north1"])
         }
 

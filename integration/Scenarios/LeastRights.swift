@@ -50,7 +50,7 @@ struct LeastRights: Scenario {
         for line in ["node cordon n1", "ca revoke user/tester", "job cancel theirs", "job logs theirs"] {
             let answer = try await cluster.godwitInTime(line, asking: worker, identity: key)
             try expect(
-                answer.status != 0 && answer.text.contains("godwit ca issue --right"),
+                answer.status != 0 && answer.text.contains("godwit ca issue --role"),
                 "`godwit \(line)` with a worker's key: \(answer.text)"
             )
         }
@@ -58,7 +58,7 @@ struct LeastRights: Scenario {
         // The remedy, as the refusals give it.
         let (authority, ada) = (run.folder + "/ca", run.folder + "/ada.pem")
         try leader.authority.save(to: authority)
-        _ = try await run.godwit("ca issue --right admin --user ada --folder \(authority) --out \(ada)")
+        _ = try await run.godwit("ca issue --role admin --user ada --folder \(authority) --out \(ada)")
         let cordon = try await cluster.godwitInTime("node cordon n1", asking: worker, identity: ada)
         try expect(cordon.status == 0, "ada cannot cordon: \(cordon.text)")
         try await cluster.done("node leave n2", asking: worker)
@@ -96,7 +96,7 @@ struct LeastRights: Scenario {
             guard let refusal else { continue }
             let remedies = ["nodes": "certificate of a node", "newcomers": "new machines do"]
             try expect(
-                refusal.contains(remedies[String(who)] ?? "godwit ca issue --right"),
+                refusal.contains(remedies[String(who)] ?? "godwit ca issue --role"),
                 "\(method) for \(caller) gives no remedy: \(refusal)"
             )
             count += 1

@@ -16,7 +16,7 @@ struct RulesNamesGuests: NetworkScenario {
         try await say("network set south --lan 10.2.0.0/24 --gateway-address 10.2.0.200", sites)
         let (web, endpoint) = (try await sites.container("web", on: "north3"), sites.machine("south4"))
         // For another user's job of that name: it opens nothing.
-        try await say("site rule add --from job:other/web --to 10.1.0.4", sites)
+        try await say("site firewall add --from job:other/web --to 10.1.0.4", sites)
         try await endpoint.run("ip route add 10.208.0.0/12 via 10.2.0.200")
         for machine in ["south2", "south4", "north4", "laptop"] { try await sites.machine(machine).serve() }
         try await defaults(web, endpoint, sites)
@@ -43,9 +43,9 @@ struct RulesNamesGuests: NetworkScenario {
         try await sites.machine("laptop").run("ip route add 10.1.0.3 via 198.18.0.1")
         try await sites.expectWay(from: web, to: "198.18.0.100")
         try await expectClosed((endpoint, web.address, 7000), (web, endpoint.address, 7000), (web, "10.1.0.4", 7000))
-        try await say("site rule add --from job:web --to 10.1.0.4", sites)
+        try await say("site firewall add --from job:web --to 10.1.0.4", sites)
         try await sites.expectWay(from: web, to: "10.1.0.4")
-        try await say("site rule add --from containers --to job:web --port 7001 --deny", sites)
+        try await say("site firewall add --from containers --to job:web --port 7001 --deny", sites)
         try await awaitClosed(plain, web.address6, port: 7001)
         try await sites.expectWay(from: plain, to: web.address6)
         try await expectOwnAddressOnly(web, sites)
@@ -68,7 +68,7 @@ struct RulesNamesGuests: NetworkScenario {
     private func guests(_ web: Host, _ endpoint: Host, _ sites: ThreeSites) async throws {
         let (laptop, file) = (sites.machine("laptop"), "\(sites.run.folder)/ada\(getpid()).conf")
         let said = try await say(
-            "site guest add ada --gateway north2 --endpoint 198.19.1.2:7421 --qr --out \(file)",
+            "site vpn add ada --gateway north2 --endpoint 198.19.1.2:7421 --qr --out \(file)",
             sites
         )
         try expect(said.contains("█") && !said.contains("PrivateKey"), "the command said: \(said)")
@@ -80,28 +80,28 @@ struct RulesNamesGuests: NetworkScenario {
         try await laptop.run("until ping -c1 -W1 10.208.0.1 >/dev/null; do sleep 0.1; done")
         try await expectClosed((laptop, web.address, 7000), (laptop, gateway, 7000))
         for site in ["north", "south"] {
-            try await say("site rule add --from guest:ada --to site:\(site) --port 7000", sites)
+            try await say("site firewall add --from vpn:ada --to site:\(site) --port 7000", sites)
         }
         for address in [web.address, web.address6, gateway, endpoint.address] {
             try await sites.expectWay(from: laptop, to: address, bytes: 20_000)
         }
-        let line = "site guest add bob --gateway north2 --until 5s"
+        let line = "site vpn add bob --gateway north2 --until 5s"
         let brief = try await sites.cluster.godwitInTime(line, asking: sites["north1"])
         try expectInTime(!brief.text.contains("That date is over"), "`godwit \(line)`: \(brief.text)")
         try expect(brief.status == 0, "`godwit \(line)`: \(brief.text)")
-        try await say("site guest remove ada", sites)
+        try await say("site vpn remove ada", sites)
         try await awaitClosed(laptop, "10.208.0.1", port: nil)
         try await laptop.run("\(quick) down \(file)")
         sites.chapter("a guest reached what it was allowed, until it was removed")
     }
 
     private func rules(_ web: Host, _ endpoint: Host, _ sites: ThreeSites) async throws {
-        try await say("site rule add --from 10.2.0.4 --to names", sites)
+        try await say("site firewall add --from 10.2.0.4 --to names", sites)
         try await expect(
             ask("web", from: endpoint).contains(web.address),
             "the site's resolver is told another address"
         )
-        try await say("site rule add --from 10.2.0.0/24 --to job:web --port 7000 --port 7000/udp", sites)
+        try await say("site firewall add --from 10.2.0.0/24 --to job:web --port 7000 --port 7000/udp", sites)
         try await sites.expectWay(from: endpoint, to: web.address, by: "udp", bytes: 4000)
         try await expectClosed((endpoint, web.address, 7001), (web, endpoint.address, 7000))
         let stream = try await endpoint.stream(to: web.address)
@@ -116,13 +116,13 @@ struct RulesNamesGuests: NetworkScenario {
             try await sites.machine(gateway).run("nft flush chain inet godwit-rules judge")
         }
         try await expectClosed((endpoint, web.address, 7001))
-        try await sites.expectAnswer("site guest list", at: "north1", has: "no guests")
+        try await sites.expectAnswer("site vpn list", at: "north1", has: "no guests")
         try await sites.expectAnswer(
-            "site rule list",
+            "site firewall list",
             at: "north1",
             has: "7 allow 10.2.0.0/24 job:tester/web 7000/tcp, 7000/udp"
         )
-        try await say("site rule remove 7", sites)
+        try await say("site firewall remove 7", sites)
         try await awaitClosed(endpoint, web.address, port: 7000)
         sites.chapter("a connection that a rule allows outlived both gateways in turn")
     }

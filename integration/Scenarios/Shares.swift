@@ -38,7 +38,7 @@ struct Shares: Scenario {
         }
 
         try await done(
-            "account set lab --add-member tester --jobs 1 --longest-run 1h",
+            "account set lab --add-member tester --jobs 1 --time-limit 1h",
             "queue set fast --label disk=ssd --default"
         )
         let common = "image: {rootfs: \(try await run.makeRoot())}, resources: {cpus: 0.1}, labels: {project: x}"
@@ -73,7 +73,7 @@ struct Shares: Scenario {
         try await done("node label \(second.name) disk=ssd", "job migrate long --to \(second.name)", "job pause long")
         let moved = try await job("long", is: "running", halt: "paused")
         try expect(moved.runSeconds > paused.runSeconds, "after the move: \(moved)")
-        try await done("job update long --longest-run \(moved.runSeconds + 6)s", "job release next", "job resume long")
+        try await done("job update long --time-limit \(moved.runSeconds + 6)s", "job release next", "job resume long")
         try await run.eventually("the thaw") {
             let hasProcesses = try !second.processes(of: moved.id).isEmpty
             try expectInTime(hasProcesses, "its time was over before its agent could be killed")

@@ -104,7 +104,7 @@ struct TrustAtStart: Scenario {
             let heard = try FileSystem.readText(cluster.run.folder + "/administrator.pem.revoked")
             return heard.contains("n2 serial") ? true : nil
         }
-        try await cluster.refused("status", asking: revoked, because: "was revoked", "--disbelieve n2")
+        try await cluster.refused("status", asking: revoked, because: "was revoked", "--distrust n2")
         try await cluster.done("job list --agent 127.0.0.1:\(revoked.port)", asking: honest)
         _ = try await cluster.run.eventually("another user's learning of it, in passing") {
             _ = try await cluster.godwit("job list", asking: honest, identity: bob)
@@ -113,7 +113,7 @@ struct TrustAtStart: Scenario {
         let answer = try await cluster.godwitInTime("job list", asking: revoked, identity: bob)
         try expect(answer.status == 6, "a user who had heard of it still asked n4: \(answer.text)")
         // The agent knows of its own revocation, and would say so.
-        try await cluster.done("ca revocations --disbelieve n2 --disbelieve n4", asking: honest)
+        try await cluster.done("ca revocations --distrust n2 --distrust n4", asking: honest)
         try await cluster.done("job list", asking: revoked)
         _ = try await cluster.run.eventually("a new key of the gossip", every: .milliseconds(200)) {
             try await honest.ask { try await $0.call(.keyringList) }.keys.contains { $0.id > 1 } ? true : nil

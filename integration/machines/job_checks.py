@@ -58,8 +58,8 @@ def unix_user(setting: Setting) -> None:
     """A job that runs as a Unix user starts, is checkpointed and is restored."""
     node = setting.cluster()
     node.run(
-        f"godwit access accounts set ada 1000:1000; godwit access paths add {ROOTFS}; "
-        "rm -f ada.pem; godwit ca issue --user ada --right submit --out ada.pem"
+        f"godwit access unix-users set ada 1000:1000; godwit access paths add {ROOTFS}; "
+        "rm -f ada.pem; godwit ca issue --user ada --role submit --out ada.pem"
     )
     job = setting.submit("ada", options="--identity ada.pem")
 

@@ -40,7 +40,7 @@ class Node(Machine):
             self.run(
                 "godwit ca init --cluster home; "
                 'godwit ca issue --node "$(hostname -s)" --site here --out /etc/godwit/node.pem; '
-                'godwit ca issue --user "$(id -un)" --right admin --out ~/.config/godwit/identity.pem'
+                'godwit ca issue --user "$(id -un)" --role admin --out ~/.config/godwit/identity.pem'
             )
         self.start_agent()
 

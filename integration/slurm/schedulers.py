@@ -154,8 +154,8 @@ class Godwit(Scheduler):
         self.administer(f"ca init --cluster test --folder {folder}/ca")
         for name, holder in [
             ("node", "--node node --site here"),
-            ("admin", "--user admin --right admin"),
-            ("user", f"--user {USER} --right submit"),
+            ("admin", "--user admin --role admin"),
+            ("user", f"--user {USER} --role submit"),
         ]:
             self.administer(f"ca issue --folder {folder}/ca {holder} --out {folder}/{name}.pem")
         os.chown(folder / "user.pem", UID, UID)
@@ -170,9 +170,9 @@ class Godwit(Scheduler):
         (folder / "agent.yaml").write_text(json.dumps(configuration))
         self.start("godwitd", programs / "godwitd", "run", "--config", folder / "agent.yaml")
         wait_for(lambda: self.ask(self.godwit, "job", "list", "-o", "json"), "the agent", pause=0.5, seconds=60)
-        self.administer(f"access accounts set {USER} {UID}:{UID}")
+        self.administer(f"access unix-users set {USER} {UID}:{UID}")
         self.administer(f"access paths add {folder}/cases --writable")
-        self.administer("access close paths")
+        self.administer("access enforce paths")
         self.administer("access scripts --on-nodes")
 
     def administer(self, words: str) -> None:

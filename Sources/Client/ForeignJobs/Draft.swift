@@ -43,7 +43,7 @@ final class Draft {
     private static let order = JobKey.topLevelNames(
         startingWith: """
             name image pull registryLogin user workingDirectory hostname capabilities mounts files secrets resources \
-            ulimits longestRun stop logFile retries checkpoint array schedule notify constraints labels env \
+            ulimits timeLimit stop logFile retries checkpoint array schedule notify constraints labels env \
             expandCommand command arguments
             """
     )

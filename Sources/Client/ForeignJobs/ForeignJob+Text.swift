@@ -1,15 +1,18 @@
+import JobFile
 import JobModel
 
 // The job as a file: what `convert` prints is also what is submitted.
 extension ForeignJob {
     /// The job as YAML, with the remarks above it and a reason beside each line that has one.
     ///
-    /// It holds no control characters but tabs and ends of lines. `keys` are the paths of keys to leave out.
-    package func text(named name: String, without keys: Set<String> = []) -> String {
+    /// It holds no control characters but tabs and ends of lines. `keys` are the paths of keys to leave out. A text
+    /// that `isSent` has the key names that agents of earlier releases know.
+    package func text(named name: String, without keys: Set<String> = [], isSent: Bool = false) -> String {
         var lines = ["# Converted from a \(kind.rawValue)."]
         lines += remarks.map { "# " + ($0.line > 0 ? "line \($0.line): " : "") + Self.escaped($0.text) }
         for (key, value) in Self.leavingOut(keys, of: document).pairs {
-            write(key.text, key.text == "name" ? .text(name) : value, path: key.text, indent: "", into: &lines)
+            let written = isSent ? JobKey.compatibleName(of: key.text) : key.text
+            write(written, key.text == "name" ? .text(name) : value, path: key.text, indent: "", into: &lines)
         }
         return lines.joined(separator: "\n") + "\n"
     }

@@ -139,7 +139,7 @@ struct KubernetesJob {
             draft.remark(limit?.place.line ?? 0, "backoffLimit", nil, reason)
         }
         if let deadline = job["activeDeadlineSeconds"], let seconds = deadline.count {
-            draft.set("longestRun", .seconds(seconds, at: deadline.place))
+            draft.set("timeLimit", .seconds(seconds, at: deadline.place))
             draft.set("stop.atTimeLimit", .bare("true"))
             // The default of terminationGracePeriodSeconds.
             if !draft.has("stop.grace") { draft.set("stop.grace", .seconds(30)) }

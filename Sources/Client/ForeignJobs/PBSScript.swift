@@ -131,7 +131,7 @@ struct PBSScript {
         let numbers = parts.compactMap(wholeNumber)
         guard numbers.count == parts.count, parts.count <= 4 else { return time.refuse("HOURS:MINUTES:SECONDS") }
         let seconds = zip(numbers.reversed(), [1, 60, 3600, 86400]).reduce(0) { $0 + $1.0 * $1.1 }
-        draft.set("longestRun.time", .seconds(seconds, at: time.place))
+        draft.set("timeLimit.time", .seconds(seconds, at: time.place))
     }
 
     /// Without `-m` PBS tells of jobs that it has aborted.

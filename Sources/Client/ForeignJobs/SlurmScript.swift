@@ -219,7 +219,7 @@ struct SlurmScript {
             } else {
                 time.refuse("minutes, HOURS:MINUTES:SECONDS or DAYS-HOURS")
             }
-            if limit > 0 { draft.set("longestRun.time", .seconds(limit, at: time.place)) }
+            if limit > 0 { draft.set("timeLimit.time", .seconds(limit, at: time.place)) }
         }
         guard let signal = options["signal"] else { return }
         let (head, lead) = signal.value.cut(at: "@")
@@ -232,8 +232,8 @@ struct SlurmScript {
         guard head.uppercased().hasPrefix("B:"), grace < limit, grace > 0,
             "TERM USR1 USR2 INT HUP QUIT ALRM URG XCPU".fields.contains(name)
         else { return signal.remark(.signal, "it is not sent; only the script can be told (B:), within its time") }
-        draft.set("longestRun.signal", .bare(name))
-        draft.set("longestRun.grace", .seconds(grace, at: signal.place))
+        draft.set("timeLimit.signal", .bare(name))
+        draft.set("timeLimit.grace", .seconds(grace, at: signal.place))
     }
 
     private func readMail() {

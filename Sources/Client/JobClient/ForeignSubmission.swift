@@ -47,7 +47,7 @@ extension Submission {
             let name = job.name(beside: taken)
             var document = source
             document.name += " (converted)"
-            document.content = Data(job.text(named: name, without: leftOut).utf8)
+            document.content = Data(job.text(named: name, without: leftOut, isSent: true).utf8)
             do { return try await question(document) } catch let error as any AgentFailure {
                 let failure = error.rpcFailure
                 attemptCount += 1

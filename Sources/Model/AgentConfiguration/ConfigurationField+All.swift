@@ -39,7 +39,7 @@ extension ConfigurationField {
             unit: "absolute path",
             range: "or nothing",
             effect:
-                "Folder with ca.crt and ca.key, from `godwit ca delegate`, with which this agent renews the certificates of nodes half-way "
+                "Folder with ca.crt and ca.key, from `godwit ca intermediate`, with which this agent renews the certificates of nodes half-way "
                 + "through their lives; only root may read it. On one or two well-kept agents, gateways or voters; nothing on all others."
         ) {
             $0.identity.issuer.isEmpty ? "\"\"" : yamlScalar($0.identity.issuer, isQuoted: true)

@@ -9,6 +9,7 @@ package struct DocumentReader {
     package static let adviceLimit = 100
     private let keys: [String]
     private let otherWords: [String: String]
+    private let aliases: [String: String]
     private let companion: @Sendable (_ key: String, _ value: String) -> String?
 
     /// Has found nothing yet.
@@ -17,13 +18,15 @@ package struct DocumentReader {
     /// them; `[]` stands for any entry of a list: `mounts[].source`. `otherWords` are what other systems call them:
     /// `["volumes": "mounts"]`.
     ///
+    /// `aliases` maps the path of an accepted former key to the name of the key that replaces it in the same mapping.
     /// `companion` says what a key needs beside it, as an example that fits its value.
     package init(
         keys: [String] = [],
         otherWords: [String: String] = [:],
+        aliases: [String: String] = [:],
         companion: @escaping @Sendable (_ key: String, _ value: String) -> String? = { _, _ in nil }
     ) {
-        (self.keys, self.otherWords, self.companion) = (keys, otherWords, companion)
+        (self.keys, self.otherWords, self.aliases, self.companion) = (keys, otherWords, aliases, companion)
     }
 
     /// Adds a problem.
@@ -45,7 +48,8 @@ package struct DocumentReader {
         var mapping = DocumentMapping(place: node.place, path: path, keys: known, values: [:])
         for (key, value) in pairs {
             let full = path.isEmpty ? key.text : "\(path).\(key.text)"
-            guard known.contains(key.text) else {
+            let name = aliases[full] ?? key.text
+            guard known.contains(name) else {
                 let message =
                     problems.count < Self.adviceLimit
                     ? refusal(of: key.text, value, under: path, known, pairs.map(\.key.text))
@@ -53,11 +57,13 @@ package struct DocumentReader {
                 report(key.place, full, message)
                 continue
             }
-            guard mapping.values[key.text] == nil else {
-                report(key.place, full, "the key occurs twice; keep one of them")
+            guard mapping.values[name] == nil else {
+                let other = pairs.map(\.key.text).first { $0 != key.text && aliases[mapping.path($0)] ?? $0 == name }
+                let fault = other.map { "'\($0)' is another name for this key" } ?? "the key occurs twice"
+                report(key.place, full, "\(fault); keep one of them")
                 continue
             }
-            mapping.values[key.text] = value
+            mapping.values[name] = value
         }
         return mapping
     }

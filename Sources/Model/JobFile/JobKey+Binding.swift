@@ -93,7 +93,7 @@ extension JobKey {
         """
         name image command arguments env workingDirectory user mounts files secrets envFile expandCommand output pull \
         registryLogin checkFiles hostname attended capabilities stop logFile ulimits resources network objective kind \
-        policy maxOverprogress weight account queue reservation priority longestRun retries array schedule after \
+        policy maxOverprogress weight account queue reservation priority timeLimit retries array schedule after \
         ifNever checkAddress notify checkpoint checkpoint.otherSite labels constraints.site constraints.node \
         constraints spread onPartition
         """
@@ -103,7 +103,7 @@ extension JobKey {
         """
         name kind image command arguments env workingDirectory user mounts hostname attended capabilities stop logFile \
         ulimits files envFile expandCommand secrets output pull registryLogin resources network objective array \
-        schedule after ifNever account queue reservation priority longestRun notify policy maxOverprogress weight \
+        schedule after ifNever account queue reservation priority timeLimit notify policy maxOverprogress weight \
         retries checkpoint labels constraints spread onPartition
         """
     )

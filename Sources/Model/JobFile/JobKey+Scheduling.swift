@@ -61,10 +61,8 @@ extension JobKey {
 
     static let objective: [JobKey] = [
         JobKey.mapping("objective").field(\.objective, read: { $0.objective($1) }, write: { $0?.document }),
-        JobKey("objective.cpuTime", "length of time; at most `cpus` (or the CPU limit) times `frame`")
-            .help("CPU time (user and system) that the job is to get within `frame`"),
-        JobKey("objective.frame", "length of time, `1s` to 10 years")
-            .help("how long after the submission it must have that; `objective.deadline` may be written instead"),
+        JobKey("objective.cpuTime", "length of time; at most `cpus` (or the CPU limit) times the time to the deadline")
+            .help("CPU time (user and system) that the job must get by its deadline"),
         JobKey("objective.iterations", "1 to 1000000").help("how often the command runs"),
         JobKey("objective.iterationTime", "length of time, `1ms` to `365d`")
             .help("how long one iteration takes on one vCPU; a guess, corrected by what is measured"),
@@ -93,18 +91,18 @@ extension JobKey {
         JobKey("priority", "-1000 to 1000", default: "0").since(9)
             .help("higher ones start first; above 0 as far as the account allows")
             .field(\.terms.priority, .integer(SchedulingOptions.priorities)),
-        JobKey("longestRun", "length of time, or the keys below", default: "the most that account and queue allow")
+        JobKey("timeLimit", "length of time, or the keys below", default: "the most that account and queue allow")
             .since(9)
             .help("the job is killed and fails when it has run so long; waiting and pauses do not count")
-            .field(\.terms, read: { $0.termsWithLongestRun($1) }, write: { $0.longestRunDocument }),
-        JobKey("longestRun.time", "length of time, `1s` to 10 years").help("the same"),
+            .field(\.terms, read: { $0.termsWithTimeLimit($1) }, write: { $0.timeLimitDocument }),
+        JobKey("timeLimit.time", "length of time, `1s` to 10 years").help("the same"),
         JobKey(
-            "longestRun.signal",
+            "timeLimit.signal",
             "`TERM`, `USR1`, `USR2`, `INT`, `HUP`, `QUIT`, `ALRM`, `URG` or `XCPU`",
             default: "none; `TERM` with a grace"
         )
         .help("tells the program that its time is nearly over"),
-        JobKey("longestRun.grace", "length of time, at most `1d`", default: "`30s`, or half the time")
+        JobKey("timeLimit.grace", "length of time, at most `1d`", default: "`30s`, or half the time")
             .help("how long before the end the signal is sent"),
     ]
 

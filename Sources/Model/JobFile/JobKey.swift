@@ -110,7 +110,7 @@ package struct JobKey: Sendable {
         image: docker://debian:12-slim
         command: [sh, -c, "echo hello; sleep 60"]
         resources: {cpus: 1, memory: 256MiB}
-        objective: {cpuTime: 10s, frame: 5m}
+        objective: {cpuTime: 10s, deadline: 5m}
         """
 
     /// Every key, in the order of the help.
@@ -118,13 +118,20 @@ package struct JobKey: Sendable {
 
     static let declarations = Topic.allCases.flatMap(\.declarations)
 
+    /// Keys of earlier releases that are still accepted, by their paths, with their current names.
+    static let aliases = ["longestRun": "timeLimit", "objective.frame": "deadline"]
+
+    /// The name of a top-level key that agents of earlier releases understand too.
+    package static func compatibleName(of name: String) -> String { name == "timeLimit" ? "longestRun" : name }
+
     /// What other systems call some of them.
     package static let otherWords = [
         "args": "arguments", "entrypoint": "command", "cmd": "command", "script": "command", "volumes": "mounts",
         "binds": "mounts", "workdir": "workingDirectory", "cwd": "workingDirectory", "ram": "resources.memory",
         "cores": "resources.cpus", "threads": "resources.cpus", "ntasks": "resources.cpus",
         "pids": "resources.processes",
-        "time": "longestRun", "timeout": "longestRun", "walltime": "longestRun", "partition": "queue",
+        "frame": "objective.deadline", "time": "timeLimit", "timeout": "timeLimit", "walltime": "timeLimit",
+        "partition": "queue",
         "nodeselector": "constraints.labels", "nodelist": "constraints.node",
         "backofflimit": "retries.limit", "restart": "retries", "retry": "retries", "count": "retries.limit",
         "attempts": "retries.limit", "limits": "resources.memory", "requests": "resources.cpus",

@@ -4,12 +4,25 @@ extension JobSpecification {
     /// The specification as a document that says everything that differs from the defaults, in the order of the schema.
     ///
     /// Parsing it gives the same specification again; a deadline that was a moment has become a length of time.
-    package var document: DocumentNode {
+    package var editableDocument: DocumentNode {
         .mapping(
             JobKey.writeOrder.map { section in
                 let pairs = section.bindings.map { ($0.name, $0.binding.write(self)) }
                 guard section.isMapping else { return pairs[0] }
                 return (section.name, pairs.contains { $0.1 != nil } ? .mapping(pairs) : nil)
+            }
+        )
+    }
+
+    /// The same with the key names of earlier releases, for replies and archives, which those may read.
+    package var document: DocumentNode {
+        guard case .mapping(let pairs) = editableDocument.content else { return editableDocument }
+        return .mapping(
+            pairs.map { key, value -> (String, DocumentNode?) in
+                guard key.text == "objective", case .cpuTime(let amount, let frame) = objective else {
+                    return (JobKey.compatibleName(of: key.text), value)
+                }
+                return (key.text, .mapping([("cpuTime", .duration(amount)), ("frame", .duration(frame))]))
             }
         )
     }
@@ -50,7 +63,7 @@ extension [Ulimit] {
 }
 
 extension SchedulingOptions {
-    var longestRunDocument: DocumentNode? {
+    var timeLimitDocument: DocumentNode? {
         guard let time = longestRun.map(DocumentNode.duration) else { return nil }
         guard let warning else { return time }
         return .mapping([("time", time), ("signal", .text(warning.signalName)), ("grace", .duration(warning.grace))])
@@ -74,7 +87,7 @@ extension JobSpecification.Objective {
     var document: DocumentNode {
         switch self {
         case .cpuTime(let amount, let frame):
-            .mapping([("cpuTime", .duration(amount)), ("frame", .duration(frame))])
+            .mapping([("cpuTime", .duration(amount)), ("deadline", .duration(frame))])
         case .iterations(let count, let expected, let overhead, let deadline):
             .mapping([
                 ("iterations", .plain("\(count)")),

@@ -14,7 +14,6 @@ extension JobSpecificationParser {
             )
             return cpuTimeObjective(cpuTime, mapping, resources)
         case (nil, let iterations?):
-            refuse(mapping, keys: ["frame"], "belongs to objective.cpuTime; an iterative job has objective.deadline")
             return iterationObjective(iterations, mapping)
         case (.some, .some):
             reader.report(
@@ -26,7 +25,7 @@ extension JobSpecificationParser {
             reader.report(
                 node.place,
                 "objective",
-                "write cpuTime and frame (so much CPU time within that time), or iterations, iterationTime and deadline; "
+                "write cpuTime and deadline, or iterations, iterationTime and deadline; "
                     + "leave objective out for best effort"
             )
         }
@@ -37,9 +36,9 @@ extension JobSpecificationParser {
     static func companion(of path: String, _ value: String) -> String? {
         let length = try? Duration(text: value)
         switch path {
-        case "objective.deadline", "objective.frame":
+        case "objective.deadline":
             return length.map { $0 < .seconds(20) } ?? false ? "cpuTime: 1s" : "cpuTime: 10s"
-        case "objective.cpuTime": return "frame: \(frame(for: length ?? .seconds(60), on: 1))"
+        case "objective.cpuTime": return "deadline: \(frame(for: length ?? .seconds(60), on: 1))"
         case "objective.iterations":
             let all = Duration.seconds(Int64(value) ?? 10)
             return "iterationTime: 1s, deadline: \(frame(for: all, on: 1))"
@@ -75,26 +74,10 @@ extension JobSpecificationParser {
             path: "objective.cpuTime",
             in: .milliseconds(1) ... .seconds(4096 * 365 * 86400)
         )
-        let frame: Duration?
-        switch (mapping["frame"], mapping["deadline"]) {
-        case (let value?, nil): frame = reader.duration(value, path: "objective.frame", in: Self.spans)
-        case (nil, let value?): frame = deadline(value)
-        case (let value?, .some):
-            reader.report(
-                value.place,
-                "objective.frame",
-                "frame and deadline both say by when the CPU time is granted; keep one of them"
-            )
-            return nil
-        case (nil, nil):
-            let most = resources.map { min($0.cpus, $0.cpuLimit ?? $0.cpus) } ?? 1
-            reader.report(
-                mapping.place,
-                "objective.frame",
-                "the time in which the CPU time is to be granted is missing; add deadline, or frame: "
-                    + Self.frame(for: amount ?? .seconds(60), on: most)
-            )
-            return nil
+        let usable = resources.map { min($0.cpus, $0.cpuLimit ?? $0.cpus) } ?? 1
+        let example = Self.frame(for: amount ?? .seconds(60), on: usable)
+        let frame = required(mapping, "deadline", "when the job must have had its CPU time", example) {
+            $0.deadline($1)
         }
         guard let amount, let frame else { return nil }
         if let resources {
@@ -108,7 +91,7 @@ extension JobSpecificationParser {
                     node.place,
                     "objective.cpuTime",
                     "impossible: \(amount.text) of CPU time within \(frame.text) needs \(VCPUCount(needed)) vCPUs, and the job can use "
-                        + "at most \(most); raise \(key) or the frame, or lower cpuTime"
+                        + "at most \(most); raise \(key) or the deadline, or lower cpuTime"
                 )
                 return nil
             }

@@ -1,6 +1,6 @@
 import JobModel
 
-// A job's place in the queue, its longest run, and its GPUs.
+// A job's place in the queue, its time limit, and its GPUs.
 extension JobSpecificationParser {
     mutating func identifier<Name: Identifier>(_ node: DocumentNode, _ path: String) -> Name? {
         guard let text = reader.text(node, path: path, expected: "a name") else { return nil }
@@ -10,21 +10,21 @@ extension JobSpecificationParser {
         return Name(rawValue: text)
     }
 
-    mutating func termsWithLongestRun(_ node: DocumentNode) -> SchedulingOptions {
+    mutating func termsWithTimeLimit(_ node: DocumentNode) -> SchedulingOptions {
         var terms = job.terms
-        longestRun(node, into: &terms)
+        timeLimit(node, into: &terms)
         return terms
     }
 
-    private mutating func longestRun(_ node: DocumentNode, into terms: inout SchedulingOptions) {
-        guard case .mapping = node.content, let mapping = reader.mapping(node, path: "longestRun") else {
-            terms.longestRun = reader.duration(node, path: "longestRun", in: SchedulingOptions.runs)
+    private mutating func timeLimit(_ node: DocumentNode, into terms: inout SchedulingOptions) {
+        guard case .mapping = node.content, let mapping = reader.mapping(node, path: "timeLimit") else {
+            terms.longestRun = reader.duration(node, path: "timeLimit", in: SchedulingOptions.runs)
             return
         }
         guard let given = mapping["time"] else {
-            return reader.report(node.place, "longestRun.time", "say how long the job may run; add time: 2h")
+            return reader.report(node.place, "timeLimit.time", "say how long the job may run; add time: 2h")
         }
-        terms.longestRun = reader.duration(given, path: "longestRun.time", in: SchedulingOptions.runs)
+        terms.longestRun = reader.duration(given, path: "timeLimit.time", in: SchedulingOptions.runs)
         guard let time = terms.longestRun, (mapping["signal"] ?? mapping["grace"]) != nil else { return }
         var warning = SchedulingOptions.Warning(
             signal: 15,
@@ -32,15 +32,15 @@ extension JobSpecificationParser {
         )
         if let node = mapping["signal"] {
             warning.signal =
-                signal(node, "longestRun.signal", among: SchedulingOptions.Warning.signals) ?? warning.signal
+                signal(node, "timeLimit.signal", among: SchedulingOptions.Warning.signals) ?? warning.signal
         }
         if let node = mapping["grace"],
-            let grace = reader.duration(node, path: "longestRun.grace", in: .milliseconds(100) ... .seconds(86400))
+            let grace = reader.duration(node, path: "timeLimit.grace", in: .milliseconds(100) ... .seconds(86400))
         {
             warning.grace = grace
             if grace >= time {
                 let remedy = "write less than \(time.documentText)"
-                reader.report(node.place, "longestRun.grace", "the grace is the last part of the time; \(remedy)")
+                reader.report(node.place, "timeLimit.grace", "the grace is the last part of the time; \(remedy)")
             }
         }
         terms.warning = warning

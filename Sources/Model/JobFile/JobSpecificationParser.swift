@@ -7,6 +7,7 @@ package struct JobSpecificationParser {
     var reader = DocumentReader(
         keys: JobKey.all.map(\.path),
         otherWords: JobKey.otherWords,
+        aliases: JobKey.aliases,
         companion: companion
     )
     private let folder: String

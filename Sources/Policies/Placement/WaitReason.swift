@@ -58,7 +58,7 @@ package enum WaitReason: Sendable {
         case .reservationFull: "."
         case .nodeReserved(_, _, nil, let end): ", at \(end.secondsText)."
         case .nodeReserved(_, _, let start?, let end):
-            ", at \(end.secondsText). If it can end before \(start.secondsText), say so with `longestRun`."
+            ", at \(end.secondsText). If it can end before \(start.secondsText), say so with `timeLimit`."
         case .queueStopped(let queue): ": '\(queue)' is stopped."
         case .quota(let account, let limit): ": account '\(account)' may have \(limit) at once."
         case .vcpus(let needed, let free, let node): ": it needs \(needed); \(node) has the most free, \(free)."

@@ -36,7 +36,7 @@ enum Program {
     static func execute(_ arguments: [String], in context: CommandContext) async -> ExitStatus {
         defer { for channel in [context.output, context.diagnostics] { channel.finish() } }
         // Before the first `await`, which waits for another thread to start.
-        let command = direct(hoistingGlobalOptions(arguments))
+        let command = direct(normalized(arguments))
         return await RawText.$isEnabled.withValue(arguments.prefix { $0 != "--" }.contains("--raw")) {
             await $hasTerminator.withValue(arguments.contains("--")) { await run(command, arguments, in: context) }
         }
@@ -58,7 +58,7 @@ enum Program {
                 try context.output.send(style.jobFileHelp().joined(separator: "\n") + "\n")
                 return .success
             }
-            let arguments = hoistingGlobalOptions(arguments)
+            let arguments = normalized(arguments)
             if let correction = ForeignWords.correction(arguments) { throw CommandFailure(.usage, correction) }
             let parsed = try Godwit.parseAsRoot(arguments)
             guard let command = parsed as? any GodwitCommand else {
@@ -118,6 +118,12 @@ enum Program {
         guard let start = text.firstRange(of: marker) else { return nil }
         let rest = text[start.upperBound...]
         return rest.firstIndex(of: "'").map { String(rest[..<$0]) }
+    }
+
+    /// The command line as the parser expects it: the command's words first, and all in their current spelling.
+    private static func normalized(_ arguments: [String]) -> [String] {
+        // Hoisting stops at a former name, so it is repeated once that is replaced.
+        hoistingGlobalOptions(FormerSpellings.replaced(in: hoistingGlobalOptions(arguments)))
     }
 
     /// Moves global options that stand before or between the words of a command right behind them.

@@ -77,7 +77,7 @@ package struct RPCRequest: Sendable {
                 .forbidden,
                 "\(peer) may not do this: it takes the right \(right.rawValue)\(whose);"
                     + " ask the cluster's administrator for a certificate made with"
-                    + " `godwit ca issue --right \(right.rawValue) --user \(peer.node == nil ? peer.commonName : "NAME")`"
+                    + " `godwit ca issue --role \(right.rawValue) --user \(peer.node == nil ? peer.commonName : "NAME")`"
             )
         }
     }

@@ -97,7 +97,7 @@ package struct Authenticator: Authenticating {
             throw Doubt(
                 text:
                     "it is not signed. Upgrade the program that asks, or let it ask the leader, which `godwit status` names; "
-                    + "an administrator can allow it with `godwit access open unsigned-acts`"
+                    + "an administrator can allow it with `godwit access relax signed-requests`"
             )
         }
         let signedBy: PeerIdentity

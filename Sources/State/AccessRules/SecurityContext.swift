@@ -23,7 +23,7 @@ package struct SecurityContext: Sendable, Hashable {
             throw AccessDenial(
                 "The job was accepted for the account \(account), which \(user) does not stand for any more.",
                 remedy: "Submit it anew, or ask an administrator for "
-                    + "`godwit access accounts set \(user) \(account)\(groups)`."
+                    + "`godwit access unix-users set \(user) \(account)\(groups)`."
             )
         }
         if job.runsOnNodeFiles, !mayRunOnNodeFiles || account.isRoot {
@@ -125,7 +125,7 @@ extension AccessPolicy {
         guard let account = account(of: user) else {
             throw AccessDenial(
                 "The job uses \(path), and \(user) has no account on the nodes.",
-                remedy: "An administrator gives one with `godwit access accounts set \(user) UID:GID`."
+                remedy: "An administrator gives one with `godwit access unix-users set \(user) UID:GID`."
             )
         }
         try securityContext(of: user, boundTo: account).check(job)

@@ -31,7 +31,7 @@ extension ClusterState {
         } else if !settings.nodes.isEmpty {
             return nil
         } else if issuers(for: settings).isEmpty {
-            why = "no agent can issue their certificates. Give one `identity.issuer`, from `godwit ca delegate`"
+            why = "no agent can issue their certificates. Give one `identity.issuer`, from `godwit ca intermediate`"
         } else if seeds(for: settings).isEmpty {
             why = "site \(settings.site) has no node to join at. Start its gateway, or name one with --join"
         } else {

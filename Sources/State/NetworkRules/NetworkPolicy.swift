@@ -97,7 +97,10 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
             // Said again, it becomes the newest.
             let others = rules.filter { $0.sentence != rule.sentence }
             guard others.count < Self.limits.rules else {
-                throw Refusal(.exhausted, "There are \(others.count) rules. Remove one with `godwit site rule remove`.")
+                throw Refusal(
+                    .exhausted,
+                    "There are \(others.count) rules. Remove one with `godwit site firewall remove`."
+                )
             }
             lastRule += 1
             rule.number = lastRule
@@ -105,7 +108,7 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
             audit.add("Added rule \(rule.number): \(rule.sentence).", by: user.rawValue, at: time)
         case .removeSiteRule(let number, let user, let time):
             guard let place = rules.firstIndex(where: { $0.number == number }) else {
-                throw Refusal(.notFound, "There is no rule \(number). `godwit site rule list` shows every rule.")
+                throw Refusal(.notFound, "There is no rule \(number). `godwit site firewall list` shows every rule.")
             }
             audit.add("Removed rule \(number): \(rules.remove(at: place).sentence).", by: user.rawValue, at: time)
         case .addGuest(let name, let key, let gateway, let until, let user, let time):
@@ -158,7 +161,7 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
         guard !guest.hasEnded(at: time) else { throw Refusal(.invalid, "That date is over. Name a later one.") }
         if let other = guests.first(where: { $0.name == guest.name || $0.key == guest.key })?.name {
             let what = other == guest.name ? "exists already" : "has that key"
-            throw Refusal(.conflict, "Guest \(other) \(what). Run `godwit site guest remove \(other)` first.")
+            throw Refusal(.conflict, "Guest \(other) \(what). Run `godwit site vpn remove \(other)` first.")
         }
         guests.insert(guest, at: guests.firstSortedIndex { $0.name >= guest.name })
     }
@@ -172,13 +175,13 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
         }
         throw Refusal(
             .exhausted,
-            "There is room for \(guests.count) guests. Remove one with `godwit site guest remove`."
+            "There is room for \(guests.count) guests. Remove one with `godwit site vpn remove`."
         )
     }
 
     private func requireGuest(_ name: String) throws(Refusal) {
         guard guests.contains(where: { $0.name == name }) else {
-            throw Refusal(.notFound, "There is no guest \(name). `godwit site guest list` shows every guest.")
+            throw Refusal(.notFound, "There is no guest \(name). `godwit site vpn list` shows every guest.")
         }
     }
 

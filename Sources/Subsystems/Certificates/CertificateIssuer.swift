@@ -76,7 +76,7 @@ package struct CertificateIssuer: Sendable {
                 throw TLSError(
                     .wrongPeer,
                     "node \(asking) is of the authority of site \(site), and this issuer is not: give an agent "
-                        + "a delegate of that authority (`godwit ca delegate`), or use `godwit ca renew FILE`"
+                        + "a delegate of that authority (`godwit ca intermediate`), or use `godwit ca renew FILE`"
                 )
             }
             signed = try authority.answer(

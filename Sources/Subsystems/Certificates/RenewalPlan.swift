@@ -73,7 +73,7 @@ struct RenewalPlan: Sendable, Equatable {
         guard let problem = certificate.renewalProblem(at: now, file: file) else { return nil }
         guard hasIssuer else {
             return problem
-                + " An agent with an issuer (`identity.issuer`, from `godwit ca delegate`) would renew it by itself."
+                + " An agent with an issuer (`identity.issuer`, from `godwit ca intermediate`) would renew it by itself."
         }
         guard now > certificate.notAfter - certificate.lifetime / 4 else { return nil }
         return problem + " No issuer of the cluster has renewed it: \(failure ?? "none was asked yet")."

@@ -91,7 +91,8 @@ struct PathGuard: Sendable {
             throw ContainerError(
                 .pathRefused,
                 "The account \(securityContext.account), which \(securityContext.user) stands for, may not read \(path).",
-                remedy: "Its owner can allow that, or an administrator adds a group with `godwit access accounts set`."
+                remedy:
+                    "Its owner can allow that, or an administrator adds a group with `godwit access unix-users set`."
             )
         }
     }

@@ -35,7 +35,7 @@ extension BenchmarkSites {
             )
             try await run("ip route add 10.\(other).0.0/24 via 10.\(own).0.200", on: site + "4")
         }
-        try await godwit("site rule add --from site:north --to site:south")
+        try await godwit("site firewall add --from site:north --to site:south")
         try await awaitAnswer(of: HostPair.ours.address, on: HostPair.ours.from)
     }
 

@@ -10,7 +10,7 @@ struct AccessGroup: ParsableCommand {
         commandName: "access",
         abstract: "Say what jobs may use of the nodes, and which nodes may vote.",
         subcommands: [
-            AccessShow.self, AccessClose.self, AccessOpen.self, AccessPathsGroup.self, AccessAccountsGroup.self,
+            AccessShow.self, AccessEnforce.self, AccessRelax.self, AccessPathsGroup.self, AccessUnixUsersGroup.self,
             AccessAddressesGroup.self, AccessScripts.self, AccessVoters.self,
         ]
     )
@@ -34,16 +34,26 @@ struct AccessShow: GodwitCommand {
     }
 }
 
-/// What earlier releases allowed, and an upgraded cluster allows until it is closed.
-enum GateArgument: String, CaseIterable, ExpressibleByArgument {
-    case unsignedActs = "unsigned-acts"
+/// A security setting; an upgraded cluster leaves it relaxed until an administrator enforces it.
+enum SecuritySetting: String, CaseIterable, ExpressibleByArgument {
+    case signedRequests = "signed-requests"
     case paths
+
+    init?(argument: String) {
+        guard let setting = Self.allCases.first(where: { $0.rawValue == argument || $0.wireName == argument }) else {
+            return nil
+        }
+        self = setting
+    }
+
+    /// Its name in requests and replies, which earlier releases also used on the command line.
+    var wireName: String { self == .signedRequests ? "unsigned-acts" : rawValue }
 }
 
-/// `godwit access close`.
-struct AccessClose: GodwitCommand {
+/// `godwit access enforce`.
+struct AccessEnforce: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
-        commandName: "close",
+        commandName: "enforce",
         abstract: "Refuse what earlier releases allowed.",
         discussion: """
             With 'unsigned-acts' closed, no act is taken on the word of the agent that passed it on. With 'paths' \
@@ -53,21 +63,21 @@ struct AccessClose: GodwitCommand {
             """
     )
 
-    @Argument(help: ArgumentHelp("What to close. Default: both.", valueName: "gate"))
-    var gates: [GateArgument] = []
+    @Argument(help: ArgumentHelp("What to close. Default: both.", valueName: "setting"))
+    var settings: [SecuritySetting] = []
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let request = WireAccessGatesRequest.with { $0.gates = gates.map(\.rawValue) }
+        let request = WireAccessGatesRequest.with { $0.gates = settings.map(\.wireName) }
         return try await options.printAccess(.accessGates, request, in: context)
     }
 }
 
-/// `godwit access open`.
-struct AccessOpen: GodwitCommand {
+/// `godwit access relax`.
+struct AccessRelax: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
-        commandName: "open",
+        commandName: "relax",
         abstract: "Allow again what earlier releases allowed.",
         discussion: """
             With 'unsigned-acts' open, any agent can act in a user's name. With 'paths' open, whoever may submit \
@@ -75,13 +85,13 @@ struct AccessOpen: GodwitCommand {
             """
     )
 
-    @Argument(help: ArgumentHelp("What to open.", valueName: "gate"))
-    var gates: [GateArgument]
+    @Argument(help: ArgumentHelp("What to open.", valueName: "setting"))
+    var settings: [SecuritySetting]
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let request = WireAccessGatesRequest.with { ($0.gates, $0.open) = (gates.map(\.rawValue), true) }
+        let request = WireAccessGatesRequest.with { ($0.gates, $0.open) = (settings.map(\.wireName), true) }
         return try await options.printAccess(.accessGates, request, in: context)
     }
 }
@@ -159,17 +169,17 @@ struct AccessPathRemove: GodwitCommand {
     }
 }
 
-/// `godwit access accounts`.
-struct AccessAccountsGroup: ParsableCommand {
+/// `godwit access unix-users`.
+struct AccessUnixUsersGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "accounts",
+        commandName: "unix-users",
         abstract: "Say which account of the nodes a user's name stands for.",
-        subcommands: [AccessAccountSet.self, AccessAccountRemove.self]
+        subcommands: [AccessUnixUserSet.self, AccessUnixUserRemove.self]
     )
 }
 
-/// `godwit access accounts set`.
-struct AccessAccountSet: GodwitCommand {
+/// `godwit access unix-users set`.
+struct AccessUnixUserSet: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "set",
         abstract: "Give a user an account.",
@@ -214,8 +224,8 @@ struct AccessAccountSet: GodwitCommand {
     }
 }
 
-/// `godwit access accounts remove`.
-struct AccessAccountRemove: GodwitCommand {
+/// `godwit access unix-users remove`.
+struct AccessUnixUserRemove: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "remove",
         abstract: "Take a user's account away.",

@@ -83,7 +83,7 @@ struct AccountSet: GodwitCommand {
     var jobs: Double?
 
     @Option(help: ArgumentHelp("The longest run of each new job.", valueName: "duration"), transform: Limit.seconds)
-    var longestRun: Double?
+    var timeLimit: Double?
 
     @Option(
         parsing: .unconditional,
@@ -107,7 +107,7 @@ struct AccountSet: GodwitCommand {
         if let memory { request.account.quota.memoryBytes = memory }
         if let gpus { request.account.quota.gpus = gpus }
         if let jobs { request.account.quota.jobs = jobs }
-        if let longestRun { request.account.longestRunSeconds = longestRun }
+        if let timeLimit { request.account.longestRunSeconds = timeLimit }
         if let highestPriority { request.account.highestPriority = highestPriority }
         return try await options.ask(.accountSet, request, in: context) { $0.account(name, $1) }
     }

@@ -13,7 +13,8 @@ struct AuthorityGroup: ParsableCommand {
             cluster.
             """,
         subcommands: [
-            AuthorityInit.self, AuthorityDelegate.self, AuthorityIssue.self, AuthorityRenew.self, AuthorityShow.self,
+            AuthorityInit.self, AuthorityIntermediate.self, AuthorityIssue.self, AuthorityRenew.self,
+            AuthorityShow.self,
             AuthorityRevoke.self, AuthorityRevocations.self, TrustGroup.self,
         ]
     )
@@ -90,19 +91,16 @@ struct AuthorityIssue: GodwitCommand {
     @Option(help: ArgumentHelp("The node's site.", valueName: "name"))
     var site: String?
 
-    @Option(help: ArgumentHelp("What the node is for: worker or gateway. Default: worker.", valueName: "role"))
-    var role: RoleArgument?
-
     @Option(help: ArgumentHelp("Issue for this user.", valueName: "name"))
     var user: String?
 
     @Option(
         help: ArgumentHelp(
-            "What the user may do: admin, submit (and act on jobs) or read. Default: read.",
-            valueName: "right"
+            "For a node: worker (default) or gateway. For a user: read (default), submit or admin.",
+            valueName: "role"
         )
     )
-    var right: RightArgument?
+    var role: IdentityRole?
 
     @Option(help: ArgumentHelp("How long it is valid. Default: 365d.", valueName: "duration"), transform: parseDuration)
     var lifetime: Duration?
@@ -128,9 +126,10 @@ struct AuthorityIssue: GodwitCommand {
         case (_?, _?): throw ValidationError("A certificate is for a node or for a user; give --node or --user")
         case (_?, nil):
             if site == nil { throw ValidationError("A node needs --site") }
-            if right != nil { throw ValidationError("--right is for users; a node's right follows from its role") }
+            if let role, role.ofNode == nil { throw ValidationError("A node's --role is worker or gateway") }
         case (nil, _?):
-            if site != nil || role != nil { throw ValidationError("--site and --role are for nodes") }
+            if site != nil { throw ValidationError("--site is only for nodes") }
+            if let role, role.ofUser == nil { throw ValidationError("A user's --role is read, submit or admin") }
         }
     }
 
@@ -146,14 +145,14 @@ struct AuthorityIssue: GodwitCommand {
                     try authority.issueNode(
                         NodeID(rawValue: node),
                         site: SiteID(rawValue: site ?? ""),
-                        role: role?.role ?? .worker,
+                        role: role?.ofNode ?? .worker,
                         now: now,
                         lifetime: lifetime
                     )
                 } else {
                     try authority.issueUser(
                         UserID(rawValue: user ?? ""),
-                        right: right?.right ?? .read,
+                        right: role?.ofUser ?? .read,
                         now: now,
                         lifetime: lifetime
                     )
@@ -221,13 +220,21 @@ struct AuthorityRenew: GodwitCommand {
     }
 }
 
+/// The role of a node or of a user on the command line.
+enum IdentityRole: String, ExpressibleByArgument, CaseIterable {
+    case worker, gateway, read, submit, admin
+
+    var ofNode: NodeRole? { RoleArgument(rawValue: rawValue)?.role }
+    var ofUser: UserRight? { RightArgument(rawValue: rawValue)?.right }
+}
+
 /// A node's role on the command line.
 enum RoleArgument: String, ExpressibleByArgument, CaseIterable {
     case worker, gateway
     var role: NodeRole { self == .worker ? .worker : .gateway }
 }
 
-/// A user's right on the command line.
+/// A user's role on the command line.
 enum RightArgument: String, ExpressibleByArgument, CaseIterable {
     case admin, submit, read
     var right: UserRight {
@@ -295,7 +302,7 @@ struct CertificateFacts {
                     kind = "user"
                     who = [
                         ("cluster", "cluster", cluster.rawValue), ("user", "user", user.rawValue),
-                        ("right", "right", right.rawValue),
+                        ("right", "role", right.rawValue),
                     ]
                 }
             } catch {

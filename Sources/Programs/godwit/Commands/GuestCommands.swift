@@ -9,23 +9,23 @@ import Methods
 import SwiftProtobuf
 import TLS
 
-/// `godwit site guest`.
+/// `godwit site vpn`.
 struct GuestGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "guest",
+        commandName: "vpn",
         abstract: "Let laptops and other machines without an agent into the cluster's network.",
         subcommands: [GuestAdd.self, GuestList.self, GuestRemove.self]
     )
 }
 
-/// `godwit site guest add`.
+/// `godwit site vpn add`.
 struct GuestAdd: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "add",
         abstract: "Print a configuration for any WireGuard client.",
         discussion: """
             Its private key is made here and sent nowhere, so it cannot be shown again. The guest reaches what \
-            `godwit site rule add --from guest:NAME` allows. JSON: GuestAddReply.
+            `godwit site firewall add --from vpn:NAME` allows. JSON: GuestAddReply.
             """
     )
 
@@ -38,7 +38,7 @@ struct GuestAdd: GodwitCommand {
     @Option(help: ArgumentHelp("Where it reaches the gateway that --gateway names.", valueName: "host:port"))
     var endpoint: String?
     @Flag(help: "Have it ask the gateway for all names, so that JOB.godwit resolves.")
-    var names = false
+    var dns = false
     @Flag(help: "Also show a QR code, on standard error; needs qrencode.")
     var qr = false
     @Option(help: ArgumentHelp("Write it to a new file that only you can read.", valueName: "file"))
@@ -115,7 +115,7 @@ struct GuestAdd: GodwitCommand {
             PrivateKey = \(Data(secret).base64EncodedString())
             Address = \(reply.guest.addresses.joined(separator: ", "))
             MTU = \(reply.mtu)
-            \(names ? "DNS = \(reply.nameServer)\n" : "")
+            \(dns ? "DNS = \(reply.nameServer)\n" : "")
             [Peer]
             PublicKey = \(reply.gatewayKey.base64EncodedString())
             Endpoint = \(reply.endpoint)
@@ -129,7 +129,7 @@ struct GuestAdd: GodwitCommand {
         let style = options.outputOptions.presentation(on: context.diagnostics, in: context)
         var lines = [
             "guest \(name) dials gateway \(oneLine(reply.guest.gateway)); it ends: \(style.end(of: reply.guest))",
-            "it needs a rule, such as: godwit site rule add --from guest:\(name) --to containers",
+            "it needs a rule, such as: godwit site firewall add --from vpn:\(name) --to containers",
         ]
         if reply.endpointIsPrivate, endpoint == nil {
             lines.append(
@@ -161,7 +161,7 @@ struct GuestAdd: GodwitCommand {
     }
 }
 
-/// `godwit site guest list`.
+/// `godwit site vpn list`.
 struct GuestList: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "list",
@@ -183,13 +183,13 @@ struct GuestList: GodwitCommand {
                     .init(style.end(of: guest)), .init(guest.problem, .bad),
                 ]
             }
-            return reply.guests.isEmpty ? ["no guests; `godwit site guest add NAME` adds one"] : table.lines(style)
+            return reply.guests.isEmpty ? ["no guests; `godwit site vpn add NAME` adds one"] : table.lines(style)
         }
         return .success
     }
 }
 
-/// `godwit site guest remove`.
+/// `godwit site vpn remove`.
 struct GuestRemove: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "remove",

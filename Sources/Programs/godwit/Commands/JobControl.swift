@@ -85,7 +85,7 @@ struct JobPause: GodwitCommand {
         commandName: "pause",
         abstract: "Let running jobs stand still where they are.",
         discussion: """
-            They keep their memory and GPUs. The time does not count towards `longestRun`; deadlines do not wait. \
+            They keep their memory and GPUs. The time does not count towards `timeLimit`; deadlines do not wait. \
             'godwit job checkpoint --stop' frees the node instead. JSON: JobSteerReply.
             """
     )
@@ -156,7 +156,7 @@ struct JobUpdate: GodwitCommand {
     var reservation: String?
 
     @Option(help: ArgumentHelp("The new longest run, from its start.", valueName: "duration"), transform: Limit.seconds)
-    var longestRun: Double?
+    var timeLimit: Double?
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
@@ -168,7 +168,7 @@ struct JobUpdate: GodwitCommand {
         if let account { request.account = name(account) }
         if let queue { request.queue = name(queue) }
         if let reservation { request.reservation = name(reservation) }
-        if let longestRun { request.longestRunSeconds = longestRun }
+        if let timeLimit { request.longestRunSeconds = timeLimit }
         return try await options.steer(request, "updated", in: context)
     }
 }

@@ -50,7 +50,7 @@ struct JobEdit: GodwitCommand {
         // It holds the values of `env`.
         let path =
             "\(context.environment("TMPDIR") ?? "/tmp")/godwit-\(old.name)-\(UInt32.random(in: 0 ... .max)).yaml"
-        try File.replace(path, with: Array(old.document.yamlText.utf8), mode: 0o600)
+        try File.replace(path, with: Array(old.editableDocument.yamlText.utf8), mode: 0o600)
         do {
             guard context.edit(path) else {
                 throw CommandFailure(.failure, "the editor has failed; name another in $EDITOR")

@@ -64,7 +64,7 @@ struct NetworkSet: GodwitCommand {
         abstract: "Give a site its own subnet, or take its other machines in.",
         discussion: """
             --lan and --gateway-address may be repeated, take IPv4 and IPv6, and replace what was set; 'none' takes it \
-            back. The machines of a LAN need a route through a gateway address, and a `godwit site rule`. JSON: NetworkReply.
+            back. The machines of a LAN need a route through a gateway address, and a `godwit site firewall`. JSON: NetworkReply.
             """
     )
 

@@ -61,7 +61,7 @@ struct QueueSet: GodwitCommand {
         help: ArgumentHelp("The longest run of each new job, or 'none'.", valueName: "duration"),
         transform: Limit.seconds
     )
-    var longestRun: Double?
+    var timeLimit: Double?
 
     @Option(help: ArgumentHelp("Only for such accounts; may be repeated.", valueName: "name"))
     var addAccount: [String] = []
@@ -82,7 +82,7 @@ struct QueueSet: GodwitCommand {
         (request.queue.name, request.queue.labels, request.queue.accounts) = (name, label.byKey, addAccount)
         (request.removeLabels, request.removeAccounts) = (removeLabel, removeAccount)
         if let priority { request.queue.priority = priority }
-        if let longestRun { request.queue.longestRunSeconds = longestRun }
+        if let timeLimit { request.queue.longestRunSeconds = timeLimit }
         if let isDefault { request.queue.isDefault = isDefault }
         if let stopped { request.queue.isStopped = stopped }
         return try await options.ask(.queueSet, request, in: context) { $0.queues($1) }

@@ -126,16 +126,16 @@ struct AuthorityRevocations: GodwitCommand {
             valueName: "node"
         )
     )
-    var disbelieve: [String] = []
+    var distrust: [String] = []
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
-        for node in disbelieve where !isLabel(node) { throw ValidationError("'\(node)' is not the name of a node") }
+        for node in distrust where !isLabel(node) { throw ValidationError("'\(node)' is not the name of a node") }
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        for node in disbelieve {
+        for node in distrust {
             let request = ConnectionRequest(agents: options.agents, identity: options.identity)
             let file = try ControlConnection.credentials(for: request).revocations
             do { try file?.disbelieve(NodeID(rawValue: node)) } catch { throw CommandFailure(.failure, error.message) }

@@ -5,10 +5,10 @@ import ControlMessages
 import Methods
 import SwiftProtobuf
 
-/// `godwit site rule`.
+/// `godwit site firewall`.
 struct SiteRuleGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "rule",
+        commandName: "firewall",
         abstract: "Say who may talk to whom in the cluster's network.",
         discussion: """
             Without a rule, containers reach each other and the internet; a site's other machines and guests neither \
@@ -18,13 +18,13 @@ struct SiteRuleGroup: ParsableCommand {
     )
 }
 
-/// `godwit site rule add`.
+/// `godwit site firewall add`.
 struct SiteRuleAdd: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "add",
         abstract: "Let somebody begin to talk to another; answers need no rule.",
         discussion: """
-            Either end is containers, guests, site:NAME, guest:NAME, job:[USER/]NAME, a network or an address. `--to names` \
+            Either end is containers, vpn, site:NAME, vpn:NAME, job:[USER/]NAME, a network or an address. `--to names` \
             lets a site's resolver ask for the names below godwit. JSON: SiteRule.
             """
     )
@@ -40,14 +40,16 @@ struct SiteRuleAdd: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let request = WireSiteRule.with { ($0.from, $0.to, $0.ports, $0.denies) = (from, to, port, deny) }
+        let request = WireSiteRule.with {
+            ($0.from, $0.to, $0.ports, $0.denies) = (RuleEnd.stored(from), RuleEnd.stored(to), port, deny)
+        }
         let rule = try await options.withConnection(in: context) { try await $0.call(.siteRuleAdd, request) }
         try options.print(rule, in: context) { $0.ruleTable([rule]) }
         return .success
     }
 }
 
-/// `godwit site rule list`.
+/// `godwit site firewall list`.
 struct SiteRuleList: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "list",
@@ -68,7 +70,7 @@ struct SiteRuleList: GodwitCommand {
     }
 }
 
-/// `godwit site rule remove`.
+/// `godwit site firewall remove`.
 struct SiteRuleRemove: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "remove",
@@ -76,7 +78,7 @@ struct SiteRuleRemove: GodwitCommand {
         discussion: "JSON: SiteRuleListReply, with the rules that are left."
     )
 
-    @Argument(help: "Its number in `godwit site rule list`.")
+    @Argument(help: "Its number in `godwit site firewall list`.")
     var number: UInt32
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
@@ -89,13 +91,24 @@ struct SiteRuleRemove: GodwitCommand {
     }
 }
 
+/// Translates the source or destination of a rule: `vpn` and `vpn:NAME` are stored as `guests` and `guest:NAME`.
+private enum RuleEnd {
+    static func stored(_ text: String) -> String {
+        text == "vpn" ? "guests" : text.hasPrefix("vpn:") ? "guest:\(text.dropFirst("vpn:".count))" : text
+    }
+
+    static func shown(_ text: String) -> String {
+        text == "guests" ? "vpn" : text.hasPrefix("guest:") ? "vpn:\(text.dropFirst("guest:".count))" : text
+    }
+}
+
 extension Presentation {
     fileprivate func ruleTable(_ rules: [WireSiteRule]) -> [String] {
         var table = Table(columns: ["RULE", "ACTION", "FROM", "TO", "PORTS"].map { .init(title: $0) })
         table.rows = rules.map { rule in
             [
                 .init("\(rule.number)", .strong), rule.denies ? .init("deny", .bad) : .init("allow", .good),
-                .init(rule.from), .init(rule.to),
+                .init(RuleEnd.shown(rule.from)), .init(RuleEnd.shown(rule.to)),
                 .init(rule.ports.isEmpty ? "all" : rule.ports.joined(separator: ", ")),
             ]
         }

@@ -114,10 +114,10 @@ struct TrustRemove: GodwitCommand {
     }
 }
 
-/// `godwit ca delegate`.
-struct AuthorityDelegate: GodwitCommand {
+/// `godwit ca intermediate`.
+struct AuthorityIntermediate: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
-        commandName: "delegate",
+        commandName: "intermediate",
         abstract: "Make an authority below this one, with which an agent renews the certificates of nodes.",
         discussion: """
             It vouches for nodes only, of one site with --site. Copy the folder to one or two well-kept agents and name it there as \

@@ -12,8 +12,9 @@ extension Presentation {
             fields.add(title, lines.first ?? "none")
             for line in lines.dropFirst() { fields.add("", line) }
         }
-        add("closed gates", names: reply.closedGates, .good)
-        add("open gates", names: reply.openGates, .warning)
+        func setting(_ name: String) -> String { SecuritySetting(argument: name)?.rawValue ?? name }
+        add("enforced", names: reply.closedGates.map(setting), .good)
+        add("relaxed", names: reply.openGates.map(setting), .warning)
         let paths = reply.paths.map {
             "\($0.path) (\($0.isWritable ? "writable" : "read-only"), for \($0.user.isEmpty ? "all users" : $0.user))"
         }
@@ -21,7 +22,7 @@ extension Presentation {
         let accounts = reply.accounts.map { account in
             "\(account.user) is \(account.uid):\(account.gid)" + account.groups.map { ", group \($0)" }.joined()
         }
-        add("accounts", lines: accounts)
+        add("Unix users", lines: accounts)
         let addresses = reply.addresses.map {
             "\($0.network):\($0.port) (from \($0.node.isEmpty ? "any node" : $0.node))"
         }

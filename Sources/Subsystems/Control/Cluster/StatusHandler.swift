@@ -77,7 +77,9 @@ struct StatusHandler: Sendable {
         }
         if !open.isEmpty {
             let when = state.objection(toVersion: 8) == nil ? "" : " once all nodes are upgraded"
-            lines.append(open.joined(separator: " ") + " An administrator ends that with `godwit access close`\(when).")
+            lines.append(
+                open.joined(separator: " ") + " An administrator ends that with `godwit access enforce`\(when)."
+            )
         }
         for voter in voters where !state.access.mayVote(NodeID(rawValue: voter)) {
             lines.append(

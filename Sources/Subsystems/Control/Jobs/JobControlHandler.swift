@@ -98,7 +98,7 @@ struct JobControlHandler: Sendable {
         guard steering != bare else {
             throw RPCFailure(
                 .invalid,
-                "say what to change: --priority, --at-once, --account, --queue, --reservation or --longest-run"
+                "say what to change: --priority, --at-once, --account, --queue, --reservation or --time-limit"
             )
         }
         return steering

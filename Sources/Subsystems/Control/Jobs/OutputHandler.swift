@@ -47,7 +47,7 @@ struct OutputHandler: Sendable {
             throw RPCFailure(
                 .forbidden,
                 "node \(asking) does not hold job '\(record.specification.name)', and its output takes a user's right read; "
-                    + "ask the cluster's administrator for a certificate made with `godwit ca issue --right read --user NAME`"
+                    + "ask the cluster's administrator for a certificate made with `godwit ca issue --role read --user NAME`"
             )
         }
         let places = try await replica.places(of: record, forOutput: true)

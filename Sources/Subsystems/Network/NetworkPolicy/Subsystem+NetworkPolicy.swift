@@ -11,7 +11,7 @@ import TLS
 import Transport
 
 extension Subsystem {
-    /// `godwit site rule` and `godwit site guest`.
+    /// `godwit site firewall` and `godwit site vpn`.
     package static func perimeter(replica: Replica, now: @escaping @Sendable () -> Timestamp) -> Subsystem {
         let policy = NetworkPolicyEndpoint(replica: replica, now: now)
         return Subsystem(

@@ -1,0 +1,30 @@
+/// Names that commands and flags had in earlier releases.
+///
+/// They are replaced before parsing, so they keep working and appear in no help or completion.
+enum FormerSpellings {
+    /// The current name of a subcommand, by its group and its former name.
+    private static let commands = [
+        ["access", "close"]: "enforce", ["access", "open"]: "relax", ["access", "accounts"]: "unix-users",
+        ["ca", "delegate"]: "intermediate", ["site", "rule"]: "firewall", ["site", "guest"]: "vpn",
+    ]
+
+    /// The former and the current name of a flag, by the first two words of its command.
+    private static let flags = [
+        ["job", "update"]: ("--longest-run", "--time-limit"), ["account", "set"]: ("--longest-run", "--time-limit"),
+        ["queue", "set"]: ("--longest-run", "--time-limit"), ["ca", "issue"]: ("--right", "--role"),
+        ["ca", "revocations"]: ("--disbelieve", "--distrust"), ["site", "vpn"]: ("--names", "--dns"),
+    ]
+
+    /// The same command line with current names; it must begin with the words of the command.
+    static func replaced(in arguments: [String]) -> [String] {
+        if arguments.first == "help" { return ["help"] + replaced(in: Array(arguments.dropFirst())) }
+        var words = arguments
+        if let name = commands[Array(words.prefix(2))] { words[1] = name }
+        guard let (former, current) = flags[Array(words.prefix(2))] else { return words }
+        for index in words.prefix(while: { $0 != "--" }).indices
+        where words[index].prefix(while: { $0 != "=" }) == former {
+            words[index] = current + words[index].dropFirst(former.count)
+        }
+        return words
+    }
+}
