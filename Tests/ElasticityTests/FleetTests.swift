@@ -107,7 +107,9 @@ struct FleetTests {
         #expect(yard.look() == "" && yard.plan.deadline == 800)
         #expect(yard.look(at: 800) == "" && yard.plan.deadline == 1000)
         #expect(
-            yard.plan.warnings == ["a has spent 800.00 of its budget of 1000.00, which has to last 1 h 10 min more."]
+            yard.plan.warnings.map(\.message) == [
+                "a has spent 800.00 of its budget of 1000.00, which has to last 1 h 10 min more."
+            ]
         )
         yard.submit()
         #expect(yard.look(at: 900) == "" && yard.plan.warnings.isEmpty)

@@ -83,8 +83,3 @@ package struct CPULedger: Sendable, Codable, Equatable {
         current = .zero
     }
 }
-
-extension JobState {
-    /// The message of a running job about which there is no more to say; clients leave it out.
-    package static let plainRunningMessage = "Runs."
-}

@@ -1,7 +1,7 @@
 /// Reads what releases up to 0.4.0 stored or answered as text only.
 ///
-/// No other code may match on a message. Audit entries, an agent's problems and obstacles to a restore are text in
-/// this release too, so their wording must keep to what is read here.
+/// No other code may match on a message. While a cluster's state is below version 10, it has no place for the reasons
+/// of waiting jobs, audit entries and obstacles to a restore, so those are read here whoever wrote them.
 package enum LegacyMessages {
     /// The specific reason of a failed call, if it has one.
     package static func reason(ofFailure message: String) -> Reason? {
@@ -53,6 +53,9 @@ package enum LegacyMessages {
         if message.hasPrefix("Node ") { return Reason(.peerRefused) }
         return message.hasPrefix("Job '") ? Reason(.jobProblem) : nil
     }
+
+    /// The reason of a job's message, if that only says that the job runs.
+    package static func reason(ofState message: String) -> Reason? { message == "Runs." ? Reason(.running) : nil }
 
     /// Whether the message of a waiting job says that no node can restore its checkpoint.
     package static func awaitsCompatibleNode(_ message: String) -> Bool {

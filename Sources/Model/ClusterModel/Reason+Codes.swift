@@ -1,4 +1,4 @@
-// The codes that both agents and clients use. `agents/reason-codes.md` describes them.
+// The codes that both agents and clients use. `agents/docs/reference/reason-codes.md` describes them.
 extension Reason.Code {
     // MARK: Failures
 
@@ -40,6 +40,13 @@ extension Reason.Code {
     package static let migrationCompleted = Self(rawValue: "migrationCompleted")
     /// A migration was given up, and the job runs on at the source.
     package static let migrationFailed = Self(rawValue: "migrationFailed")
+
+    // MARK: Running jobs
+
+    /// The job runs, and its message says no more than that.
+    package static let running = Self(rawValue: "running")
+    /// One of the job's iterations runs.
+    package static let iterating = Self(rawValue: "iterating")
 
     // MARK: How a container ended
 

@@ -1,6 +1,7 @@
 /// Why something failed, waits or was decided, in a form that programs can rely on.
 ///
-/// A message for people travels beside it and may be reworded at any time. `agents/reason-codes.md` lists the codes.
+/// A message for people travels beside it and may be reworded at any time.
+/// `agents/docs/reference/reason-codes.md` lists the codes.
 package struct Reason: Sendable, Hashable, Codable {
     /// A stable name in lower camel case.
     ///

@@ -263,11 +263,11 @@ extension Fleet {
             let toWarning = Self.warningShare * spending.budget.amount - spending.amount
             if toWarning <= 0, !spending.hasWarned {
                 records[kind].spendings[index].hasWarned = true
-                plan.warnings.append(
+                let message =
                     "\(classes[kind].name) has spent \(spending.amount.text(decimals: 2)) of its budget of "
-                        + "\(spending.budget.amount.text(decimals: 2))\(classes[kind].currency), which has to last "
-                        + "\(text(spending.end - now)) more."
-                )
+                    + "\(spending.budget.amount.text(decimals: 2))\(classes[kind].currency), which has to last "
+                    + "\(text(spending.end - now)) more."
+                plan.warnings.append(BudgetWarning(className: classes[kind].name, message: message))
             }
             let next = toWarning > 0 ? toWarning : spending.left
             plan.deadline = min(plan.deadline, spending.end, rate > 0 && next > 0 ? now + next / rate : .infinity)

@@ -49,7 +49,7 @@ package struct Plan: Sendable {
     /// None waits for another.
     package var orders: [Order] = []
     /// Sentences for administrators; each is said once.
-    package var warnings: [String] = []
+    package var warnings: [BudgetWarning] = []
     /// When to look again although nothing has happened; infinity when there is no need.
     package var deadline = Double.infinity
 
@@ -85,4 +85,12 @@ extension Fleet {
     }
 
     func text(_ seconds: Double) -> String { Duration.seconds(seconds).text }
+}
+
+/// Says that a machine class is running out of budget.
+package struct BudgetWarning: Sendable, Equatable {
+    /// The class.
+    package var className: String
+    /// Begins with the name of the class.
+    package var message: String
 }

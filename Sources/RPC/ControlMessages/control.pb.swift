@@ -1182,48 +1182,96 @@ package nonisolated struct WireClusterEventsReply: Sendable {
   package init() {}
 }
 
-package nonisolated struct WireClusterEvent: Sendable {
+package nonisolated struct WireClusterEvent: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  package var timeUnixSeconds: Double = 0
+  package var timeUnixSeconds: Double {
+    get {_storage._timeUnixSeconds}
+    set {_uniqueStorage()._timeUnixSeconds = newValue}
+  }
 
   /// audit: what somebody asked for and who led, from the replicated state; membership: gossip, as seen by one agent; consensus: elections, voters.
-  package var source: String = String()
+  package var source: String {
+    get {_storage._source}
+    set {_uniqueStorage()._source = newValue}
+  }
 
   /// audit: cordon, drain, undrain, revoke, keyring, join, leave, recover, ...; membership: alive, suspect, dead, left;
   /// consensus: leader, no-leader, voter, learner, removed
-  package var kind: String = String()
+  package var kind: String {
+    get {_storage._kind}
+    set {_uniqueStorage()._kind = newValue}
+  }
 
   /// whom it is about; may be empty
-  package var node: String = String()
+  package var node: String {
+    get {_storage._node}
+    set {_uniqueStorage()._node = newValue}
+  }
 
   /// who asked, or which agent saw it
-  package var by: String = String()
+  package var by: String {
+    get {_storage._by}
+    set {_uniqueStorage()._by = newValue}
+  }
 
-  package var sentence: String = String()
+  package var sentence: String {
+    get {_storage._sentence}
+    set {_uniqueStorage()._sentence = newValue}
+  }
 
   /// its place in the replicated log; 0 for what is not in it
-  package var index: UInt64 = 0
+  package var index: UInt64 {
+    get {_storage._index}
+    set {_uniqueStorage()._index = newValue}
+  }
 
   /// The rest is told of a user's act only.
-  package var job: String = String()
+  package var job: String {
+    get {_storage._job}
+    set {_uniqueStorage()._job = newValue}
+  }
 
-  package var jobID: String = String()
+  package var jobID: String {
+    get {_storage._jobID}
+    set {_uniqueStorage()._jobID = newValue}
+  }
 
   /// the node whose agent the user asked
-  package var agent: String = String()
+  package var agent: String {
+    get {_storage._agent}
+    set {_uniqueStorage()._agent = newValue}
+  }
 
   /// the user's IP address, as that agent tells it
-  package var address: String = String()
+  package var address: String {
+    get {_storage._address}
+    set {_uniqueStorage()._address = newValue}
+  }
 
   /// the leader saw neither the user's connection nor a signature
-  package var onWordOfAgent: Bool = false
+  package var onWordOfAgent: Bool {
+    get {_storage._onWordOfAgent}
+    set {_uniqueStorage()._onWordOfAgent = newValue}
+  }
+
+  /// what happened, for programs; absent in entries from before every node was upgraded from 0.4.0
+  package var reason: WireReason {
+    get {_storage._reason ?? WireReason()}
+    set {_uniqueStorage()._reason = newValue}
+  }
+  /// Returns true if `reason` has been explicitly set.
+  package var hasReason: Bool {_storage._reason != nil}
+  /// Clears the value of `reason`. Subsequent reads from it will return its default value.
+  package mutating func clearReason() {_uniqueStorage()._reason = nil}
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
+
+  fileprivate var _storage = _StorageClass.defaultInstance
 }
 
 package nonisolated struct WireKeyringListRequest: Sendable {
@@ -2508,6 +2556,16 @@ package nonisolated struct WireJobSummary: @unchecked Sendable {
     get {_storage._outputWarning}
     set {_uniqueStorage()._outputWarning = newValue}
   }
+
+  /// `message` of a running job, for programs; agents up to 0.4.0 send none
+  package var stateReason: WireReason {
+    get {_storage._stateReason ?? WireReason()}
+    set {_uniqueStorage()._stateReason = newValue}
+  }
+  /// Returns true if `stateReason` has been explicitly set.
+  package var hasStateReason: Bool {_storage._stateReason != nil}
+  /// Clears the value of `stateReason`. Subsequent reads from it will return its default value.
+  package mutating func clearStateReason() {_uniqueStorage()._stateReason = nil}
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -5916,84 +5974,153 @@ nonisolated extension WireClusterEventsReply: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension WireClusterEvent: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ClusterEvent"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}time_unix_seconds\0\u{1}source\0\u{1}kind\0\u{1}node\0\u{1}by\0\u{1}sentence\0\u{1}index\0\u{1}job\0\u{3}job_id\0\u{1}agent\0\u{1}address\0\u{3}on_word_of_agent\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}time_unix_seconds\0\u{1}source\0\u{1}kind\0\u{1}node\0\u{1}by\0\u{1}sentence\0\u{1}index\0\u{1}job\0\u{3}job_id\0\u{1}agent\0\u{1}address\0\u{3}on_word_of_agent\0\u{1}reason\0")
+
+  fileprivate class _StorageClass {
+    var _timeUnixSeconds: Double = 0
+    var _source: String = String()
+    var _kind: String = String()
+    var _node: String = String()
+    var _by: String = String()
+    var _sentence: String = String()
+    var _index: UInt64 = 0
+    var _job: String = String()
+    var _jobID: String = String()
+    var _agent: String = String()
+    var _address: String = String()
+    var _onWordOfAgent: Bool = false
+    var _reason: WireReason? = nil
+
+      // This property is used as the initial default value for new instances of the type.
+      // The type itself is protecting the reference to its storage via CoW semantics.
+      // This will force a copy to be made of this reference when the first mutation occurs;
+      // hence, it is safe to mark this as `nonisolated(unsafe)`.
+      static nonisolated(unsafe) let defaultInstance = _StorageClass()
+
+    private init() {}
+
+    init(copying source: _StorageClass) {
+      _timeUnixSeconds = source._timeUnixSeconds
+      _source = source._source
+      _kind = source._kind
+      _node = source._node
+      _by = source._by
+      _sentence = source._sentence
+      _index = source._index
+      _job = source._job
+      _jobID = source._jobID
+      _agent = source._agent
+      _address = source._address
+      _onWordOfAgent = source._onWordOfAgent
+      _reason = source._reason
+    }
+  }
+
+  fileprivate mutating func _uniqueStorage() -> _StorageClass {
+    if !isKnownUniquelyReferenced(&_storage) {
+      _storage = _StorageClass(copying: _storage)
+    }
+    return _storage
+  }
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    while let fieldNumber = try decoder.nextFieldNumber() {
-      // The use of inline closures is to circumvent an issue where the compiler
-      // allocates stack space for every case branch when no optimizations are
-      // enabled. https://github.com/apple/swift-protobuf/issues/1034
-      switch fieldNumber {
-      case 1: try { try decoder.decodeSingularDoubleField(value: &self.timeUnixSeconds) }()
-      case 2: try { try decoder.decodeSingularStringField(value: &self.source) }()
-      case 3: try { try decoder.decodeSingularStringField(value: &self.kind) }()
-      case 4: try { try decoder.decodeSingularStringField(value: &self.node) }()
-      case 5: try { try decoder.decodeSingularStringField(value: &self.by) }()
-      case 6: try { try decoder.decodeSingularStringField(value: &self.sentence) }()
-      case 7: try { try decoder.decodeSingularUInt64Field(value: &self.index) }()
-      case 8: try { try decoder.decodeSingularStringField(value: &self.job) }()
-      case 9: try { try decoder.decodeSingularStringField(value: &self.jobID) }()
-      case 10: try { try decoder.decodeSingularStringField(value: &self.agent) }()
-      case 11: try { try decoder.decodeSingularStringField(value: &self.address) }()
-      case 12: try { try decoder.decodeSingularBoolField(value: &self.onWordOfAgent) }()
-      default: break
+    _ = _uniqueStorage()
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      while let fieldNumber = try decoder.nextFieldNumber() {
+        // The use of inline closures is to circumvent an issue where the compiler
+        // allocates stack space for every case branch when no optimizations are
+        // enabled. https://github.com/apple/swift-protobuf/issues/1034
+        switch fieldNumber {
+        case 1: try { try decoder.decodeSingularDoubleField(value: &_storage._timeUnixSeconds) }()
+        case 2: try { try decoder.decodeSingularStringField(value: &_storage._source) }()
+        case 3: try { try decoder.decodeSingularStringField(value: &_storage._kind) }()
+        case 4: try { try decoder.decodeSingularStringField(value: &_storage._node) }()
+        case 5: try { try decoder.decodeSingularStringField(value: &_storage._by) }()
+        case 6: try { try decoder.decodeSingularStringField(value: &_storage._sentence) }()
+        case 7: try { try decoder.decodeSingularUInt64Field(value: &_storage._index) }()
+        case 8: try { try decoder.decodeSingularStringField(value: &_storage._job) }()
+        case 9: try { try decoder.decodeSingularStringField(value: &_storage._jobID) }()
+        case 10: try { try decoder.decodeSingularStringField(value: &_storage._agent) }()
+        case 11: try { try decoder.decodeSingularStringField(value: &_storage._address) }()
+        case 12: try { try decoder.decodeSingularBoolField(value: &_storage._onWordOfAgent) }()
+        case 13: try { try decoder.decodeSingularMessageField(value: &_storage._reason) }()
+        default: break
+        }
       }
     }
   }
 
   package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    if self.timeUnixSeconds.bitPattern != 0 {
-      try visitor.visitSingularDoubleField(value: self.timeUnixSeconds, fieldNumber: 1)
-    }
-    if !self.source.isEmpty {
-      try visitor.visitSingularStringField(value: self.source, fieldNumber: 2)
-    }
-    if !self.kind.isEmpty {
-      try visitor.visitSingularStringField(value: self.kind, fieldNumber: 3)
-    }
-    if !self.node.isEmpty {
-      try visitor.visitSingularStringField(value: self.node, fieldNumber: 4)
-    }
-    if !self.by.isEmpty {
-      try visitor.visitSingularStringField(value: self.by, fieldNumber: 5)
-    }
-    if !self.sentence.isEmpty {
-      try visitor.visitSingularStringField(value: self.sentence, fieldNumber: 6)
-    }
-    if self.index != 0 {
-      try visitor.visitSingularUInt64Field(value: self.index, fieldNumber: 7)
-    }
-    if !self.job.isEmpty {
-      try visitor.visitSingularStringField(value: self.job, fieldNumber: 8)
-    }
-    if !self.jobID.isEmpty {
-      try visitor.visitSingularStringField(value: self.jobID, fieldNumber: 9)
-    }
-    if !self.agent.isEmpty {
-      try visitor.visitSingularStringField(value: self.agent, fieldNumber: 10)
-    }
-    if !self.address.isEmpty {
-      try visitor.visitSingularStringField(value: self.address, fieldNumber: 11)
-    }
-    if self.onWordOfAgent != false {
-      try visitor.visitSingularBoolField(value: self.onWordOfAgent, fieldNumber: 12)
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every if/case branch local when no optimizations
+      // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+      // https://github.com/apple/swift-protobuf/issues/1182
+      if _storage._timeUnixSeconds.bitPattern != 0 {
+        try visitor.visitSingularDoubleField(value: _storage._timeUnixSeconds, fieldNumber: 1)
+      }
+      if !_storage._source.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._source, fieldNumber: 2)
+      }
+      if !_storage._kind.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._kind, fieldNumber: 3)
+      }
+      if !_storage._node.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._node, fieldNumber: 4)
+      }
+      if !_storage._by.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._by, fieldNumber: 5)
+      }
+      if !_storage._sentence.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._sentence, fieldNumber: 6)
+      }
+      if _storage._index != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._index, fieldNumber: 7)
+      }
+      if !_storage._job.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._job, fieldNumber: 8)
+      }
+      if !_storage._jobID.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._jobID, fieldNumber: 9)
+      }
+      if !_storage._agent.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._agent, fieldNumber: 10)
+      }
+      if !_storage._address.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._address, fieldNumber: 11)
+      }
+      if _storage._onWordOfAgent != false {
+        try visitor.visitSingularBoolField(value: _storage._onWordOfAgent, fieldNumber: 12)
+      }
+      try { if let v = _storage._reason {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 13)
+      } }()
     }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireClusterEvent, rhs: WireClusterEvent) -> Bool {
-    if lhs.timeUnixSeconds != rhs.timeUnixSeconds {return false}
-    if lhs.source != rhs.source {return false}
-    if lhs.kind != rhs.kind {return false}
-    if lhs.node != rhs.node {return false}
-    if lhs.by != rhs.by {return false}
-    if lhs.sentence != rhs.sentence {return false}
-    if lhs.index != rhs.index {return false}
-    if lhs.job != rhs.job {return false}
-    if lhs.jobID != rhs.jobID {return false}
-    if lhs.agent != rhs.agent {return false}
-    if lhs.address != rhs.address {return false}
-    if lhs.onWordOfAgent != rhs.onWordOfAgent {return false}
+    if lhs._storage !== rhs._storage {
+      let storagesAreEqual: Bool = withExtendedLifetime((lhs._storage, rhs._storage)) { (_args: (_StorageClass, _StorageClass)) in
+        let _storage = _args.0
+        let rhs_storage = _args.1
+        if _storage._timeUnixSeconds != rhs_storage._timeUnixSeconds {return false}
+        if _storage._source != rhs_storage._source {return false}
+        if _storage._kind != rhs_storage._kind {return false}
+        if _storage._node != rhs_storage._node {return false}
+        if _storage._by != rhs_storage._by {return false}
+        if _storage._sentence != rhs_storage._sentence {return false}
+        if _storage._index != rhs_storage._index {return false}
+        if _storage._job != rhs_storage._job {return false}
+        if _storage._jobID != rhs_storage._jobID {return false}
+        if _storage._agent != rhs_storage._agent {return false}
+        if _storage._address != rhs_storage._address {return false}
+        if _storage._onWordOfAgent != rhs_storage._onWordOfAgent {return false}
+        if _storage._reason != rhs_storage._reason {return false}
+        return true
+      }
+      if !storagesAreEqual {return false}
+    }
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -7864,7 +7991,7 @@ nonisolated extension WireAdmission.Verdict: SwiftProtobuf._ProtoNameProviding {
 
 nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobSummary"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}kind\0\u{1}state\0\u{1}node\0\u{1}policy\0\u{3}submitted_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{3}predicted_end_unix_seconds\0\u{3}slack_seconds\0\u{1}progress\0\u{3}consumed_cpu_seconds\0\u{3}desired_cpu_seconds\0\u{3}allocation_vcpus\0\u{3}usage_vcpus\0\u{3}memory_bytes\0\u{1}condition\0\u{1}message\0\u{1}incarnation\0\u{1}user\0\u{3}completed_iterations\0\u{3}total_iterations\0\u{3}checkpoint_count\0\u{1}retries\0\u{1}address\0\u{3}waits_for\0\u{2}\u{c}estimate\0\u{2}\u{a}account\0\u{1}queue\0\u{1}reservation\0\u{1}priority\0\u{3}longest_run_seconds\0\u{3}run_seconds\0\u{1}halt\0\u{2}\u{e}counts\0\u{3}parent_id\0\u{4}\u{13}output_warning\0\u{4}\u{a}wait_reason\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}kind\0\u{1}state\0\u{1}node\0\u{1}policy\0\u{3}submitted_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{3}predicted_end_unix_seconds\0\u{3}slack_seconds\0\u{1}progress\0\u{3}consumed_cpu_seconds\0\u{3}desired_cpu_seconds\0\u{3}allocation_vcpus\0\u{3}usage_vcpus\0\u{3}memory_bytes\0\u{1}condition\0\u{1}message\0\u{1}incarnation\0\u{1}user\0\u{3}completed_iterations\0\u{3}total_iterations\0\u{3}checkpoint_count\0\u{1}retries\0\u{1}address\0\u{3}waits_for\0\u{2}\u{c}estimate\0\u{2}\u{a}account\0\u{1}queue\0\u{1}reservation\0\u{1}priority\0\u{3}longest_run_seconds\0\u{3}run_seconds\0\u{1}halt\0\u{2}\u{e}counts\0\u{3}parent_id\0\u{4}\u{13}output_warning\0\u{4}\u{a}wait_reason\0\u{4}\u{a}state_reason\0")
 
   fileprivate class _StorageClass {
     var _id: String = String()
@@ -7907,6 +8034,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
     var _estimate: WireEstimate? = nil
     var _waitReason: WireReason? = nil
     var _outputWarning: String = String()
+    var _stateReason: WireReason? = nil
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -7957,6 +8085,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
       _estimate = source._estimate
       _waitReason = source._waitReason
       _outputWarning = source._outputWarning
+      _stateReason = source._stateReason
     }
   }
 
@@ -8015,6 +8144,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
         case 71: try { try decoder.decodeSingularStringField(value: &_storage._parentID) }()
         case 90: try { try decoder.decodeSingularStringField(value: &_storage._outputWarning) }()
         case 100: try { try decoder.decodeSingularMessageField(value: &_storage._waitReason) }()
+        case 110: try { try decoder.decodeSingularMessageField(value: &_storage._stateReason) }()
         default: break
         }
       }
@@ -8147,6 +8277,9 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
       try { if let v = _storage._waitReason {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 100)
       } }()
+      try { if let v = _storage._stateReason {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 110)
+      } }()
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -8196,6 +8329,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
         if _storage._estimate != rhs_storage._estimate {return false}
         if _storage._waitReason != rhs_storage._waitReason {return false}
         if _storage._outputWarning != rhs_storage._outputWarning {return false}
+        if _storage._stateReason != rhs_storage._stateReason {return false}
         return true
       }
       if !storagesAreEqual {return false}

@@ -15,7 +15,7 @@ extension WireClusterEventsRequest {
 extension WireClusterEvent {
     fileprivate func concerns(_ name: String) -> Bool {
         if node == name || by == "node:\(name)" || (onWordOfAgent && agent == name) { return true }
-        // What the cluster did by itself names its node in the sentence only.
+        if hasReason { return reason.node == name }
         return LegacyMessages.nodes(in: sentence).contains(NodeID(rawValue: name))
     }
 }

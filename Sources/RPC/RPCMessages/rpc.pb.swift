@@ -266,7 +266,7 @@ package nonisolated struct WireFailure: Sendable {
   fileprivate var _reason: WireReason? = nil
 }
 
-/// Why something failed, waits or was decided. agents/reason-codes.md lists the codes; expect unknown ones.
+/// Why something failed, waits or was decided. agents/docs/reference/reason-codes.md lists the codes; expect unknown ones.
 package nonisolated struct WireReason: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for

@@ -45,13 +45,16 @@ extension ClusterState {
             auditLog.add(try machines.scale(verb, name, count: count, at: time), by: user.rawValue, at: time)
         case .decideMachines(let decision):
             try machines.take(decision)
-            for sentence in decision.sentences { auditLog.add(sentence, by: MachineTable.author, at: decision.time) }
+            for (index, sentence) in decision.sentences.enumerated() {
+                let reason = decision.reasons?.dropFirst(index).first
+                auditLog.add(sentence, reason: reason, by: MachineTable.author, at: decision.time)
+            }
         case .enrol(let name, let token, let key, let time):
             guard try machines.enrol(name, token: token, key: key) else { break }
-            auditLog.add("Machine \(name) gets its certificate.", by: MachineTable.author, at: time)
+            auditLog.add(machine: name, "Machine \(name) gets its certificate.", at: time)
         case .reclaim(let name, let time):
             guard machines.reclaim(name, at: time) else { break }
-            auditLog.add(machines[name]?.reason ?? "", by: MachineTable.author, at: time)
+            auditLog.add(machine: name, machines[name]?.reason ?? "", at: time)
         case .withdrawPromise(let job, let sentence, let end, let time):
             return try jobTable.withdrawPromise(to: job, sentence, end: end, at: time, in: context)
         case .admitDeadline(let job, let sentence, let end, let time):
@@ -102,7 +105,7 @@ extension ClusterState {
                 )
             } catch {
                 // A full list must not keep all machines on.
-                auditLog.add("The certificate of \(name) is not revoked. \(error)", by: MachineTable.author, at: time)
+                auditLog.add(machine: name, "The certificate of \(name) is not revoked. \(error)", at: time)
             }
             return
         }
@@ -126,5 +129,11 @@ extension Acceptance {
         archived += other.archived
         changedNodes += other.changedNodes
         changedTrust = changedTrust || other.changedTrust
+    }
+}
+
+extension AuditLog {
+    fileprivate mutating func add(machine name: NodeID, _ message: String, at time: Timestamp) {
+        add(message, reason: Reason(.machineChanged, node: name), by: MachineTable.author, at: time)
     }
 }

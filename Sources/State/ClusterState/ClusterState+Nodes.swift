@@ -100,7 +100,12 @@ extension ClusterState {
 
     private mutating func cordon(_ node: NodeID, by user: UserID, at time: Timestamp) throws(Refusal) -> Acceptance {
         guard try nodeTable.cordon(node) else { return Acceptance() }
-        auditLog.add("Node \(node) takes no new jobs.", by: user.rawValue, at: time)
+        auditLog.add(
+            "Node \(node) takes no new jobs.",
+            reason: Reason(.nodeCordoned, node: node),
+            by: user.rawValue,
+            at: time
+        )
         return Acceptance(changing: node)
     }
 
@@ -122,7 +127,8 @@ extension ClusterState {
                 default: "\(left.count) jobs are left there"
                 }
             auditLog.add(
-                "Node \(node) is being drained\(restartsJobs ? ", its jobs are begun anew elsewhere" : ""); \(jobs).",
+                "Node \(node) is being drained\(restartsJobs ? ", its jobs restart elsewhere" : ""); \(jobs).",
+                reason: Reason(.nodeDraining, node: node),
                 by: user.rawValue,
                 at: time
             )
@@ -134,7 +140,12 @@ extension ClusterState {
         guard try nodeTable.setDraining(node, false) else { return Acceptance() }
         var acceptance = Acceptance(changing: node)
         jobTable.undrain(node, at: time, in: context, into: &acceptance)
-        auditLog.add("Node \(node) takes jobs again.", by: user.rawValue, at: time)
+        auditLog.add(
+            "Node \(node) takes jobs again.",
+            reason: Reason(.nodeUncordoned, node: node),
+            by: user.rawValue,
+            at: time
+        )
         return acceptance
     }
 }

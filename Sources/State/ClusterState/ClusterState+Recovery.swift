@@ -47,9 +47,9 @@ extension ClusterState {
         self.recovery = recovery
         nodeTable.renumber(recovery.node, as: member)
         auditLog.add(
-            "The cluster begins anew from the log of node \(recovery.node) alone (`godwitd recover`); what the others "
-                + "had accepted and it"
-                + "had not is gone.",
+            "The cluster was recovered from the log of node \(recovery.node) (`godwitd recover`). Writes that are "
+                + "missing from that log are lost.",
+            reason: Reason(.clusterRecovered, node: recovery.node),
             by: "node:\(recovery.node)",
             at: recovery.time
         )

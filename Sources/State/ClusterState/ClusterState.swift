@@ -54,7 +54,9 @@ package struct ClusterState: Sendable, Equatable {
         // Logs hold such commands from leaders that did not ask for an objection first.
         guard required <= version else { return .refused(upgradeNeeded(to: required)) }
         do throws(Refusal) {
+            let lastEntry = auditLog.last
             var acceptance = try accept(command)
+            if version < 10, auditLog.last > lastEntry { auditLog.removeReasons(after: lastEntry) }
             if case .attributed = command { return .accepted(acceptance) }
             if version >= 9, let time = command.time { jobTable.settle(&acceptance, at: time, in: context) }
             return .accepted(acceptance)

@@ -19,7 +19,7 @@ extension JobChange {
             ? "Waits to start iteration \(record.completedIterations + 1) of \(record.totalIterations)."
             : "Waits to start again."
         let bound = usesVersion10Rules ? ", and fails after \(limit.text)" : ""
-        waitOut(reason, "\(next) \(reason) It is tried again by itself, at least once a minute\(bound).")
+        waitOut(.startFailed, reason, "\(next) \(reason) It is tried again by itself, at least once a minute\(bound).")
     }
 }
 

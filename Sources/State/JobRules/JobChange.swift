@@ -169,6 +169,7 @@ extension JobChange {
         record.failedRestores = []
         record.restoreObstacle = nil
         record.failedCheckpoints = nil
+        enter(.running, record.runningMessage)
         let numbers = [
             Decision.Number(name: "startSeconds", value: waited.inSeconds),
             Decision.Number(name: "incarnation", value: Double(incarnation.rawValue)),
@@ -176,19 +177,17 @@ extension JobChange {
         if let resumption = record.resumption {
             record.resumption = nil
             let cpu = record.ledger.total.text
-            enter(.running, "Runs on from checkpoint \(resumption.generation).")
+
             decide(
                 .restored,
                 "Restored from checkpoint \(resumption.generation) in \(waited.text); it goes on with \(cpu) of CPU time done.",
                 numbers + [.init(name: "generation", value: Double(resumption.generation.rawValue))]
             )
         } else if record.totalIterations > 1 {
-            enter(.running, "Iteration \(record.completedIterations + 1) of \(record.totalIterations) runs.")
             if record.firstStarted == time {
                 decide(.started, "Started after \((time - record.submitted).text).", numbers)
             }
         } else {
-            enter(.running, JobState.plainRunningMessage)
             let when = record.firstStarted == time ? "\((time - record.submitted).text) after its submission" : "again"
             decide(.started, "Started \(when).", numbers)
         }

@@ -14,7 +14,9 @@ extension JobRecord {
         if isParent { return nil }
         if let reportedWait { return reportedWait }
         if LegacyMessages.awaitsCompatibleNode(message) { return Reason(.noCompatibleNode) }
-        if let notBefore { return Reason(.backoff, numbers: ["retryUnixSeconds": notBefore.seconds]) }
+        if let notBefore {
+            return Reason(restoreObstacle?.code ?? .backoff, numbers: ["retryUnixSeconds": notBefore.seconds])
+        }
         return Reason(awaitsMachine ? .machineForDeadline : .queued, node: assignedNode)
     }
 }
@@ -40,6 +42,14 @@ extension Reason.Code {
     package static let throttled = Self(rawValue: "throttled")
     /// It pauses before its next attempt.
     package static let backoff = Self(rawValue: "backoff")
+    /// Its node cannot restore checkpoints, or lacks the network that the job needs.
+    package static let restoreUnsupported = Self(rawValue: "restoreUnsupported")
+    /// Its node cannot read or fetch the checkpoint now.
+    package static let checkpointUnavailable = Self(rawValue: "checkpointUnavailable")
+    /// Something on its node blocks the restore, such as a port in use or a missing file.
+    package static let restoreBlocked = Self(rawValue: "restoreBlocked")
+    /// The restore of a checkpoint failed.
+    package static let restoreFailed = Self(rawValue: "restoreFailed")
     /// Its queue is stopped.
     package static let queueStopped = Self(rawValue: "queueStopped")
     /// Its account has reached a quota.

@@ -60,6 +60,8 @@ package struct MachineDecision: Sendable, Codable, Equatable {
     package var keepers: [OutputKeeper] = []
     /// For the audit.
     package var sentences: [String] = []
+    /// One for each sentence; leaders up to 0.4.0 send none.
+    package var reasons: [Reason]?
     package var time: Timestamp
 
     /// Changes nothing yet.

@@ -142,7 +142,9 @@ extension NodeTable {
             case (.joining, .active): "Node \(record.node) is ready."
             default: known?.address == record.address ? nil : "Node \(record.node) moved to \(record.address)."
             }
-        if let what { audit.add(what, by: "node:\(record.node)", at: time) }
+        if let what {
+            audit.add(what, reason: Reason(.nodeRegistered, node: record.node), by: "node:\(record.node)", at: time)
+        }
     }
 
     /// Lets a node go for good; whoever calls has made sure that nothing of the cluster is on it.
@@ -151,7 +153,12 @@ extension NodeTable {
         self[node]?.state = .left
         self[node]?.since = departure.time
         self[node]?.reason = departure.by.map { "Removed by \($0)." } ?? "It left by itself."
-        audit.add("Node \(node) left the cluster.", by: departure.by?.rawValue ?? "node:\(node)", at: departure.time)
+        audit.add(
+            "Node \(node) left the cluster.",
+            reason: Reason(.nodeLeft, node: node),
+            by: departure.by?.rawValue ?? "node:\(node)",
+            at: departure.time
+        )
     }
 
     /// Declares a node lost; returns the sentence that says so.
@@ -169,7 +176,7 @@ extension NodeTable {
         self[node] = record
         let why = reason.isEmpty ? "" : ": " + (reason.hasSuffix(".") ? String(reason.dropLast()) : reason)
         let sentence = "Node \(node) is lost\(why)."
-        audit.add(sentence, by: "leader", at: time)
+        audit.add(sentence, reason: Reason(.nodeLost, node: node), by: "leader", at: time)
         return sentence
     }
 

@@ -13,6 +13,8 @@ package struct AuditEntry: Sendable, Codable, Equatable {
     package var origin: ActOrigin?
     /// What a user's act was about.
     package var subject: ActSubject?
+    /// What happened, for programs; nil before state version 10, and where `subject` says all.
+    @Rare package var reason: Reason?
 }
 
 /// The newest audit entries.
@@ -42,9 +44,10 @@ package struct AuditLog: Sendable, Codable, Equatable {
     }
 
     /// Adds a sentence under the next number.
-    package mutating func add(_ what: String, by: String, at time: Timestamp) {
+    package mutating func add(_ what: String, reason: Reason? = nil, by: String, at time: Timestamp) {
         last += 1
-        entries.append(AuditEntry(sequence: last, time: time, by: by, what: what))
+        let reason = reason ?? Reason(.clusterChanged)
+        entries.append(AuditEntry(sequence: last, time: time, by: by, what: what, reason: reason))
         let surplus = entries.count - Self.limit
         if surplus > 0 { entries.removeFirst(surplus) }
     }
@@ -53,6 +56,13 @@ package struct AuditLog: Sendable, Codable, Equatable {
     package mutating func add(_ what: String, of act: Act, on subject: ActSubject?) {
         last += 1
         keep(AuditEntry(sequence: last, time: act.time, by: act.user.rawValue, what: what), of: act, on: subject)
+    }
+
+    /// Removes the reasons of the entries behind a number, since the stored form before version 10 has none.
+    package mutating func removeReasons(after sequence: UInt64) {
+        for index in entries.firstSortedIndex(where: { $0.sequence > sequence })..<entries.count {
+            entries[index].reason = nil
+        }
     }
 
     /// Marks the entries behind a number as what came of an act.
@@ -84,4 +94,30 @@ package struct AuditLog: Sendable, Codable, Equatable {
             return self
         }
     }
+}
+
+// What an audit entry records.
+extension Reason.Code {
+    /// A change that has no more specific code.
+    package static let clusterChanged = Self(rawValue: "clusterChanged")
+    /// A user's request concerning a job, a node or an address.
+    package static let request = Self(rawValue: "request")
+    /// A node joined, came back, became ready or changed its address.
+    package static let nodeRegistered = Self(rawValue: "nodeRegistered")
+    /// A node was cordoned.
+    package static let nodeCordoned = Self(rawValue: "nodeCordoned")
+    /// The drain of a node began.
+    package static let nodeDraining = Self(rawValue: "nodeDraining")
+    /// A node takes jobs again.
+    package static let nodeUncordoned = Self(rawValue: "nodeUncordoned")
+    /// A node became the leader.
+    package static let leaderElected = Self(rawValue: "leaderElected")
+    /// The cluster was recovered from the log of one node.
+    package static let clusterRecovered = Self(rawValue: "clusterRecovered")
+    /// A node's certificate was renewed.
+    package static let certificateRenewed = Self(rawValue: "certificateRenewed")
+    /// Autoscaling started, stopped or lost a machine.
+    package static let machineChanged = Self(rawValue: "machineChanged")
+    /// A machine class is running out of budget.
+    package static let budgetWarning = Self(rawValue: "budgetWarning")
 }

@@ -17,7 +17,7 @@ package enum TrustCommand: SubsystemCommand {
     case distrust(fingerprint: String, by: UserID, time: Timestamp)
     /// Tells the audit what was done outside of the state, in one sentence of at most 512 characters; `by` as in
     /// `AuditEntry`. Version 3.
-    case auditEntry(by: String, what: String, time: Timestamp)
+    case auditEntry(by: String, what: String, time: Timestamp, reason: Reason? = nil)
 
     /// The names in the stored form.
     package enum CodingKeys: String, CodingKey, CaseIterable {
@@ -35,7 +35,7 @@ package enum TrustCommand: SubsystemCommand {
     package var time: Timestamp? {
         switch self {
         case .nameCluster(_, let time), .dropCheckpointKeys(_, let time), .distrust(_, _, let time),
-            .auditEntry(_, _, let time):
+            .auditEntry(_, _, let time, _):
             time
         case .revoke(let revocation): revocation.time
         case .setKeyring(let keyring): keyring.time

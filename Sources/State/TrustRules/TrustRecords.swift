@@ -79,12 +79,14 @@ extension TrustRecords {
         case .trust(let authority): try trust(authority, audit: &audit)
         case .distrust(let fingerprint, let user, let time):
             try distrust(fingerprint, by: user, at: time, audit: &audit)
-        case .auditEntry(let author, let sentence, let time): try note(sentence, by: author, at: time, audit: &audit)
+        case .auditEntry(let author, let sentence, let time, let reason):
+            try note(sentence, reason: reason, by: author, at: time, audit: &audit)
         }
     }
 
     private func note(
         _ sentence: String,
+        reason: Reason?,
         by author: String,
         at time: Timestamp,
         audit: inout AuditLog
@@ -92,7 +94,7 @@ extension TrustRecords {
         for text in [sentence, author] where !(1...512).contains(text.utf8.count) {
             throw Refusal(.invalid, "An entry of the audit has 1 to 512 characters, and so has who made it.")
         }
-        audit.add(sentence, by: author, at: time)
+        audit.add(sentence, reason: reason, by: author, at: time)
         return Acceptance()
     }
 

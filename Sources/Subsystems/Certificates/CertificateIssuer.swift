@@ -136,7 +136,14 @@ package struct CertificateIssuer: Sendable {
         )
         do {
             let outcome = try await replica.propose(
-                .trust(.auditEntry(by: "node:\(node)", what: sentence, time: now()))
+                .trust(
+                    .auditEntry(
+                        by: "node:\(node)",
+                        what: sentence,
+                        time: now(),
+                        reason: Reason(.certificateRenewed, node: asking)
+                    )
+                )
             )
             // While some node runs a version without this entry, the log alone has it.
             if let refusal = outcome.refusal {

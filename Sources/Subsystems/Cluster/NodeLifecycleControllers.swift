@@ -1,3 +1,4 @@
+import ClusterModel
 import SubsystemCore
 import ClusterState
 
@@ -10,7 +11,8 @@ struct AnnouncementController: LeaderController {
         guard !isTold, !view.state.isSingleNode else { return [] }
         isTold = true
         let sentence = "Node \(view.node) leads the cluster."
-        return [.propose(.trust(.auditEntry(by: "node:\(view.node)", what: sentence, time: view.now)))]
+        let reason = Reason(.leaderElected, node: view.node)
+        return [.propose(.trust(.auditEntry(by: "node:\(view.node)", what: sentence, time: view.now, reason: reason)))]
     }
 }
 

@@ -272,7 +272,10 @@ actor ProviderOperationService: Service {
             "Destroy an orphan \(name.prefix(70)) of provider \(settings.provider): it has this cluster's mark, and "
             + "nothing waits for it."
         means.logger.notice("scale.decided", metadata: ["reason": "\(sentence)"])
-        let entry = Command.trust(.auditEntry(by: MachineTable.author, what: sentence, time: means.now()))
+        let reason = Reason(.machineChanged, node: NodeID(rawValue: String(name.prefix(70))))
+        let entry = Command.trust(
+            .auditEntry(by: MachineTable.author, what: sentence, time: means.now(), reason: reason)
+        )
         try await means.replica.propose(entry, in: term)
     }
 }

@@ -155,8 +155,10 @@ struct ScaleService: Sendable {
             names.formUnion(table.all.filter { $0.className == own }.map(\.name.rawValue))
         }
         let entries = state.audit.filter { entry in
-            entry.by == MachineTable.author
-                && (name.isEmpty || LegacyMessages.mentions(names, in: entry.what))
+            guard entry.by == MachineTable.author else { return false }
+            if name.isEmpty { return true }
+            guard let reason = entry.reason else { return LegacyMessages.mentions(names, in: entry.what) }
+            return !names.isDisjoint(with: [reason.node?.rawValue, reason.names["class"]].compactMap(\.self))
         }
         return entries.suffix(Int(limit)).map { entry in
             .with { ($0.timeUnixSeconds, $0.sentence) = (entry.time.seconds, entry.what) }

@@ -16,6 +16,8 @@ struct MachineLook {
     /// Machines that are to go and cannot yet.
     private(set) var hindrances: [String] = []
     private(set) var sentences: [String] = []
+    /// One for each sentence.
+    private var reasons: [Reason] = []
     private var histories: [ClassHistory]
     private var keepers: [OutputKeeper] = []
     /// Machines that this look has found to be going.
@@ -46,7 +48,7 @@ struct MachineLook {
         case (.booting, .failed(let why)): fail(.failed, number, "Machine \(record.name) has failed: \(why)")
         // It must not go on costing money for the sake of its disk.
         case (.stopping, .failed(let why)) where record.suspends:
-            sentences.append("Machine \(record.name) cannot be suspended: \(why)")
+            audit(record, "Machine \(record.name) cannot be suspended: \(why)")
             carryOut(inventory.fleet.destroy(number, because: .failed, now: now.seconds))
         case (.stopping, .gone), (.stopping, .suspended):
             receive(.stopped, of: number, "Machine \(record.name) \(record.suspends ? "is suspended" : "has gone").")
@@ -106,7 +108,12 @@ struct MachineLook {
         if failures[inventory.records[number].name] != nil || inventory.records[number].hand != nil {
             inventory.records[number].reason = sentence
         }
+        audit(inventory.records[number], sentence)
+    }
+
+    private mutating func audit(_ machine: MachineRecord, _ sentence: String) {
         sentences.append(sentence)
+        reasons.append(Reason(.machineChanged, node: machine.name, names: ["class": machine.className]))
     }
 
     // MARK: What has to be done whatever the jobs want
@@ -175,7 +182,7 @@ struct MachineLook {
             let complaint = "Machine \(record.name) has not joined within \(Duration.seconds(limit).text)."
             (failures[record.name], histories[inventory.fleet.machines[number].kind].complaint) = (complaint, complaint)
         }
-        sentences.append(record.reason)
+        audit(record, record.reason)
         inventory.records[number] = record
     }
 
@@ -200,8 +207,8 @@ struct MachineLook {
             return hinder("the output of its jobs is fetched")
         }
         keepers.append(OutputKeeper(machine: record.name, keeper: keeper ?? record.name, until: now))
-        if keeper == nil { sentences.append("The output of the jobs on \(record.name) could not be fetched.") }
-        if keeper == nil, keepsOutput { sentences.append("That includes results which could not be stored.") }
+        if keeper == nil { audit(record, "The output of the jobs on \(record.name) could not be fetched.") }
+        if keeper == nil, keepsOutput { audit(record, "That includes results which could not be stored.") }
         return true
     }
 
@@ -217,20 +224,21 @@ struct MachineLook {
     }
 
     /// All that has changed, or nil when nothing is worth a write; `token` draws one for a new machine.
-    mutating func decision(warnings: [String], token: () throws -> String) rethrows -> MachineDecision? {
+    mutating func decision(warnings: [BudgetWarning], token: () throws -> String) rethrows -> MachineDecision? {
         var decision = MachineDecision(revision: state.machines.revision, time: now)
         for (number, var record) in inventory.records.enumerated() {
             if record.power == .draining, !going.contains(number) {
                 record.power = .on
                 record.reason = "Keep \(record.name): it is wanted again."
-                sentences.append(record.reason)
+                audit(record, record.reason)
             }
             if record.power.isPaid, record.token.isEmpty { record.token = try token() }
             if record != state.machines.record(record.name, of: inventory.settings(of: number), at: now) {
                 decision.machines.append(record)
             }
         }
-        (decision.sentences, decision.keepers) = (sentences + warnings.map { "Class \($0)" }, keepers)
+        (decision.sentences, decision.keepers) = (sentences + warnings.map { "Class \($0.message)" }, keepers)
+        decision.reasons = reasons + warnings.map { Reason(.budgetWarning, names: ["class": $0.className]) }
         for (kind, settings) in inventory.classes.enumerated() {
             let isPaid =
                 settings.price > 0 && inventory.fleet.machines(of: kind).contains { inventory.records[$0].power.isPaid }

@@ -1,6 +1,7 @@
 import Reports
 import JobModel
 import ControlMessages
+import Methods
 
 extension Presentation {
     /// Jobs as a table.
@@ -63,7 +64,7 @@ extension Presentation {
         fields.add("kind", kind.joined(separator: dot))
         // "running: Runs." says nothing twice.
         let says =
-            job.message.isEmpty || job.message == JobState.plainRunningMessage
+            job.message.isEmpty || job.hasPlainMessage
             ? job.state : "\(job.stateText): \(job.message)"
         fields.add("state", says, job.stateTone)
         fields.add("output", oneLine(job.outputWarning), .warning)

@@ -1,6 +1,7 @@
 import Reports
 import JobModel
 import ControlMessages
+import Methods
 
 /// What `job watch` shows: gathers the messages of a watch and draws them.
 struct WatchView {
@@ -100,7 +101,7 @@ struct WatchView {
         if let slack = job.slack { fields.add("slack", style.length(slack), slack < 0 ? .bad : .good) }
         if job.checkpointCount > 0 { fields.add("checkpoints", String(job.checkpointCount)) }
         if job.retries > 0 { fields.add("retries", String(job.retries)) }
-        fields.add("state", job.message == JobState.plainRunningMessage ? "" : job.message)
+        fields.add("state", job.hasPlainMessage ? "" : job.message)
         return fields.lines(style)
     }
 

@@ -225,7 +225,7 @@ package struct ElasticReplay {
         let plan =
             policy == .reactive || policy == .serial
             ? reactive.look(at: demand, &fleet, now: now) : fleet.look(at: demand, now: now)
-        for warning in plan.warnings { tell?(now, warning) }
+        for warning in plan.warnings { tell?(now, warning.message) }
         for order in plan.orders { carryOut(order) }
         if plan.orders.contains(where: { $0.action == .undrain }) { pass() }
         // Once all is done, only the going of machines is still of interest.

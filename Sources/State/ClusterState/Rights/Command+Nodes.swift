@@ -40,7 +40,7 @@ extension Command {
         case .perimeter(.reportEntrance(let entrance)): .itself(entrance.node)
         case .node(.registerNode(let registration)): .itself(registration.node)
         case .node(.nodeLeft(let departure)) where departure.by == nil: .itself(departure.node)
-        case .trust(.auditEntry(let author, _, _)) where author.hasPrefix("node:"):
+        case .trust(.auditEntry(let author, _, _, _)) where author.hasPrefix("node:"):
             .itself(NodeID(rawValue: String(author.dropFirst("node:".count))))
         default: nil
         }

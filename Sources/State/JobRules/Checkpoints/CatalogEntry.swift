@@ -19,6 +19,8 @@ package struct RestoreObstacle: Sendable, Codable, Equatable {
     package var reason: String
     /// Restores that it made fail, one after the other; at least 1.
     package var tries: Int
+    /// The kind of obstacle; nil before state version 10.
+    package var code: Reason.Code?
 
     /// The wait before the next try: 2 s after the first, doubled with each, at most a minute.
     package var pause: Duration { Backoff.delay(attempt: tries, first: .seconds(2), maximum: .seconds(60)) }

@@ -138,6 +138,8 @@ package struct RestoreFailure: Sendable, Codable, Equatable {
     ///
     /// Version 7; nil is false.
     package var isOutside: Bool?
+    /// The kind of an outside cause; agents up to 0.4.0 send none.
+    package var code: Reason.Code?
     package var time: Timestamp
 
     /// Takes the values as they are.
@@ -148,6 +150,7 @@ package struct RestoreFailure: Sendable, Codable, Equatable {
         reason: String,
         isDamaged: Bool,
         isOutside: Bool? = nil,
+        code: Reason.Code? = nil,
         time: Timestamp
     ) {
         self.job = job
@@ -156,6 +159,7 @@ package struct RestoreFailure: Sendable, Codable, Equatable {
         self.reason = reason
         self.isDamaged = isDamaged
         self.isOutside = isOutside
+        self.code = code
         self.time = time
     }
 }

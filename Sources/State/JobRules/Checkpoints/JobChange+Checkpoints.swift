@@ -155,30 +155,38 @@ extension JobChange {
         guard failure.isOutside == true else { return next(after: resumption, because: why) }
         // On the node where its files are.
         let assignment = nodes.isDraining(record.node) ? nil : record.assignment
-        waitOut(resumption, failure.reason)
+        waitOut(resumption, failure.code ?? .restoreBlocked, failure.reason)
         record.assignment = assignment
     }
 
     /// Lets the job wait for what is in the way of its restore; the checkpoint stays as it is.
-    private mutating func waitOut(_ resumption: Resumption, _ reason: String) {
+    private mutating func waitOut(_ resumption: Resumption, _ code: Reason.Code, _ reason: String) {
         // Without a number the newest would be taken.
         let option = resumption.origin == .named ? " --generation \(resumption.generation)" : ""
         let what =
             "Waits to go on from checkpoint \(resumption.generation). \(reason) It is tried again by itself, at least once a minute; "
             + "`godwit job restore \(record.specification.name)\(option)` tries at once, and with "
             + "--from-beginning begins the job anew."
-        waitOut(reason, what, [.init(name: "generation", value: Double(resumption.generation.rawValue))])
+        waitOut(code, reason, what, [.init(name: "generation", value: Double(resumption.generation.rawValue))])
     }
 
     /// Puts the job back into the queue until a cause outside of it is gone: `what` is told once for each reason, the
     /// pauses grow.
-    mutating func waitOut(_ reason: String, _ what: String, _ numbers: [Decision.Number] = []) {
-        // How much is free changes from try to try, and is no news.
-        let isNews = record.restoreObstacle.map { LegacyMessages.areAlike($0.reason, reason) } != true
-        let obstacle = RestoreObstacle(reason: reason, tries: (record.restoreObstacle?.tries ?? 0) + 1)
+    mutating func waitOut(_ code: Reason.Code, _ reason: String, _ what: String, _ numbers: [Decision.Number] = []) {
+        let known = record.restoreObstacle
+        // Below version 10, replicas of 0.4.0 must count the same decisions.
+        let isNews =
+            known.map { known in
+                known.code.map { $0 != code } ?? !LegacyMessages.areAlike(known.reason, reason)
+            } ?? true
+        let obstacle = RestoreObstacle(
+            reason: reason,
+            tries: (known?.tries ?? 0) + 1,
+            code: usesVersion10Rules ? code : nil
+        )
         record.restoreObstacle = obstacle
         requeue(what, notBefore: time + obstacle.pause)
-        if isNews { decide(.warned, what, numbers) }
+        if isNews { decide(.warned, what, numbers, reason: Reason(code)) }
     }
 
     /// Gives up a checkpoint that no node can take.
@@ -214,7 +222,7 @@ extension JobChange {
                 fallBack(to: entry)
                 let resumption = Resumption(generation: entry.generation, origin: .recovery)
                 record.resumption = resumption
-                return waitOut(resumption, why)
+                return waitOut(resumption, .restoreFailed, why)
             }
             record.restoreObstacle = nil
         }

@@ -232,9 +232,14 @@ extension JobRecord {
         return incarnation
     }
 
+    /// The message of the running job; the CLI of 0.4.0 recognises the plain one by its text.
     var runningMessage: String {
-        totalIterations > 1
-            ? "Iteration \(completedIterations + 1) of \(totalIterations) runs." : JobState.plainRunningMessage
+        totalIterations > 1 ? "Iteration \(completedIterations + 1) of \(totalIterations) runs." : "Runs."
+    }
+
+    /// The message of a running job, for programs; nil in other states.
+    package var stateReason: Reason? {
+        state == .running ? Reason(totalIterations > 1 ? .iterating : .running) : nil
     }
 }
 

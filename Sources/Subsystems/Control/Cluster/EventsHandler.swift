@@ -56,5 +56,6 @@ extension WireClusterEvent {
         case .node(let name), .address(let name): node = name.rawValue
         case nil: break
         }
+        if let reason = entry.reason ?? entry.subject.map({ _ in Reason(.request) }) { self.reason = reason.wire }
     }
 }

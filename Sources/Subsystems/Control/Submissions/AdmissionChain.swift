@@ -28,8 +28,8 @@ package struct AdmissionChain: Sendable {
         /// A plan by a user who may not submit, and so must learn nothing about secrets or paths.
         static let preview = Entry(checks: [.shares])
 
-        /// An imported checkpoint: it brings no attachments or `notify`, and `admitImport` stands in for `access`.
-        static let checkpoint = Entry(checks: [.shares, .capabilities])
+        /// An imported checkpoint, which brings no attachments or `notify`.
+        static let checkpoint = Entry(checks: [.shares, .secrets, .capabilities, .access])
 
         /// A restart; the scheduling options are checked again only where the owner makes a new job.
         static func restart(of owner: UserID, checksShares: Bool) -> Entry {
@@ -123,12 +123,13 @@ package struct AdmissionChain: Sendable {
         var plain = job
         (plain.terms, plain.notify) = (SchedulingOptions(), nil)
         (plain.terms.longestRun, plain.terms.warning) = (job.terms.longestRun, job.terms.warning)
-        let specification = try await admit(plain, .checkpoint, call).job
+        let (specification, account) = try await admit(plain, .checkpoint, call)
         var submission = Submission(id: id, specification: specification, submitter: call.user, time: time)
+        submission.account = account
         if job.objective != nil {
             submission.admission = AdmissionSummary(
                 verdict: .bestEffort,
-                reason: "Its deadline is aimed at, not promised."
+                reason: "Its deadline is best effort, not guaranteed."
             )
         }
         return try await secrets.sealed(submission)

@@ -33,7 +33,7 @@ extension JobRunner {
             var otherCopies = Self.copyTries
             var isTold = false
             while true {
-                let (outcome, awaited, obstacle) = await restoreOnce(candidate, plan)
+                let (outcome, awaited, obstacle, code) = await restoreOnce(candidate, plan)
                 switch outcome {
                 case .startOver(let passedOver) where await isStillGood(key, generation, passedOver, tries: otherCopies):
                     otherCopies -= 1
@@ -56,7 +56,7 @@ extension JobRunner {
                         return await restoreFailed(key, generation, passedOver.last?.reason ?? reason)
                     }
                     if await newestState.keepsWaitingRestores {
-                        return await restoreFailed(key, generation, Self.sentence(reason), isOutside: true)
+                        return await restoreFailed(key, generation, Self.sentence(reason), outside: code)
                     }
                     // Some node does not know jobs that wait so, while the cluster is being upgraded.
                     if !isTold { await tellPostponement(key, generation, reason) }
@@ -84,25 +84,29 @@ extension JobRunner {
     /// How often a restore takes another copy of the same generation, when the one that is here turns out to be bad.
     private static let copyTries = 3
 
-    /// Restores once; with it the memory that is still to come, and why it had to be there at once if it had to.
+    /// Restores once.
+    ///
+    /// Also returns the memory that is still to come, why post-copy was not possible, and the code of a failure.
     private func restoreOnce(
         _ candidate: CheckpointRecord,
         _ plan: ContainerPlan
-    ) async -> (outcome: RestoreOutcome, awaited: ByteCount?, obstacle: String?) {
+    ) async -> (outcome: RestoreOutcome, awaited: ByteCount?, obstacle: String?, code: Reason.Code) {
         // Nothing is wrong with the checkpoint, so the job keeps it and waits.
         guard let host = host.checkpoints, plan.network == nil || host.network != nil else {
             let missing: MissingAbility = self.host.checkpoints == nil ? .checkpoints : .network
-            return (.failed(reason: "\(missing)", passedOver: []), nil, nil)
+            return (.failed(reason: "\(missing)", passedOver: []), nil, nil, .restoreUnsupported)
         }
         do { try await copies.obtain(candidate.job, candidate.generation) } catch let problem as RestoreProblem {
-            if case .unavailable(let reason) = problem { return (.failed(reason: reason, passedOver: []), nil, nil) }
+            if case .unavailable(let reason) = problem {
+                return (.failed(reason: reason, passedOver: []), nil, nil, .checkpointUnavailable)
+            }
             if await isGoneForGood(candidate) {
                 await noteDamage(candidate.generation, problem.reason)
             }
             let passedOver = RestoreOutcome.PassedOver(generation: candidate.generation, reason: problem.reason)
-            return (.failed(reason: problem.reason, passedOver: [passedOver]), nil, nil)
+            return (.failed(reason: problem.reason, passedOver: [passedOver]), nil, nil, .checkpointUnavailable)
         } catch {
-            return (.failed(reason: "\(error)", passedOver: []), nil, nil)
+            return (.failed(reason: "\(error)", passedOver: []), nil, nil, .checkpointUnavailable)
         }
         // Which generation is tried when this one fails is the replicated state's to say, not this node's.
         let shell = RestoreShell(
@@ -116,7 +120,7 @@ extension JobRunner {
         )
         await offerGivingUp { shell.giveUp($0) }
         let outcome = await shell.run()
-        return (outcome, await shell.awaitedMemory, await shell.lazyObstacle)
+        return (outcome, await shell.awaitedMemory, await shell.lazyObstacle, .restoreBlocked)
     }
 
     /// Whether nobody else has a checkpoint, and this node's disk is there, can be read, and does not have it.
@@ -166,7 +170,7 @@ extension JobRunner {
         _ key: ContainerKey,
         _ generation: CheckpointGeneration,
         _ reason: String,
-        isOutside: Bool = false
+        outside code: Reason.Code? = nil
     ) async {
         logger.warning("restore.failed", metadata: ["container": "\(key)", "reason": "\(reason)"])
         await report([
@@ -178,7 +182,8 @@ extension JobRunner {
                         generation: generation,
                         reason: reason,
                         isDamaged: false,
-                        isOutside: isOutside ? true : nil,
+                        isOutside: code == nil ? nil : true,
+                        code: code,
                         time: now()
                     )
                 )
