@@ -37,7 +37,6 @@ package struct HistoryStep: Equatable {
 
     /// Seconds since 1970 of the first decision.
     package var time: Double { decisions.first?.timeUnixSeconds ?? 0 }
-    var endTime: Double { decisions.last?.timeUnixSeconds ?? 0 }
     var kind: String { decisions.first?.kind ?? "" }
     /// What the step means to a reader.
     package var tone: Presentation.Tone { Self.tone(kind) }

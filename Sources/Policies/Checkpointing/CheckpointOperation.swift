@@ -218,12 +218,6 @@ package struct CheckpointOperation: Sendable {
         return effects
     }
 
-    /// What an agent must do for a container that it finds in the middle of a checkpoint it does not remember.
-    ///
-    /// Idempotent, so it may also be done when nothing was begun. The store forgets half-written generations when it
-    /// opens.
-    package static let effectsAfterCrash: [CheckpointEffect] = [.cancelDump, .restoreQuota, .thaw, .removeWorkFiles]
-
     /// Takes an answer of the shell.
     package mutating func receive(_ event: CheckpointEvent, now: ContinuousClock.Instant) {
         switch (state, event) {

@@ -68,9 +68,6 @@ package struct NodeFactsSummary: Sendable, Equatable {
 
     package init() {}
 
-    /// Whether containers can be dumped and restored there.
-    var canCheckpoint: Bool { capabilities.isSuperset(of: ["criu", "runc"]) }
-
     /// Capabilities that have a number, which is their place here; new ones are added at the end and none is ever
     /// moved.
     ///

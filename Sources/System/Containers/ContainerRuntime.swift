@@ -300,9 +300,6 @@ package final class ContainerRuntime: Sendable {
         }
     }
 
-    /// What the container has written over its image; nothing in it may be changed while the container exists.
-    package func writableLayerFolder(of id: ContainerID) throws -> String { try existingFolder(of: id).upper }
-
     /// What the container takes on disk, in its writable layer and its logs.
     ///
     /// Reads the whole layer, so not for every second.

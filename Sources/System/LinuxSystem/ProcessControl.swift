@@ -117,10 +117,6 @@ package struct Pidfd: ~Copyable, Sendable {
 
 /// The calling process and its children.
 package enum ProcessControl {
-    /// Starts a session of its own, without a controlling terminal; returns its number.
-    @discardableResult
-    package static func startSession() throws(SystemError) -> Int32 { try retrying("start a session", "") { setsid() } }
-
     /// This process's number.
     package static var id: Int32 { getpid() }
 

@@ -2,12 +2,8 @@
 package actor InMemoryProvider: Provider {
     /// With what each was made.
     package private(set) var machines: [MachineMark: (condition: FoundMachine.Condition, launch: Launch)] = [:]
-    private var failure: ProviderError?
 
     package init() {}
-
-    /// Lets every start fail from now on; nil ends that.
-    package func failStarts(with error: ProviderError?) { failure = error }
 
     /// Changes a machine as somebody at the provider would; nil removes it.
     package func set(_ machine: MachineMark, to condition: FoundMachine.Condition?) {
@@ -15,7 +11,6 @@ package actor InMemoryProvider: Provider {
     }
 
     package func start(_ machine: MachineMark, _ launch: Launch) throws(ProviderError) {
-        if let failure { throw failure }
         guard machines[machine] != nil || !launch.isWaking else {
             throw ProviderError(.refused, "machine \(machine.name) is not there to be woken")
         }
