@@ -141,6 +141,10 @@ struct WireJobsTests {
         #expect(running.metDeadline == true)
         #expect(running.wireSummary(status: nil, now: Self.start + .seconds(95)).condition == "met")
         #expect(running.wireSummary(status: nil, now: Self.start + .seconds(101)).condition == "missed")
+        var status = JobRuntimeStatus()
+        status.predictedEnd = Self.start + .seconds(104)
+        let late = running.wireSummary(status: status, now: Self.start + .seconds(95))
+        #expect(late.condition == "atrisk" && late.slackSeconds == -4, "never `met` beside a negative slack")
         let exit = Command.job(
             .exited(
                 job: Self.id,

@@ -82,7 +82,7 @@ struct NodeControllerRoomTests {
         let disk = StateDisk(folder: "/state") { _ in free.withLock { $0 } }
         let bench = try await Bench.started { $0.diskProblem = { disk.problem() } }
         let id = try await bench.submit(Bench.specification("first"))
-        let waiting = try await bench.until(id, "it says why") { $0.message.hasPrefix("Waits for room") }
+        let waiting = try await bench.until(id, "it says why") { $0.message.hasPrefix("Waits for disk space") }
         #expect(waiting.message.contains("The disk of /state is full (1 MiB free)"))
         #expect(await bench.controller.storageProblem?.contains("is full") == true)
         // As much again as it lacked: else it would change its mind with every line of a log.
@@ -112,7 +112,7 @@ struct NodeControllerRoomTests {
         }
         bench.host.fail(.start, "No space left on device (ENOSPC)")
         let id = try await bench.submit(Bench.specification("first"))
-        let waiting = try await bench.until(id, "it waits") { $0.message.hasPrefix("Waits for room") }
+        let waiting = try await bench.until(id, "it waits") { $0.message.hasPrefix("Waits for disk space") }
         #expect(waiting.state == .queued)
         #expect(
             try await bench.sentences(id, .warned).contains {

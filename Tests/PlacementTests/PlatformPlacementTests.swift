@@ -70,6 +70,7 @@ struct PlatformPlacementTests {
         let job = bench.state.job(Bench.id(1))
         let message = job.map { MigrationPlan().departure(of: $0, among: bench.views, now: Bench.at(20)).message }
         #expect(message?.contains("avx512f") == true)
+        #expect(job.map { MigrationPlan().departure(of: $0, among: bench.views, now: Bench.at(20)).isBlocked } == true)
     }
 
     @Test("each thing that keeps a job's memory from a node is named", arguments: 0..<7)

@@ -46,6 +46,60 @@ struct ScalingPlanTests {
         check(cloud.state.job(job)?.message, has: "Class a tries again after a pause. The provider refuses a-1")
     }
 
+    @Test mutating func aJobIsToldThatItsMachineNeverJoined() {
+        cloud.fault = .hangs
+        let job = cloud.submit()
+        cloud.run(630)
+        check(cloud.state.job(job)?.message, has: "Machine a-1 has not joined within 10 min")
+    }
+
+    @Test mutating func aJobIsToldThatTheMachinesWereStoppedByHand() {
+        cloud.set { $0.maximum = 1 }
+        cloud.scale(.start, "a")
+        cloud.run(60, "a-1 on")
+        cloud.scale(.stop, "a-1")
+        cloud.run(60, "")
+        let job = cloud.submit()
+        cloud.run(20, "")
+        check(cloud.state.job(job)?.message, has: "An administrator stopped the machines of class a")
+    }
+
+    @Test mutating func aJobBehindAFullNodeIsToldWhyNoMachineComes() {
+        cloud = Cloud(vcpus: 4)
+        cloud.set { ($0.price, $0.dayBudget) = (360, 8) }
+        cloud.submit(runs: 1000)
+        let job = cloud.submit()
+        cloud.run(20, "")
+        check(cloud.state.job(job)?.message, has: "Waits for vCPUs: it needs 4.00; node1 has the most free")
+        check(cloud.state.job(job)?.message, has: "Class a starts no machine: 8.00")
+        #expect(cloud.state.job(job)?.waitReason?.code == .insufficientVCPUs)
+        #expect(cloud.state.job(job)?.waitReason?.names["status"] == "overBudget")
+    }
+
+    @Test(arguments: [false, true])
+    mutating func aPlanIsInfeasibleOnlyIfNoMachineWillBeStarted(isPaused: Bool) {
+        if isPaused { cloud.scale(.pause, "a") }
+        var scheduler = Scheduler()
+        scheduler.look(at: cloud.state, now: cloud.time)
+        let job = JobSpecification(name: "new", kind: .batch, image: .rootFolder(path: "/r"))
+        var forecast = SubmissionForecast(
+            AdmissionSummary(verdict: .bestEffort, reason: ""),
+            scheduler.prospect(of: job, by: Bench.user, limit: 0)
+        )
+        forecast.complete(for: job, by: Bench.user, in: cloud.state, suspects: [], now: cloud.time)
+        #expect(forecast.admission.verdict == (isPaused ? .infeasible : .bestEffort))
+        check(forecast.admission.reason, has: "it needs a machine of class a.")
+    }
+
+    @Test mutating func anArrayIsToldThatItsMachineBoots() {
+        cloud.fault = .hangs
+        let array = cloud.submit { $0.array = .init(indices: .init(count: 1)) }
+        cloud.run(20, "a-1 booting")
+        var scheduler = Scheduler()
+        scheduler.look(at: cloud.state, now: cloud.time)
+        check(scheduler.reasons(for: [array])[0]?.message, has: "Machine a-1 is booting.")
+    }
+
     @Test mutating func aBudgetThatPaysForNoStartIsReported() {
         cloud.set { ($0.price, $0.dayBudget) = (360, 8) }
         let job = cloud.submit()

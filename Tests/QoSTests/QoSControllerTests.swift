@@ -305,6 +305,25 @@ struct QoSControllerTests {
         #expect(kinds == [.deadlineSafe])
     }
 
+    @Test("A miss is computed from the times that its message gives, not from a slower pace")
+    func missAddsUp() throws {
+        var controller = QoSController()
+        var view = job("slow", cpuTime(300, within: 100), cpus: 1)
+        var decisions: [Decision] = []
+        for second in 0..<20 {
+            (view.recentUsage, view.cpuPressure) = (0.2, 0)
+            let one = try #require(controller.decide(jobs: [view], capacity: 2, now: start + .seconds(second)).first)
+            view.allocation = one.allocation
+            decisions += one.decisions
+        }
+        let risk = try #require(decisions.first { $0.kind == .deadlineAtRisk })
+        func number(_ name: String) throws -> Double { try #require(risk.numbers.first { $0.name == name }).value }
+        let (late, left) = (try number("lateSeconds"), try number("deadlineSeconds"))
+        let overrun = Overrun(needed: left + late, left: left)
+        #expect(risk.sentence.hasPrefix("It will miss its deadline\(overrun.amount("at least")): even on the "))
+        #expect(risk.sentence.contains(overrun.comparison))
+    }
+
     @Test("A late job is not on time again because it stands still", arguments: [nil, 0.5 as VCPUCount])
     func stillLate(pinned: VCPUCount?) throws {
         var controller = QoSController()

@@ -210,7 +210,8 @@ extension Presentation {
             return text + "." + (reason.isEmpty ? "" : " \(reason)")
         }
         var text = job.state == "unknown" ? "Its state is unknown" : "It is \(printable(job.state))"
-        if job.state == "running" { text += " with \(vcpus(job.allocationVcpus)) vCPUs" }
+        if job.state == "running", !job.hasCounts { text += " with \(vcpus(job.allocationVcpus)) vCPUs" }
+        if job.nodeSuspect { text += " as far as is known, but node \(printable(job.node)) does not answer" }
         // One that is over is of a job that declared too little.
         let isPredicted = job.predictedEndUnixSeconds > now
         if isPredicted, let slack = job.slack {
@@ -220,7 +221,8 @@ extension Presentation {
             text += "; it is predicted to end at \(moment(job.predictedEndUnixSeconds))"
         }
         if job.hasEstimate { text += "; \(estimateText(job.estimate))" }
-        let reason = job.state == "running" ? "" : oneLine(job.hasEstimate ? job.waitsFor : job.message)
+        let reason =
+            job.state == "running" && !job.hasCounts ? "" : oneLine(job.hasEstimate ? job.waitsFor : job.explanation)
         return text + "." + (reason.isEmpty ? "" : " \(reason)")
     }
 }

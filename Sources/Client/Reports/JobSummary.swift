@@ -6,15 +6,18 @@ extension WireJobSummary {
     package var hasEnded: Bool { JobState(rawValue: state)?.isFinal ?? (endedUnixSeconds > 0) }
     /// Whether the job has a deadline.
     package var hasDeadline: Bool { deadlineUnixSeconds > 0 }
-    /// Seconds between predicted end and deadline; nil unless both are known.
-    package var slack: Double? { hasDeadline && predictedEndUnixSeconds > 0 ? slackSeconds : nil }
+    /// Seconds between predicted end and deadline; nil unless both are known, and for a job that failed early.
+    package var slack: Double? {
+        guard hasDeadline, predictedEndUnixSeconds > 0, condition != "missed" || slackSeconds < 0 else { return nil }
+        return slackSeconds
+    }
     /// How many CPU seconds the job is ahead of its plan, negative when behind; nil without a plan.
     package var lead: Double? { hasDeadline && desiredCpuSeconds > 0 ? consumedCpuSeconds - desiredCpuSeconds : nil }
 
     /// What the state means to a reader.
     package var stateTone: Presentation.Tone {
         switch JobState(rawValue: state) {
-        case .running, .completed: halt.isEmpty ? .good : .warning
+        case .running, .completed: halt.isEmpty && !nodeSuspect ? .good : .warning
         case .failed: .bad
         case .checkpointing, .migrating, .restoring, .starting, .stopping: .notice
         case .suspended, .queued: .warning
@@ -50,15 +53,23 @@ extension WireJobSummary {
     /// `3 of 10`, or nothing for a job that is not iterative.
     package var iterationText: String { totalIterations > 0 ? "\(completedIterations) of \(totalIterations)" : "" }
 
-    /// The state, or `held` or `paused`.
-    package var stateText: String { halt.isEmpty || state == "unknown" ? state : halt }
+    /// The state, or `held` or `paused`; with a remark while the job's node does not answer.
+    package var stateText: String {
+        (halt.isEmpty || state == "unknown" ? state : halt) + (nodeSuspect ? " (node suspect)" : "")
+    }
+
+    /// Why it is in its state; for an array that has not started, first what its tasks wait for.
+    package var explanation: String {
+        hasCounts && hasWaitReason && !waitsFor.isEmpty && waitsFor != message && halt.isEmpty
+            ? "\(waitsFor) \(message)" : message
+    }
 
     /// What a list says at the end of its row.
     package var note: String {
         // First, because a narrow table cuts the note.
         if state == "completed", !outputWarning.isEmpty { return "Warning: \(outputWarning)" }
         return estimate.overtakenBy.isEmpty
-            ? message : "Overtaken by \(estimate.overtakenBy.joined(separator: ", ")). \(message)"
+            ? explanation : "Overtaken by \(estimate.overtakenBy.joined(separator: ", ")). \(explanation)"
     }
 }
 

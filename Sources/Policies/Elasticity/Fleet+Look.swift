@@ -213,12 +213,13 @@ extension Fleet {
     /// Each machine must be able to boot, and to work for as long again.
     private func startCost(of kind: Int) -> Double { classes[kind].price * 2 * max(60, records[kind].boot) / 3600 }
 
-    /// What is left of the budget of a class without machines, and what a start needs; nil unless that is more.
+    /// What is left of a class's budget and what must be left to start another machine; nil if it is enough.
     package func shortfall(of kind: Int) -> (left: Double, needed: Double)? {
-        guard classes[kind].price > 0, classes[kind].maximum > 0, records[kind].paidCount == 0,
-            let left = records[kind].spendings.map(\.left).min(), left < startCost(of: kind)
+        let needed = startCost(of: kind) * Double(records[kind].paidCount + 1)
+        guard classes[kind].price > 0, isBelowMaximum(kind),
+            let left = records[kind].spendings.map(\.left).min(), left < needed
         else { return nil }
-        return (max(0, left), startCost(of: kind))
+        return (max(0, left), needed)
     }
 
     /// Whether one more machine of a class may be paid for, whatever its budgets say.

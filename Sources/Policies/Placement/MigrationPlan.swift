@@ -160,12 +160,12 @@ package struct MigrationPlan: Sendable {
         (job.failedMigrations?.count ?? 0) < 2 && choose(job, among: nodes, now: now).to != nil
     }
 
-    /// What becomes of a job whose node is being drained, in one line.
+    /// What becomes of a job whose node is being drained, in one line; `isBlocked` if it cannot leave now.
     package func departure(
         of job: JobRecord,
         among nodes: [NodeView],
         now: Timestamp
-    ) -> (to: NodeID?, message: String) {
+    ) -> (to: NodeID?, message: String, isBlocked: Bool) {
         if let migration = job.migration {
             let what =
                 switch migration.phase {
@@ -174,17 +174,19 @@ package struct MigrationPlan: Sendable {
                 case .handedOver: "stands still until node \(migration.destination) has it"
                 case .running: "runs on node \(migration.destination), which fetches the rest"
                 }
-            return (migration.destination, what)
+            return (migration.destination, what, false)
         }
         if job.request?.isMovingAway == true, job.state == .running || job.state == .checkpointing {
-            return (nil, "leaves with a last checkpoint, to go on elsewhere")
+            return (nil, "leaves with a last checkpoint, to go on elsewhere", false)
         }
-        guard job.state == .running else { return (nil, "is \(job.state.rawValue)") }
+        guard job.state == .running else { return (nil, "is \(job.state.rawValue)", false) }
         let choice = choose(job, among: nodes, now: now)
-        guard choice.to != nil else { return (nil, choice.reason) }
+        guard choice.to != nil else { return (nil, choice.reason, job.request == nil) }
         if let failed = job.failedMigrations, failed.pauseEnd > now {
-            return (nil, "the last try failed, the next is due in \((failed.pauseEnd - now).text): \(failed.reason)")
+            return (
+                nil, "the last try failed, the next is due in \((failed.pauseEnd - now).text): \(failed.reason)", false
+            )
         }
-        return (nil, "waits for its turn")
+        return (nil, "waits for its turn", false)
     }
 }

@@ -4,7 +4,7 @@ package import ClusterState
 /// Why the scheduler does not start a job.
 ///
 /// People read its ``message``. Programs and the replicated state get its ``reason``.
-package enum WaitReason: Sendable {
+package indirect enum WaitReason: Sendable {
     case reservationPending(ReservationID, start: Timestamp)
     case reservationFull
     /// `start` is nil once the reservation has begun.
@@ -19,6 +19,10 @@ package enum WaitReason: Sendable {
     case priority(keptFor: (job: JobID, name: String, node: NodeID)?)
     case machineForDeadline
     case machine(classes: [String], status: [ClassStatus])
+    /// A lack of capacity, and why no machine is started to end it.
+    case scalingBlocked(WaitReason, status: [ClassStatus])
+    /// The problem names the disk and the remedy.
+    case fullDisk(NodeID, problem: String)
     case obstacles(NodeObstacles)
     case incompatibleNodes(IncompatibleNodes)
 
@@ -30,8 +34,25 @@ package enum WaitReason: Sendable {
         switch self {
         case .vcpus, .guaranteedVCPUs: "No node has enough vCPUs for it\(explanation)"
         case .obstacles(let nodes) where nodes.shortage != nil: "No node has enough \(subject) for it\(explanation)"
-        case .obstacles, .jobLimit, .machine: "No node can run it\(explanation)"
+        case .obstacles, .jobLimit: "No node can run it\(explanation)"
+        case .machine: "No node can run it now\(explanation)"
+        case .scalingBlocked(let shortage, let status): shortage.refusal + status.sentences
         default: message
+        }
+    }
+
+    /// Whether it waits for a machine that autoscaling will start without an administrator's help.
+    var expectsMachine: Bool {
+        guard case .machine(let classes, let status) = self else { return false }
+        return status.count < classes.count || status.contains(where: \.isPassing)
+    }
+
+    /// Whether one more node would end the wait.
+    var lacksCapacity: Bool {
+        switch self {
+        case .vcpus, .guaranteedVCPUs, .jobLimit: true
+        case .obstacles(let nodes): nodes.shortage != nil
+        default: false
         }
     }
 
@@ -46,6 +67,8 @@ package enum WaitReason: Sendable {
         case .jobLimit, .machine: "a node"
         case .priority: "its turn"
         case .machineForDeadline: "a machine that keeps its deadline"
+        case .scalingBlocked(let shortage, _): shortage.subject
+        case .fullDisk: "disk space"
         case .obstacles(let nodes): nodes.shortage?.resource.rawValue ?? "a node"
         case .incompatibleNodes(let nodes): "a node that can go on from checkpoint \(nodes.generation)"
         }
@@ -69,8 +92,9 @@ package enum WaitReason: Sendable {
             ": what is free on \(other.node) is kept for '\(other.name)', which this job might delay."
         case .machineForDeadline: "; `godwit scale status` shows it."
         case .machine(let classes, let status):
-            ": it needs a machine of class \(classes.joined(separator: " or "))."
-                + status.map { " \($0.message)" }.joined()
+            ": it needs a machine of class \(classes.joined(separator: " or ")).\(status.sentences)"
+        case .scalingBlocked(let shortage, let status): shortage.explanation + status.sentences
+        case .fullDisk(_, let problem): ". \(problem)"
         case .obstacles(let nodes): ": \(nodes.explanation)"
         case .incompatibleNodes(let nodes): ": \(nodes.explanation)"
         }
@@ -101,10 +125,12 @@ package enum WaitReason: Sendable {
             return Reason(.priority, node: other?.node, job: other?.job, names: other.map { ["job": $0.name] } ?? [:])
         case .machineForDeadline: return Reason(.machineForDeadline)
         case .machine(let classes, let status):
-            let lists = [
-                "classes": classes, "status": status.map(\.kind.rawValue), "errors": status.compactMap(\.error),
-            ]
-            return Reason(.machineNeeded, lists: lists)
+            return Reason(.machineNeeded, lists: status.details.merging(["classes": classes]) { $1 })
+        case .scalingBlocked(let shortage, let status):
+            var reason = shortage.reason
+            reason.names.merge(Reason(reason.code, lists: status.details).names) { $1 }
+            return reason
+        case .fullDisk(let node, _): return Reason(.diskFull, node: node)
         case .obstacles(let nodes): return nodes.reason
         case .incompatibleNodes(let nodes): return nodes.reason
         }
@@ -112,6 +138,13 @@ package enum WaitReason: Sendable {
 
     /// Whether the job's record gives this reason already.
     package func isReported(in record: JobRecord) -> Bool { record.reports(reason, message: message) }
+}
+
+extension [ClassStatus] {
+    /// Each message, after a space.
+    fileprivate var sentences: String { map { " \($0.message)" }.joined() }
+
+    fileprivate var details: [String: [String]] { ["status": map(\.kind.rawValue), "errors": compactMap(\.error)] }
 }
 
 extension JobRecord {

@@ -173,23 +173,22 @@ extension QoSController {
     private func risk(_ job: JobView, _ work: RemainingWork, _ situation: Situation, _ memory: Memory) -> Decision {
         let remaining = work.work(0.5)
         let fastest = remaining / work.limit(0.5)
-        let late = memory.predictedEnd.map { ($0 - situation.now).inSeconds - work.left } ?? 0
-        let by = late > 0 ? " by about \(Duration.seconds(late).text)" : ""
+        let predicted = memory.predictedEnd.map { ($0 - situation.now).inSeconds } ?? work.left
+        let isOutOfReach = fastest > work.left
+        let overrun = Overrun(needed: isOutOfReach ? fastest : predicted, left: work.left)
         var sentence: String
-        if fastest > work.left {
+        if isOutOfReach {
             sentence =
-                "It will miss its deadline\(by): on the \(VCPUCount(work.limit(0.5))) vCPUs that it can use the rest takes"
-                + " \(Duration.seconds(fastest).text), and only \(Duration.seconds(work.left).text) are left."
+                "It will miss its deadline\(overrun.amount("at least")): even on the \(VCPUCount(work.limit(0.5))) vCPUs that it"
+                + " can use, \(overrun.comparison)."
         } else if memory.isSurrendered, job.hasNoPromise == true {
-            sentence = "It will probably miss its deadline\(by); that deadline was not promised."
+            sentence = "It will probably miss its deadline\(overrun.amount("about")); that deadline was not admitted."
         } else if memory.isSurrendered {
             sentence =
-                "It will miss its deadline\(by): this node cannot keep all deadlines, and the other jobs weigh more or need less"
-                + " (this one weighs \(job.weight.text(decimals: 2)))."
+                "It will miss its deadline\(overrun.amount("about")): this node cannot meet all deadlines, and the other jobs have"
+                + " a higher weight or need less CPU (this job's weight is \(job.weight.text(decimals: 2)))."
         } else {
-            sentence =
-                "It may miss its deadline\(by) at this pace: about \(Duration.seconds(remaining).text) of CPU time is still to do in"
-                + " \(Duration.seconds(work.left).text)."
+            sentence = "It may miss its deadline\(overrun.amount("about")): at its current pace, \(overrun.comparison)."
         }
         sentence += outsideText(job.id)
         return Decision(
@@ -200,7 +199,7 @@ extension QoSController {
             numbers: [
                 .init(name: "remainingCPUSeconds", value: remaining),
                 .init(name: "deadlineSeconds", value: work.left),
-                .init(name: "lateSeconds", value: max(0, late)),
+                .init(name: "lateSeconds", value: max(0, (isOutOfReach ? fastest : predicted) - work.left)),
                 .init(name: "weight", value: job.weight),
             ]
         )

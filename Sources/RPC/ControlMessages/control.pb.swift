@@ -562,6 +562,9 @@ package nonisolated struct WireJobDeparture: Sendable {
   /// one line: how far it is, or why it cannot leave
   package var message: String = String()
 
+  /// it cannot leave now; agents up to 0.4.0 do not say so
+  package var isBlocked: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -2550,6 +2553,12 @@ package nonisolated struct WireJobSummary: @unchecked Sendable {
   package var hasWaitReason: Bool {_storage._waitReason != nil}
   /// Clears the value of `waitReason`. Subsequent reads from it will return its default value.
   package mutating func clearWaitReason() {_uniqueStorage()._waitReason = nil}
+
+  /// its node does not answer, so the state is the last one known
+  package var nodeSuspect: Bool {
+    get {_storage._nodeSuspect}
+    set {_uniqueStorage()._nodeSuspect = newValue}
+  }
 
   /// what is missing in its stored output; for a parent, the latest warning of a child
   package var outputWarning: String {
@@ -4769,7 +4778,7 @@ nonisolated extension WireNodeShowReply: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension WireJobDeparture: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobDeparture"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}to\0\u{1}message\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}to\0\u{1}message\0\u{3}is_blocked\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4780,6 +4789,7 @@ nonisolated extension WireJobDeparture: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 1: try { try decoder.decodeSingularStringField(value: &self.name) }()
       case 2: try { try decoder.decodeSingularStringField(value: &self.to) }()
       case 3: try { try decoder.decodeSingularStringField(value: &self.message) }()
+      case 4: try { try decoder.decodeSingularBoolField(value: &self.isBlocked) }()
       default: break
       }
     }
@@ -4795,6 +4805,9 @@ nonisolated extension WireJobDeparture: SwiftProtobuf.Message, SwiftProtobuf._Me
     if !self.message.isEmpty {
       try visitor.visitSingularStringField(value: self.message, fieldNumber: 3)
     }
+    if self.isBlocked != false {
+      try visitor.visitSingularBoolField(value: self.isBlocked, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -4802,6 +4815,7 @@ nonisolated extension WireJobDeparture: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs.name != rhs.name {return false}
     if lhs.to != rhs.to {return false}
     if lhs.message != rhs.message {return false}
+    if lhs.isBlocked != rhs.isBlocked {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -7991,7 +8005,7 @@ nonisolated extension WireAdmission.Verdict: SwiftProtobuf._ProtoNameProviding {
 
 nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobSummary"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}kind\0\u{1}state\0\u{1}node\0\u{1}policy\0\u{3}submitted_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{3}predicted_end_unix_seconds\0\u{3}slack_seconds\0\u{1}progress\0\u{3}consumed_cpu_seconds\0\u{3}desired_cpu_seconds\0\u{3}allocation_vcpus\0\u{3}usage_vcpus\0\u{3}memory_bytes\0\u{1}condition\0\u{1}message\0\u{1}incarnation\0\u{1}user\0\u{3}completed_iterations\0\u{3}total_iterations\0\u{3}checkpoint_count\0\u{1}retries\0\u{1}address\0\u{3}waits_for\0\u{2}\u{c}estimate\0\u{2}\u{a}account\0\u{1}queue\0\u{1}reservation\0\u{1}priority\0\u{3}longest_run_seconds\0\u{3}run_seconds\0\u{1}halt\0\u{2}\u{e}counts\0\u{3}parent_id\0\u{4}\u{13}output_warning\0\u{4}\u{a}wait_reason\0\u{4}\u{a}state_reason\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}kind\0\u{1}state\0\u{1}node\0\u{1}policy\0\u{3}submitted_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{3}predicted_end_unix_seconds\0\u{3}slack_seconds\0\u{1}progress\0\u{3}consumed_cpu_seconds\0\u{3}desired_cpu_seconds\0\u{3}allocation_vcpus\0\u{3}usage_vcpus\0\u{3}memory_bytes\0\u{1}condition\0\u{1}message\0\u{1}incarnation\0\u{1}user\0\u{3}completed_iterations\0\u{3}total_iterations\0\u{3}checkpoint_count\0\u{1}retries\0\u{1}address\0\u{3}waits_for\0\u{2}\u{c}estimate\0\u{2}\u{a}account\0\u{1}queue\0\u{1}reservation\0\u{1}priority\0\u{3}longest_run_seconds\0\u{3}run_seconds\0\u{1}halt\0\u{2}\u{e}counts\0\u{3}parent_id\0\u{4}\u{13}output_warning\0\u{4}\u{a}wait_reason\0\u{4}\u{a}state_reason\0\u{4}\u{a}node_suspect\0")
 
   fileprivate class _StorageClass {
     var _id: String = String()
@@ -8033,6 +8047,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
     var _waitsFor: String = String()
     var _estimate: WireEstimate? = nil
     var _waitReason: WireReason? = nil
+    var _nodeSuspect: Bool = false
     var _outputWarning: String = String()
     var _stateReason: WireReason? = nil
 
@@ -8084,6 +8099,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
       _waitsFor = source._waitsFor
       _estimate = source._estimate
       _waitReason = source._waitReason
+      _nodeSuspect = source._nodeSuspect
       _outputWarning = source._outputWarning
       _stateReason = source._stateReason
     }
@@ -8145,6 +8161,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
         case 90: try { try decoder.decodeSingularStringField(value: &_storage._outputWarning) }()
         case 100: try { try decoder.decodeSingularMessageField(value: &_storage._waitReason) }()
         case 110: try { try decoder.decodeSingularMessageField(value: &_storage._stateReason) }()
+        case 120: try { try decoder.decodeSingularBoolField(value: &_storage._nodeSuspect) }()
         default: break
         }
       }
@@ -8280,6 +8297,9 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
       try { if let v = _storage._stateReason {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 110)
       } }()
+      if _storage._nodeSuspect != false {
+        try visitor.visitSingularBoolField(value: _storage._nodeSuspect, fieldNumber: 120)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -8328,6 +8348,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
         if _storage._waitsFor != rhs_storage._waitsFor {return false}
         if _storage._estimate != rhs_storage._estimate {return false}
         if _storage._waitReason != rhs_storage._waitReason {return false}
+        if _storage._nodeSuspect != rhs_storage._nodeSuspect {return false}
         if _storage._outputWarning != rhs_storage._outputWarning {return false}
         if _storage._stateReason != rhs_storage._stateReason {return false}
         return true

@@ -40,6 +40,8 @@ extension Reason.Code {
     package static let dependencyFailed = Self(rawValue: "dependencyFailed")
     /// Its array or schedule runs as many children as it may.
     package static let throttled = Self(rawValue: "throttled")
+    /// The agent that answers knows no leader, and only a leader starts jobs.
+    package static let awaitingLeader = Self(rawValue: "awaitingLeader")
     /// It pauses before its next attempt.
     package static let backoff = Self(rawValue: "backoff")
     /// Its node cannot restore checkpoints, or lacks the network that the job needs.

@@ -6,6 +6,7 @@ package import JobModel
 package import Jobs
 package import Logging
 import Methods
+package import Peers
 package import Replication
 package import Storage
 package import SubsystemCore
@@ -21,6 +22,7 @@ extension Subsystem {
         checks: AdmissionChain,
         controller: NodeController,
         gossip: GossipService? = nil,
+        link: (any PeerLink)? = nil,
         metrics: AgentMetrics,
         now: @escaping @Sendable () -> Timestamp
     ) -> Subsystem {
@@ -40,6 +42,7 @@ extension Subsystem {
             checks: checks,
             secrets: secrets,
             forecaster: Forecaster(node: node, replica: replica, controller: controller, gossip: gossip),
+            paths: PathCheck(node: node.node, replica: replica, controller: controller, link: link),
             submitter: submitter,
             metrics: metrics,
             now: now

@@ -134,7 +134,8 @@ extension NodeController {
             return (Reason(.noEligibleNode, node: node), message)
         }
         if let problem = settings.diskProblem() {
-            return (Reason(.diskFull, node: node), "Waits for room on the disk. \(problem)")
+            let wait = WaitReason.fullDisk(node, problem: problem)
+            return (wait.reason, wait.message)
         }
         let claims = claims
         guard claims.count < settings.containerLimit else {

@@ -18,55 +18,79 @@ struct AbsentMachines: Sendable {
         for kind in inventory.classes.indices { status[inventory.classes[kind].name] = inventory.status(of: kind) }
     }
 
-    /// Nil when no class has a machine for the job, or a present node will do once it has room.
+    /// Nil when no class has a machine for the job, or a present node will do once it has capacity.
     func reason(for job: PlacementCandidate, beside present: [NodeView]) -> WaitReason? {
-        let classes = Set(machines.filter { UnschedulableReason.first(to: job, on: $0.view) == nil }.map(\.className))
-            .sorted()
+        let classes = classes(for: job)
         let isOnlyFull = { (view: NodeView) in
             UnschedulableReason.first(to: job, on: view).flatMap { Shortage($0, on: view.record.node)?.isPassing }
         }
         guard !classes.isEmpty, !present.contains(where: { isOnlyFull($0) == true }) else { return nil }
         return .machine(classes: classes, status: Array(classes.compactMap { status[$0] }.prefix(3)))
     }
+
+    /// Adds to a lack of capacity why autoscaling does not end it, if every class that suits the job is blocked.
+    func explaining(_ wait: WaitReason, of job: PlacementCandidate) -> WaitReason {
+        let classes = classes(for: job)
+        let blocked = classes.compactMap { status[$0] }.filter { $0.kind != .booting }
+        guard !classes.isEmpty, blocked.count == classes.count else { return wait }
+        return .scalingBlocked(wait, status: Array(blocked.prefix(3)))
+    }
+
+    private func classes(for job: PlacementCandidate) -> [String] {
+        Set(machines.filter { UnschedulableReason.first(to: job, on: $0.view) == nil }.map(\.className)).sorted()
+    }
 }
 
 /// The machine that a class is booting, or what keeps the class from starting one.
 package struct ClassStatus: Sendable {
-    enum Kind: String { case booting, paused, unavailable, overBudget, backoff }
+    enum Kind: String { case booting, paused, stopped, unavailable, overBudget, backoff }
 
     var kind: Kind
     var message: String
     /// Why the last start failed, or why none is possible.
     var error: String?
+
+    /// Whether the class starts a machine without an administrator's help.
+    var isPassing: Bool { kind == .booting || kind == .backoff }
 }
 
 extension MachineInventory {
     /// Nil when a machine is started as soon as the queue needs one.
     fileprivate func status(of kind: Int) -> ClassStatus? {
-        let settings = classes[kind]
-        let error = state.machines.histories[settings.name]?.complaint
+        let (settings, name) = (classes[kind], classes[kind].name)
+        let error = state.machines.histories[name]?.complaint
         if let booting = fleet.machines(of: kind).first(where: { records[$0].power == .booting }) {
-            let before = error.map { " Before that: \($0)" } ?? ""
+            let before = error.map { " The previous start failed: \($0)" } ?? ""
             let message = "Machine \(records[booting].name) is booting.\(before)"
             return ClassStatus(kind: .booting, message: message, error: error)
         }
         if settings.isPaused {
-            let message = "Class \(settings.name) is paused; `godwit scale resume` ends that."
-            return ClassStatus(kind: .paused, message: message)
+            return ClassStatus(kind: .paused, message: "Class \(name) is paused until `godwit scale resume \(name)`.")
         }
         if let why = state.obstacle(to: settings) { return ClassStatus(kind: .unavailable, message: why, error: why) }
+        let absent = fleet.machines(of: kind).filter { records[$0].power != .on && !isSurplus($0) }
+        if !absent.isEmpty, absent.allSatisfy({ records[$0].hand == .stopped }) {
+            let message =
+                "An administrator stopped the machines of class \(name); `godwit scale resume \(name)` allows them again."
+            return ClassStatus(kind: .stopped, message: message)
+        }
         if let shortfall = budgetShortfall(of: kind) { return ClassStatus(kind: .overBudget, message: shortfall) }
         return error.map {
-            ClassStatus(kind: .backoff, message: "Class \(settings.name) tries again after a pause. \($0)", error: $0)
+            ClassStatus(kind: .backoff, message: "Class \(name) tries again after a pause. \($0)", error: $0)
         }
     }
 
-    /// Says so when a class has no machine, and its budget does not pay for a start.
+    /// Says so when the budget of a class does not pay for another machine.
     func budgetShortfall(of kind: Int) -> String? {
         let settings = classes[kind]
         guard let (left, needed) = fleet.shortfall(of: kind) else { return nil }
-        return "Class \(settings.name) starts no machine: \(settings.money(left)) of its budget is left, and a start "
-            + "needs \(settings.money(needed)). `godwit scale set \(settings.name)` raises the budget."
+        return
+            "Class \(settings.name) starts no \(hasPaidMachine(kind) ? "further " : "")machine: \(settings.money(left)) of its "
+            + "budget is left, and a start needs \(settings.money(needed)). Raise the budget with `godwit scale set \(settings.name)`."
+    }
+
+    fileprivate func hasPaidMachine(_ kind: Int) -> Bool {
+        fleet.machines(of: kind).contains { records[$0].power.isPaid }
     }
 }
 
@@ -75,7 +99,7 @@ extension ClusterState {
     package func budgetShortfalls(at now: Timestamp) -> [String: String] {
         let inventory = MachineInventory(self, now: now)
         var lines: [String: String] = [:]
-        for kind in inventory.classes.indices {
+        for kind in inventory.classes.indices where !inventory.hasPaidMachine(kind) {
             lines[inventory.classes[kind].name] = inventory.budgetShortfall(of: kind)
         }
         return lines

@@ -22,6 +22,14 @@ package struct DryRun: Sendable {
     package var lacksOnlyNodes = false
     /// Waiting jobs with admitted deadlines that will need the CPU of its node.
     package var rivals: [JobRecord] = []
+
+    /// Makes the job wait, for an unknown time, for an obstacle that only its node knows.
+    ///
+    /// A job that no node will ever take keeps its reason.
+    package mutating func hold(because obstacle: WaitReason) {
+        guard let node = start?.node ?? later else { return }
+        (start, later, reason, estimate, end) = (nil, node, obstacle, nil, nil)
+    }
 }
 
 extension Scheduler {

@@ -164,6 +164,21 @@ extension Scheduler {
     }
 
     mutating func reason(for record: JobRecord, _ booked: [Pass.Booked]) -> WaitReason {
+        let wait = directReason(for: record, booked)
+        // No machine is started for a job with a reservation.
+        guard wait.lacksCapacity, !state.machines.classes.isEmpty, record.specification.terms.reservation == nil else {
+            return wait
+        }
+        return machines().explaining(wait, of: PlacementCandidate(record, now: now))
+    }
+
+    private mutating func machines() -> AbsentMachines {
+        let machines = absentMachines ?? AbsentMachines(in: state, now: now)
+        absentMachines = machines
+        return machines
+    }
+
+    private mutating func directReason(for record: JobRecord, _ booked: [Pass.Booked]) -> WaitReason {
         let terms = record.specification.terms
         let own = terms.reservation.flatMap(state.shares.reservation).flatMap { $0.end > now ? $0 : nil }
         if let own, own.start > now { return .reservationPending(own.name, start: own.start) }
@@ -195,9 +210,8 @@ extension Scheduler {
         roster.refresh(roster.present, for: job, state, now: now)
         let views = roster.present.map { roster.views[$0] }.filter { own?.nodes.contains($0.record.node) ?? true }
         guard views.contains(where: { UnschedulableReason.first(to: job, on: $0) == nil }) else {
-            if absentMachines == nil { absentMachines = AbsentMachines(in: state, now: now) }
             if let nodes = IncompatibleNodes(for: job, of: record, among: views) { return .incompatibleNodes(nodes) }
-            return (own == nil ? absentMachines?.reason(for: job, beside: views) : nil)
+            return (own == nil ? machines().reason(for: job, beside: views) : nil)
                 ?? .obstacles(NodeObstacles(to: job, among: views))
         }
         let fit = roster.present.filter { UnschedulableReason.first(to: job, on: roster.views[$0]) == nil }

@@ -38,7 +38,10 @@ package struct SubmissionForecast: Sendable {
         suspects: Set<NodeID>,
         now: Timestamp
     ) {
-        if let reason = prospect.reason { wait(because: reason, mayPass: prospect.later != nil) }
+        if let reason = prospect.reason {
+            // Whether a machine comes in time for a deadline is decided next.
+            wait(because: reason, mayPass: prospect.later != nil || job.objective == nil && reason.expectsMachine)
+        }
         if admission.verdict == .infeasible { addMachine(for: job, in: state, suspects: suspects, now: now) }
         guard admission.verdict.isPromise, !state.promisedArrays(at: now).isEmpty else { return }
         var after = state
@@ -70,7 +73,7 @@ package struct SubmissionForecast: Sendable {
     }
 
     /// Lets the job wait; `mayPass` says whether the obstacle ends without anybody's help.
-    package mutating func wait(because reason: WaitReason, mayPass: Bool) {
+    private mutating func wait(because reason: WaitReason, mayPass: Bool) {
         (prospect.start, obstacle, addendum) = (nil, reason, mayPass && isLate ? " \(admission.reason)" : "")
         defer { admission.reason = reason.message + addendum }
         admission.predictedEnd = nil

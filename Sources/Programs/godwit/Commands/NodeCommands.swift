@@ -128,10 +128,14 @@ struct NodeDrain: GodwitCommand {
         let reply = try await options.withConnection(in: context) { try await $0.call(.nodeDrain, question) }
         try options.print(reply, in: context) { style in
             guard reply.jobsLeaving > 0 else { return ["\(node.node) takes no new jobs and has none"] }
-            return [
-                "\(node.node) takes no new jobs, and \(style.count(reply.jobsLeaving, "job")) will leave it; follow with "
-                    + "'godwit node show \(node.node) --watch'"
-            ] + style.departureTable(reply.departures)
+            let blocked = reply.departures.count(where: \.isBlocked)
+            let leaving = Int(reply.jobsLeaving) - blocked
+            let fate =
+                leaving > 0
+                ? "and \(style.count(leaving, "job")) will leave it\(blocked > 0 ? ", but \(blocked) cannot" : "")"
+                : "but its \(style.count(blocked, "job")) cannot leave it now"
+            return ["\(node.node) takes no new jobs, \(fate); follow with 'godwit node show \(node.node) --watch'"]
+                + style.departureTable(reply.departures)
         }
         return .success
     }

@@ -65,7 +65,7 @@ extension Presentation {
         // "running: Runs." says nothing twice.
         let says =
             job.message.isEmpty || job.hasPlainMessage
-            ? job.state : "\(job.stateText): \(job.message)"
+            ? job.stateText : "\(job.stateText): \(job.explanation)"
         fields.add("state", says, job.stateTone)
         fields.add("output", oneLine(job.outputWarning), .warning)
         fields.add("in line", estimateText(job.estimate))

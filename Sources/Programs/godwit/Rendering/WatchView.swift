@@ -101,7 +101,7 @@ struct WatchView {
         if let slack = job.slack { fields.add("slack", style.length(slack), slack < 0 ? .bad : .good) }
         if job.checkpointCount > 0 { fields.add("checkpoints", String(job.checkpointCount)) }
         if job.retries > 0 { fields.add("retries", String(job.retries)) }
-        fields.add("state", job.hasPlainMessage ? "" : job.message)
+        fields.add("state", job.hasPlainMessage ? "" : job.explanation)
         return fields.lines(style)
     }
 
@@ -125,19 +125,19 @@ struct WatchView {
         newDecisions = []
         var lines = told
         for job in jobs {
-            if let last = traces[job.id]?.printed, last.state == job.state, last.condition == job.condition,
+            if let last = traces[job.id]?.printed, last.state == job.stateText, last.condition == job.condition,
                 abs(last.allocation - job.allocationVcpus) < 0.05, style.now - last.time < Self.quietSeconds
             {
                 continue
             }
-            traces[job.id, default: Trace()].printed = (job.state, job.condition, job.allocationVcpus, style.now)
+            traces[job.id, default: Trace()].printed = (job.stateText, job.condition, job.allocationVcpus, style.now)
             lines.append("\(style.clock(style.now)) \(plainLine(job, style))")
         }
         return lines
     }
 
     private func plainLine(_ job: WireJobSummary, _ style: Presentation) -> String {
-        var parts = ["\(printable(job.name)) \(printable(job.state))"]
+        var parts = ["\(printable(job.name)) \(printable(job.stateText))"]
         if !job.condition.isEmpty { parts.append(printable(job.conditionText)) }
         if job.progress >= 0 { parts.append("progress \(style.percent(job.progress))") }
         if !job.hasEnded {

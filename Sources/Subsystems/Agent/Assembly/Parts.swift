@@ -298,6 +298,7 @@ struct Parts: Sendable {
                 checks: checks,
                 controller: controller,
                 gossip: gossip,
+                link: dependencies.link,
                 metrics: base.metrics,
                 now: now
             ),

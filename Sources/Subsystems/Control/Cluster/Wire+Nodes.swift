@@ -54,6 +54,7 @@ extension NodeRecord {
                 wire.name = job.specification.name
                 wire.to = departure.to?.rawValue ?? ""
                 wire.message = departure.message
+                wire.isBlocked = departure.isBlocked
             }
         }
     }

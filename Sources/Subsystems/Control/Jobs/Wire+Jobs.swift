@@ -47,6 +47,8 @@ extension JobRecord {
             summary.predictedEndUnixSeconds = predictedEnd?.seconds ?? 0
             if let predictedEnd { summary.slackSeconds = (deadline - predictedEnd).inSeconds }
             summary.condition = condition(status: status, deadline: deadline, now: now)
+            // It has had its declared CPU time, but an end after the deadline will still count as a miss.
+            if summary.condition == "met", summary.slackSeconds < 0 { summary.condition = "atrisk" }
         }
         return summary
     }

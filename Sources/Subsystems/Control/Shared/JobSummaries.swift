@@ -58,12 +58,17 @@ package struct JobSummaries: Sendable {
         let moment = now()
         let placed = records.thoseWithContainers
         let (unsure, held) = (await liveness.unsure(of: placed), await liveness.heldUp(placed))
+        let suspects = await liveness.suspects(holding: placed)
         var rows = records.map { JobRow($0, status: statuses[$0.id], now: moment) }
         await addEstimates(to: &rows)
         return rows.map { row in
             var summary = row.summary
             if let reason = held[row.mark.id] { summary.waitsFor = reason }
-            guard let reason = unsure[row.mark.id] else { return summary }
+            guard let reason = unsure[row.mark.id] else {
+                let isPlaced = JobState(rawValue: summary.state)?.mayHaveContainer == true
+                summary.nodeSuspect = isPlaced && suspects.contains(NodeID(rawValue: summary.node))
+                return summary
+            }
             (summary.state, summary.message) = ("unknown", reason)
             (summary.allocationVcpus, summary.usageVcpus, summary.memoryBytes) = (0, 0, 0)
             (summary.predictedEndUnixSeconds, summary.slackSeconds, summary.condition) = (0, 0, "")
@@ -85,6 +90,15 @@ package struct JobSummaries: Sendable {
     func addEstimates(to rows: inout [JobRow]) async {
         let waiting = rows.indices.filter { rows[$0].standsInLine }
         guard !waiting.isEmpty else { return }
+        // Without a leader nothing starts, whatever capacity is free.
+        if let cause = await liveness.leaderlessness() {
+            for index in waiting where !rows[index].summary.waitsFor.isEmpty {
+                rows[index].summary.waitsFor = "Waits for a leader. \(cause)"
+                rows[index].summary.waitReason = Reason(.awaitingLeader).wire
+                if !rows[index].summary.hasCounts { rows[index].summary.message = rows[index].summary.waitsFor }
+            }
+            return
+        }
         let found = await controller.estimator.estimates(of: waiting.map { rows[$0].mark.id })
         let state = await replica.state
         for case (let index, let estimate?) in zip(waiting, found) {

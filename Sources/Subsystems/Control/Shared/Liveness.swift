@@ -66,6 +66,26 @@ package struct Liveness: Sendable {
         return reasons
     }
 
+    /// The other nodes of these jobs that are suspect: by the leader's own contact with them, or else by gossip.
+    func suspects(holding records: [JobRecord]) async -> Set<NodeID> {
+        var suspects: Set<NodeID> = []
+        let holders = Set(records.compactMap(\.node)).subtracting([node.node])
+        for holder in holders {
+            guard let isAsking = await leader?.isAsking(holder) else {
+                return await gossip?.suspects().intersection(holders) ?? []
+            }
+            if !isAsking { suspects.insert(holder) }
+        }
+        return suspects
+    }
+
+    /// Says so while this agent hears no leader, for longer than an election takes.
+    func leaderlessness() async -> String? {
+        let status = await replica.status
+        guard !status.isAlone, status.leader == nil, !status.hearsLeader(at: replica.clock()) else { return nil }
+        return "The cluster has lost its quorum, or node \(node.node) is cut off from it; see `godwit status`."
+    }
+
     /// Those of these other nodes that do not answer: who leads knows it of itself, the rest from gossip.
     private func silent(among holders: Set<NodeID>) async -> Set<NodeID> {
         let contacts = await leader?.lastContacts(with: holders) ?? [:]
@@ -124,7 +144,8 @@ package struct Liveness: Sendable {
                     "Node \(holder) has not answered for \(silence.text), so it should have frozen the job."
             }
         }
-        return reasons
+        guard !reasons.isEmpty, let cause = await leaderlessness() else { return reasons }
+        return reasons.mapValues { "\($0) \(cause)" }
     }
 
     /// Those of these jobs that have a container, as far as this node knows.

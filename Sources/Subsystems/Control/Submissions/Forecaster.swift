@@ -24,12 +24,7 @@ struct Forecaster: Sendable {
         isThorough: Bool = false
     ) async -> SubmissionForecast {
         let suspects = await gossip?.suspects() ?? []
-        let prospect = await controller.estimator.prospect(
-            of: job,
-            by: user,
-            suspects: suspects,
-            isThorough: isThorough
-        )
+        let prospect = await dryRun(of: job, by: user, suspects: suspects, isThorough: isThorough)
         let state = await replica.state
         // One that waits is judged as on the node that it may get when others have ended.
         let place = (prospect.start?.node ?? prospect.later).flatMap(state.node)
@@ -40,16 +35,25 @@ struct Forecaster: Sendable {
         return await controller.estimator.completed(forecast, for: job, by: user)
     }
 
-    /// When the first task of an array would start that waits for nothing but room; nil when at once.
-    func estimate(ofArray submission: Submission, isThorough: Bool = false) async -> Estimate? {
+    /// What becomes of the first task of an array that depends on nothing; nil for any other submission.
+    func dryRun(ofArray submission: Submission, isThorough: Bool = false) async -> DryRun? {
         let job = submission.specification
         guard job.array != nil, job.schedule == nil, job.after == nil else { return nil }
-        return await controller.estimator.prospect(
-            of: job,
-            by: submission.submitter,
-            suspects: [],
-            isThorough: isThorough
-        ).estimate
+        return await dryRun(of: job, by: submission.submitter, suspects: [], isThorough: isThorough)
+    }
+
+    private func dryRun(
+        of job: JobSpecification,
+        by user: UserID,
+        suspects: Set<NodeID>,
+        isThorough: Bool
+    ) async -> DryRun {
+        var dryRun = await controller.estimator.prospect(of: job, by: user, suspects: suspects, isThorough: isThorough)
+        // A standalone agent does not register its full disk, so the scheduler does not know of it.
+        if await replica.state.isStandalone, let problem = controller.settings.diskProblem() {
+            dryRun.hold(because: .fullDisk(node.node, problem: problem))
+        }
+        return dryRun
     }
 }
 

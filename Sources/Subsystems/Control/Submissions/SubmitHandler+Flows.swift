@@ -3,6 +3,7 @@ import ClusterState
 import ControlMessages
 import JobModel
 import Jobs
+import Placement
 import Queueing
 import Replication
 import SubsystemCore
@@ -13,7 +14,7 @@ import Transport
 extension SubmitHandler {
     func submit(_ work: Work, _ request: WireJobSubmitRequest, _ call: RPCCall) async throws -> WireJobSubmitReply {
         let key = request.idempotencyKey
-        var estimate: Estimate?
+        var dryRun: DryRun?
         // A repetition is not judged anew: its turns may be over, and its names may mean other jobs.
         var record = try await replica.job(submittedBy: call.user, withKey: key)
         if let record {
@@ -29,7 +30,7 @@ extension SubmitHandler {
             if work.workflow == nil { try await secrets.requireSameValues(work.jobs[0], as: record.id) }
         } else {
             // An array's deadline may be admitted, so it takes its turn with the others.
-            (record, estimate) =
+            (record, dryRun) =
                 work.jobs[0].array == nil || work.jobs[0].objective == nil
                 ? try await submit(new: work, request, call)
                 : try await controller.submissions.run { try await submit(new: work, request, call) }
@@ -42,9 +43,10 @@ extension SubmitHandler {
             $0.sizeWarning = warning
             ($0.id, $0.name) = (record.id.rawValue, record.specification.name)
             if let admission = record.admission { $0.admission = admission.wire }
-            if let estimate { $0.estimate = estimate.wire }
-            if let reason = record.waitReason { $0.waitReason = reason.wire }
-            $0.waitsFor = (record.hasPromise ? "" : "Was submitted. ") + (ofDeadline ?? record.message)
+            if let estimate = dryRun?.estimate { $0.estimate = estimate.wire }
+            if let reason = record.waitReason ?? dryRun?.reason?.reason { $0.waitReason = reason.wire }
+            let wait = dryRun?.reason.map { " \($0.message)" } ?? ""
+            $0.waitsFor = (record.hasPromise ? "" : "Was submitted. ") + (ofDeadline ?? record.message + wait)
         }
     }
 
@@ -52,7 +54,7 @@ extension SubmitHandler {
         new work: Work,
         _ request: WireJobSubmitRequest,
         _ call: RPCCall
-    ) async throws -> (JobRecord?, Estimate?) {
+    ) async throws -> (JobRecord?, DryRun?) {
         var all = try await submissions(of: work, .submission, call)
         if !request.allowInfeasible, let (cause, message) = await obstacle(to: all, searches: request.refuseMissing) {
             throw RPCFailure(
@@ -62,10 +64,10 @@ extension SubmitHandler {
             )
         }
         all[0].idempotencyKey = request.idempotencyKey.isEmpty ? nil : request.idempotencyKey
-        let estimate = await forecaster.estimate(ofArray: all[0])
+        let dryRun = await forecaster.dryRun(ofArray: all[0])
         let record = try await submitter.submit(all)
-        if let estimate { await controller.estimator.note(estimate, for: all[0].id) }
-        return (record, estimate)
+        if let estimate = dryRun?.estimate { await controller.estimator.note(estimate, for: all[0].id) }
+        return (record, dryRun)
     }
 
     func plan(_ work: Work, _ call: RPCCall) async throws -> WireJobPlanReply {
@@ -73,16 +75,17 @@ extension SubmitHandler {
         let all = try await submissions(of: work, maySubmit ? .submission : .preview, call)
         let remark = try await checks.dryRun(all, mayBeSubmitted: maySubmit)
         var admission = all[0].admission
+        let dryRun = await forecaster.dryRun(ofArray: all[0], isThorough: true)
+        if all[0].specification.objective == nil, let wait = dryRun?.reason { admission?.reason += " \(wait.message)" }
         admission?.reason += remark
         if let reason = await obstacle(to: all, searches: maySubmit)?.message {
             admission = AdmissionSummary(verdict: .infeasible, reason: reason)
         }
-        let estimate = await forecaster.estimate(ofArray: all[0], isThorough: true)
         let warning = await sizeWarning(work)
         return .with {
             $0.sizeWarning = warning
             ($0.name, $0.admission) = (all[0].specification.name, admission?.wire ?? WireAdmission())
-            if let estimate { $0.estimate = estimate.wire }
+            if let estimate = dryRun?.estimate { $0.estimate = estimate.wire }
         }
     }
 
@@ -110,22 +113,23 @@ extension SubmitHandler {
         )
     }
 
-    /// Why one of these cannot start however long it waits, as far as this node can tell.
+    /// Why one of these cannot start however long it waits, as far as can be known now.
     private func obstacle(to submissions: [Submission], searches: Bool) async -> (cause: Reason.Code, message: String)?
     {
-        let state = await replica.state
+        // A workflow has many jobs, and each check may wait for other nodes.
+        let searchEnd = ContinuousClock.now + PathCheck.timeout
+        var checked: Set<[String]> = []
         for submission in submissions where submission.flow?.steps == nil && submission.flow?.templates == nil {
             let job = submission.specification
             if let impossible = await controller.impossibility(job) {
                 return (.noEligibleNode, "'\(job.name)' can never run here: \(impossible).")
             }
             // What runs later may need what is made meanwhile; and the search is root's.
-            guard searches, state.nodes.count <= 1, submission.account == nil, job.after == nil else { continue }
-            if let missing = await controller.host.missing(of: job.pathsOnNode) {
-                return (
-                    .missingPath,
-                    "There is no \(missing) on node \(node.node), and '\(job.name)' cannot start without it."
-                )
+            guard searches, submission.account == nil, job.after == nil, ContinuousClock.now < searchEnd,
+                checked.insert(job.pathsOnNode).inserted
+            else { continue }
+            if let lack = await paths.lack(of: job, on: nil) {
+                return (.missingPath, lack.message(for: "'\(job.name)'"))
             }
         }
         return nil

@@ -20,12 +20,13 @@ struct SubmitHandler: Sendable {
     let checks: AdmissionChain
     let secrets: JobSecrets
     let forecaster: Forecaster
+    let paths: PathCheck
     let submitter: FlowSubmitter
     let metrics: AgentMetrics
     let now: @Sendable () -> Timestamp
 
     var routes: [Route] {
-        [Route(.jobSubmit, submit), Route(.jobPlan, plan)]
+        [Route(.jobSubmit, submit), Route(.jobPlan, plan), paths.route]
     }
 
     func submit(_ request: WireJobSubmitRequest, _ call: RPCCall) async throws -> WireJobSubmitReply {
@@ -46,8 +47,11 @@ struct SubmitHandler: Sendable {
             : try await controller.submissions.run {
                 try await submit(specification, request, by: call.user, as: account)
             }
-        // Taken all the same, as programs of earlier releases expect it.
-        if account == nil { reply.missing = await missingPath(specification, on: reply.node) ?? "" }
+        // Programs of earlier releases do not ask for a refusal, and expect only this node to be checked.
+        let isUnchecked = request.refuseMissing ? request.allowInfeasible : reply.node == node.node.rawValue
+        if account == nil, isUnchecked, !reply.node.isEmpty {
+            reply.missing = await paths.lack(of: specification, on: NodeID(rawValue: reply.node))?.path ?? ""
+        }
         return reply
     }
 
@@ -115,7 +119,9 @@ struct SubmitHandler: Sendable {
         reply.admission = admission.wire
         reply.sizeWarning = controller.sizeWarning(specification, await replica.state) ?? ""
         if let record = await replica.state.job(id) {
-            reply.node = (record.assignedNode ?? record.node)?.rawValue ?? ""
+            // A node with a full disk is assigned the job at once, and does not start it.
+            let assigned = forecast.obstacle?.reason.code == .diskFull ? nil : record.assignedNode
+            reply.node = (assigned ?? record.node)?.rawValue ?? ""
             // What keeps it from running stands first in what was said of it.
             if reply.node.isEmpty, forecast.isWaiting || !forecast.prospect.needsPass {
                 reply.waitsFor = forecast.isWaiting ? admission.reason : record.message
@@ -160,17 +166,9 @@ struct SubmitHandler: Sendable {
         return reply
     }
 
-    /// What keeps a job from starting on its node and is missing there, as a sentence.
+    /// Says which path the job needs and cannot get.
     private func lack(_ specification: JobSpecification, on place: NodeID?) async -> String? {
-        guard let place, let missing = await missingPath(specification, on: place.rawValue) else { return nil }
-        return "There is no \(missing) on node \(place), and the job cannot start without it."
-    }
-
-    /// A path that a job needs where it begins and that is not there; nil when nothing is, and for other nodes: what
-    /// they have is found out there.
-    private func missingPath(_ specification: JobSpecification, on place: String) async -> String? {
-        guard place == node.node.rawValue else { return nil }
-        return await controller.host.missing(of: specification.pathsOnNode)
+        await paths.lack(of: specification, on: place)?.message(for: "the job")
     }
 
     /// The answer to a submission that repeats one whose job has ended; the state may not know that any more.

@@ -1,0 +1,23 @@
+import JobModel
+
+/// The time that a job needs and the time that it has, rounded alike so that the numbers in a message add up.
+struct Overrun {
+    private let needed: Double
+    private let left: Double
+
+    /// Takes seconds.
+    init(needed: Double, left: Double) {
+        // The smallest unit that `Duration.text` shows of the longer one.
+        let longer = max(needed, left)
+        let step: Double = longer < 10 ? 0.1 : longer < 3600 ? 1 : longer < 86400 ? 60 : 3600
+        (self.needed, self.left) = ((needed / step).rounded() * step, (left / step).rounded() * step)
+    }
+
+    /// For example ` by about 5.0 s`; empty when the rounded times are equal.
+    func amount(_ qualifier: String) -> String { needed > left ? " by \(qualifier) \(text(needed - left))" : "" }
+
+    /// Both times, as a clause.
+    var comparison: String { "the remaining work takes \(text(needed)), and the deadline is in \(text(left))" }
+
+    private func text(_ seconds: Double) -> String { Duration.seconds(min(seconds, 9e9)).text }
+}

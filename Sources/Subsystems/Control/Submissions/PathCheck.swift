@@ -1,0 +1,100 @@
+import ClusterState
+import ControlMessages
+import JobModel
+import Jobs
+import Methods
+import Peers
+import Placement
+import Replication
+import SubsystemCore
+import SwiftProtobuf
+import Transport
+
+/// Finds out before a job is accepted whether its image or a mount source is missing.
+///
+/// A path counts as missing only if every node that could supply it says so. A node that does not answer, one of an
+/// earlier release and a machine that is still to be started may all have it.
+struct PathCheck: Sendable {
+    /// A path without which a job cannot start.
+    struct Lack {
+        var path: String
+        /// The node that lacks it; nil if several were asked.
+        var node: NodeID?
+
+        /// A sentence about a job that is called `subject` in it.
+        func message(for subject: String) -> String {
+            "There is no \(path) on \(node.map { "node \($0)" } ?? "any node"), and \(subject) cannot start without it."
+        }
+    }
+
+    /// How long another node may take to answer.
+    static let timeout = Duration.seconds(3)
+
+    let node: NodeID
+    let replica: Replica
+    let controller: NodeController
+    let link: (any PeerLink)?
+
+    var route: Route { Route(.pathCheck, answer) }
+
+    /// `place` is the node that the job will start on, if that is known.
+    func lack(of job: JobSpecification, on place: NodeID?) async -> Lack? {
+        guard !job.pathsOnNode.isEmpty else { return nil }
+        let state = await replica.state
+        let others = state.nodes.filter { $0.state != .left && $0.node != node }
+        guard place != nil || !Self.mayGetAbsentNode(job, state) else { return nil }
+        let (mounts, active) = (job.mounts.map(\.source), others.filter { $0.state == .active }.map(\.node))
+        // A node gets an image from any other. Usually one of the first two has it, and the rest need not be asked.
+        let likely = [[node], active.filter { $0 == place }]
+        let image = Array(job.pathsOnNode.dropLast(mounts.count))
+        if let lack = await lack(of: image, among: likely + [active.filter { $0 != place }]) { return lack }
+        if let place { return await lack(of: mounts, among: [[place]]) }
+        return await lack(of: mounts, among: [[node], active])
+    }
+
+    /// Whether a job may end up on a node that cannot be asked now.
+    private static func mayGetAbsentNode(_ job: JobSpecification, _ state: ClusterState) -> Bool {
+        guard !state.isStandalone else { return false }
+        let allowed = state.nodes.filter { $0.state != .left && UnschedulableReason.constraint(of: job, on: $0) == nil }
+        return !state.machines.classes.isEmpty || allowed.isEmpty
+            || state.nodes.contains { [.joining, .lost].contains($0.state) }
+    }
+
+    /// Asks one group of nodes after the other, and stops at the first doubt that all lack the same path.
+    private func lack(of paths: [String], among groups: [[NodeID]]) async -> Lack? {
+        let nodes = Array(groups.joined())
+        guard !paths.isEmpty, nodes.count <= OtherNodes.limit else { return nil }
+        var missing: String?
+        for group in groups {
+            let answers = await withTaskGroup(of: String?.self) { tasks in
+                for other in group { tasks.addTask(name: "paths.check") { await firstMissing(of: paths, on: other) } }
+                return await tasks.reduce(into: [String?]()) { $0.append($1) }
+            }
+            for answer in answers {
+                guard let answer, answer == missing ?? answer else { return nil }
+                missing = answer
+            }
+        }
+        return missing.map { Lack(path: $0, node: nodes.count == 1 ? nodes[0] : nil) }
+    }
+
+    private func firstMissing(of paths: [String], on other: NodeID) async -> String? {
+        guard other != node else { return await controller.host.missing(of: paths) }
+        let reply = try? await link?.call(.pathCheck, .with { $0.paths = paths }, on: other, timeout: Self.timeout)
+        return paths.first { $0 == reply?.missing }
+    }
+
+    private func answer(_ request: WirePathCheckRequest, _ call: RPCCall) async throws -> WirePathCheckReply {
+        let caller = try call.request.callingNode()
+        guard await replica.votes(caller) else {
+            throw RPCFailure(.forbidden, "node \(caller) is not a voter, and only a leader checks paths")
+        }
+        let missing = await controller.host.missing(of: request.paths)
+        return .with { $0.missing = missing ?? "" }
+    }
+}
+
+extension Method<WirePathCheckRequest, WirePathCheckReply> {
+    /// Asks a node which of some paths it lacks.
+    static let pathCheck = Self(.pathCheck, place: .here, right: .node, on: .byVoters)
+}
